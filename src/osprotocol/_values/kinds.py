@@ -1,0 +1,130 @@
+"""The one model of values: which kind a value is, and what its parts are.
+
+Digests, copies, excerpts and storage all ask here. Looking at a value never consumes or changes it, and never imports a
+library: a value can only come from one that is already loaded.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+from array import array
+from collections import ChainMap, UserDict, UserList, UserString, deque
+from collections.abc import AsyncIterator, Callable, Iterator
+from dataclasses import fields, is_dataclass
+from datetime import date, time, timedelta, tzinfo
+from decimal import Decimal
+from enum import Enum
+from fractions import Fraction
+from functools import lru_cache, partial
+from io import IOBase
+from pathlib import PurePath
+from types import (
+    BuiltinFunctionType,
+    CoroutineType,
+    EllipsisType,
+    FunctionType,
+    MappingProxyType,
+    MethodType,
+    NoneType,
+    SimpleNamespace,
+)
+from typing import Any, Final, Literal, TypeAlias
+from uuid import UUID
+
+from pydantic import BaseModel
+
+Kind: TypeAlias = Literal[
+    "atom", "sequence", "set", "mapping", "record", "buffer", "array", "iterator", "callable", "object"
+]
+"""
+atom: immutable and without parts, such as a number, a text, a date or an enum member.
+sequence, set, mapping: the containers of the standard library, their subclasses, and views of dicts.
+record: named fields: a pydantic model, a dataclass, an attrs class, a namespace.
+buffer: mutable bytes or numbers: `bytearray`, `memoryview`, `array.array`.
+array: an array, frame, series, index or table of numpy, pandas, polars or Arrow.
+iterator: can be read only once: a generator, `zip`, a stream, an open file.
+callable: a function, a method, a partial or a class.
+object: an instance of any other class, such as a client or a lock.
+"""
+
+LIVE: Final = frozenset(("iterator", "callable", "object"))
+"""The kinds that are not data: they are never copied, and their content is not known for certain."""
+
+_ATOMS: Final = (
+    *(str, int, float, complex, bytes, NoneType, EllipsisType, range, slice, Enum),
+    *(date, time, timedelta, tzinfo, Decimal, Fraction, PurePath, UUID, UserString, re.Pattern),
+)
+_VIEWS: Final = (type({}.keys()), type({}.values()), type({}.items()))
+_BY_BASE: Final[tuple[tuple[Kind, tuple[type, ...]], ...]] = (
+    ("atom", _ATOMS),
+    ("record", (BaseModel, SimpleNamespace)),
+    ("sequence", (list, tuple, deque, UserList, *_VIEWS)),
+    ("set", (set, frozenset)),
+    ("mapping", (dict, UserDict, ChainMap, MappingProxyType)),
+    ("buffer", (bytearray, memoryview, array)),
+    ("callable", (FunctionType, MethodType, BuiltinFunctionType, partial, type)),
+    ("iterator", (Iterator, AsyncIterator, IOBase, CoroutineType)),
+)
+_BY_LIBRARY: Final[tuple[tuple[Kind, str, str], ...]] = (
+    ("atom", "numpy", "number bool_ datetime64 dtype"),
+    ("atom", "pandas", "Period Interval DateOffset"),
+    ("atom", "pandas.api.typing", "NAType"),
+    ("atom", "ipaddress", "IPv4Address IPv6Address IPv4Network IPv6Network"),
+    ("atom", "pydantic.networks", "AnyUrl _BaseMultiHostUrl NameEmail"),
+    ("atom", "pydantic.types", "_SecretBase"),
+    ("atom", "pydantic_core", "Url MultiHostUrl"),
+    ("record", "argparse", "Namespace"),
+    ("array", "numpy", "ndarray void"),
+    ("array", "pandas", "DataFrame Series Index"),
+    ("array", "pandas.api.extensions", "ExtensionArray"),
+    ("array", "polars", "DataFrame Series"),
+    ("array", "pyarrow", "Table RecordBatch Array ChunkedArray"),
+)
+
+
+@lru_cache(maxsize=1_024)
+def kind_of_class(cls: type) -> Kind:
+    """The kind of the instances of a class."""
+    for kind, bases in _BY_BASE:
+        if issubclass(cls, bases):
+            return kind
+    for kind, module, names in _BY_LIBRARY:
+        found = (getattr(sys.modules.get(module), name, None) for name in names.split())
+        if any(base in cls.__mro__ for base in found):
+            return kind
+    return "record" if is_dataclass(cls) or hasattr(cls, "__attrs_attrs__") else "object"
+
+
+def kind_of(value: Any) -> Kind:
+    """The kind of a value."""
+    return kind_of_class(type(value))  # type: ignore[arg-type]
+
+
+def fields_of(record: Any) -> dict[str, Any]:
+    """The fields of a record by name, a model's extra fields included. One that has no value yet is left out."""
+    cls = type(record)
+    if isinstance(record, BaseModel):
+        held = record.__dict__
+        return {name: held[name] for name in cls.model_fields if name in held} | (record.__pydantic_extra__ or {})
+    if is_dataclass(cls):
+        names = [field.name for field in fields(cls)]
+    elif hasattr(cls, "__attrs_attrs__"):
+        names = [field.name for field in cls.__attrs_attrs__]
+    else:
+        return dict(vars(record))
+    return {name: getattr(record, name) for name in names if hasattr(record, name)}
+
+
+_PARTS: Final[dict[Kind, Callable[[Any], Any]]] = {
+    "sequence": enumerate,
+    "set": enumerate,
+    "mapping": lambda mapping: iter(mapping.items()),
+    "record": lambda record: iter(fields_of(record).items()),
+}
+
+
+def parts_of(value: Any) -> Iterator[tuple[Any, Any]]:
+    """The parts of a container or record, each with its index, key or name. Other kinds have none."""
+    parts = _PARTS.get(kind_of(value))
+    return iter(()) if parts is None else parts(value)
