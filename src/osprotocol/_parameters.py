@@ -11,8 +11,9 @@ from pydantic_core import PydanticSerializationError, to_jsonable_python
 from typing_extensions import TypedDict
 
 from osprotocol._bytes import with_any_bytes
-from osprotocol._json import EXACT, Codec, digest, encode
+from osprotocol._json import digest, encode
 from osprotocol._redaction import branches
+from osprotocol._values.codec import EXACT, Codec
 from osprotocol.errors import InvalidValueError
 
 _NAMED = "named:"

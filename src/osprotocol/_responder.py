@@ -10,9 +10,12 @@ from pydantic import BaseModel
 
 from osprotocol import _compat, _limits
 from osprotocol._ids import check_name
-from osprotocol._json import codec, encode, find_problem, parse, plain
+from osprotocol._json import encode, plain
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.asking import payload_text
+from osprotocol._values.codec import codec
+from osprotocol._values.parsing import parse
+from osprotocol._values.problems import find_problem
 from osprotocol.engine import Engine, Message, Update
 from osprotocol.errors import InvalidAnswerError, InvalidValueError, LimitExceededError, RequestClosedError
 from osprotocol.protocol.approval import Channel

@@ -24,7 +24,7 @@ from pydantic import TypeAdapter, ValidationError
 from osprotocol import _compat, _limits
 from osprotocol._attending import Attending
 from osprotocol._bytes import with_any_bytes
-from osprotocol._json import decode, encode, problems_of
+from osprotocol._json import decode, encode
 from osprotocol._large import found_in, opened
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.asking import (
@@ -39,6 +39,7 @@ from osprotocol._lifecycle.edits import Editable
 from osprotocol._options import approval_config
 from osprotocol._outcome import error_of
 from osprotocol._responder import Responder, check_text, execute, message_of
+from osprotocol._values.problems import problems_of
 from osprotocol.engine import Engine, Update
 from osprotocol.errors import (
     CancelVetoedError,

@@ -43,10 +43,10 @@ from osprotocol.protocol.run import Connection, RunOptions, no_options, refuse_c
 from osprotocol.protocol.timeout import Timeout
 
 if TYPE_CHECKING:
-    from osprotocol._json import Codec
     from osprotocol._parameters import Parameters
     from osprotocol._run import Run
     from osprotocol._titles import Title
+    from osprotocol._values.codec import Codec
     from osprotocol.codec import StepCodec
     from osprotocol.context import Context, CurrentStep
     from osprotocol.execution import Execution
@@ -232,14 +232,14 @@ def _title(option: str, text: str, function: Callable[..., Any], *, first: int =
 
 
 def _codec(annotation: Any, what: str) -> Codec[Any]:
-    from osprotocol._json import Codec  # with it comes pydantic, which takes longer to import than all that is ours
+    from osprotocol._values.codec import Codec  # loads pydantic, which takes longer to import than all our code
 
     # A workflow that only ends chapters never returns, and so says.
     return Codec(None if annotation in (NoReturn, Never) else annotation, what)
 
 
 def _own_codec(codec: StepCodec[Any], what: str) -> Codec[Any]:
-    from osprotocol._json import OwnCodec
+    from osprotocol._values.codec import OwnCodec
 
     return OwnCodec(codec, what)
 

@@ -7,8 +7,8 @@ from typing import Annotated, Any, Literal
 import pytest
 from pydantic import BaseModel, ConfigDict, Field
 
-from osprotocol._json import Codec
 from osprotocol._lifecycle.asking import payload_text
+from osprotocol._values.codec import Codec
 from osprotocol.errors import InvalidValueError
 
 IMAGE = b"\x89PNG\r\n\x1a\n" + bytes(range(256))

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from osprotocol import RunOptions, connect, step, workflow
-from osprotocol._json import parse
+from osprotocol._values.parsing import parse
 from osprotocol.cli.app import invoke
 from osprotocol.context import Context
 from osprotocol.errors import InvalidValueError, LimitExceededError, OSProtocolError

@@ -14,10 +14,11 @@ from osprotocol._clock import Clock
 from osprotocol._engine.readers import Readers
 from osprotocol._engine.transaction import LogRow, Transaction
 from osprotocol._engine.writer import Writer
-from osprotocol._json import encode, find_problem
+from osprotocol._json import encode
 from osprotocol._runtime.commits import FunctionOperation, Operation
 from osprotocol._runtime.host import Place
 from osprotocol._runtime.running import RunningStep, executing_attempt
+from osprotocol._values.problems import find_problem
 from osprotocol.context import CurrentStep
 from osprotocol.errors import EngineClosedError
 from osprotocol.workflow import running

@@ -9,10 +9,11 @@ from pydantic import TypeAdapter
 from pydantic_core import PydanticSerializationError, to_json
 
 from osprotocol import _limits
-from osprotocol._json import encode, find_problem
+from osprotocol._json import encode
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, shown_digest
 from osprotocol._lifecycle.seats import GROUP, check_quorum, identity, is_group
+from osprotocol._values.problems import find_problem
 from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.request import Approval, Request

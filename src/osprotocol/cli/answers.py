@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from osprotocol._json import parse
+from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import short, to_json
 from osprotocol.cli.values import value_for

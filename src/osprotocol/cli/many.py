@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from osprotocol import _limits
-from osprotocol._json import parse
+from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, say, to_json, write
 from osprotocol.cli.session import Session

@@ -13,8 +13,8 @@ from typing import Any, cast
 
 from osprotocol import _limits
 from osprotocol._clock import SystemClock, to_datetime
-from osprotocol._json import parse
 from osprotocol._parameters import bare_fields, fields_of, named, only_name, other_bare_fields
+from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import say
 from osprotocol.errors import InvalidValueError

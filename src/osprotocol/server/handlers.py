@@ -13,7 +13,7 @@ from fastapi.exceptions import RequestValidationError
 from starlette.exceptions import HTTPException
 from starlette.responses import RedirectResponse, Response
 
-from osprotocol._json import path_of
+from osprotocol._values.problems import path_of
 from osprotocol.errors import InvalidValueError, NotSignedInError, OSProtocolError, UsageError
 from osprotocol.protocol.http import Problem
 from osprotocol.server.console import error_page

@@ -16,8 +16,10 @@ from pydantic_core import to_json
 from starlette.responses import Response, StreamingResponse
 
 from osprotocol import _limits
-from osprotocol._json import decode, parse, problems_of
+from osprotocol._json import decode
 from osprotocol._large import WHOLE_BYTES
+from osprotocol._values.parsing import parse
+from osprotocol._values.problems import problems_of
 from osprotocol.engine import Engine, Update
 from osprotocol.errors import (
     CorruptDatabaseError,

@@ -82,7 +82,7 @@ BUGS = (
         "numbers that are none are taken",
         "a value is stored that no reader of JSON can read",
         "B39",
-        "_json.py",
+        "_values/problems.py",
         "if isinstance(value, float) and not math.isfinite(value):",
         "if isinstance(value, float) and math.isnan(value):",
         Cases("fuzz", 5),

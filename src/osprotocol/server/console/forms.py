@@ -9,8 +9,9 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from osprotocol._json import decode, parse
+from osprotocol._json import decode
 from osprotocol._lifecycle.schema import problems_in
+from osprotocol._values.parsing import parse
 from osprotocol.errors import InvalidValueError, LimitExceededError
 from osprotocol.server.console.entries import MOST_ROWS, ROOT, Entries, child, entries_of, fill, first_of, rows_of
 from osprotocol.server.console.shapes import ABSENT, Shape, shape_of

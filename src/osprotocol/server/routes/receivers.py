@@ -14,8 +14,9 @@ from osprotocol import errors as e
 from osprotocol._clock import US_PER_S
 from osprotocol._engine.callback_urls import SECRET, token_of
 from osprotocol._engine.receivers import Receiver
-from osprotocol._json import decode, parse
+from osprotocol._json import decode
 from osprotocol._responder import message_of
+from osprotocol._values.parsing import parse
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.run import RunOptions
 from osprotocol.server.access import Permission, allow

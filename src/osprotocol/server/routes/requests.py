@@ -10,13 +10,14 @@ from starlette.responses import Response
 
 from osprotocol import _limits
 from osprotocol import errors as e
-from osprotocol._json import encode, find_problem
+from osprotocol._json import encode
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.asking import approval_request, check_config, check_prompt, payload_text
 from osprotocol._lifecycle.edits import Editable, shown_digest
 from osprotocol._lifecycle.people import check_winner
 from osprotocol._lifecycle.schema import problems_of
 from osprotocol._lifecycle.seats import identity
+from osprotocol._values.problems import find_problem
 from osprotocol.engine import RequestFilter, every
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.events import Page

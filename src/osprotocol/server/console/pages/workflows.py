@@ -14,8 +14,8 @@ from fastapi import Request as HttpRequest
 from fastapi.responses import HTMLResponse, Response
 
 from osprotocol._ids import Ids
-from osprotocol._json import parse
 from osprotocol._parameters import named_by_shape
+from osprotocol._values.parsing import parse
 from osprotocol.engine import Filter
 from osprotocol.errors import (
     InvalidValueError,

@@ -1,0 +1,66 @@
+"""What is wrong with a value, and where in it."""
+
+from __future__ import annotations
+
+import math
+from typing import Any
+
+from pydantic import BaseModel, SecretBytes, SecretStr, ValidationError
+
+from osprotocol import _limits
+from osprotocol._values.kinds import parts_of
+
+Problems = tuple[tuple[str, str], ...]
+
+
+def problems_of(error: ValidationError) -> Problems:
+    """Pydantic's complaints as (path, message) pairs."""
+    return tuple((path_of(item["loc"]), item["msg"]) for item in error.errors(include_url=False, include_context=False))
+
+
+def path_of(location: tuple[int | str, ...]) -> str:
+    """``$.items[2].price`` for ("items", 2, "price")."""
+    return "$" + "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in location)
+
+
+def find_problem(value: Any, path: str = "$", depth: int = 0, *, any_bytes: bool = False) -> tuple[str, str] | None:
+    """The first part of a value that JSON cannot carry, as (path, message). Encoded, it carries `any_bytes`."""
+    if depth > _limits.JSON_DEPTH:
+        return path, f"is nested deeper than JSON_DEPTH = {_limits.JSON_DEPTH}"
+    if isinstance(value, float) and not math.isfinite(value):
+        return path, f"{value} is not a JSON number"
+    if isinstance(value, str) and _has_surrogate(value):
+        return path, "contains a lone surrogate, which is not valid text"
+    if isinstance(value, dict) and any(isinstance(key, str) and _has_surrogate(key) for key in value):
+        return path, "has a key with a lone surrogate, which is not valid text"
+    if isinstance(value, SecretStr | SecretBytes):
+        return path, "is a secret, and secrets are not stored; pass a reference instead"
+    if isinstance(value, bytes) and not any_bytes and not _is_text(value):
+        advice = "set ser_json_bytes and val_json_bytes to 'base64' in the model_config of its model, or pass base64"
+        return path, f"contains bytes that are not text; {advice}"
+    if isinstance(value, BaseModel):
+        any_bytes = value.model_config.get("ser_json_bytes", "utf8") != "utf8"
+    for name, child in parts_of(value):
+        inner = f"{path}[{name}]" if isinstance(name, int) else f"{path}.{name}"
+        found = find_problem(child, inner, depth + 1, any_bytes=any_bytes)
+        if found is not None:
+            return found
+    return None
+
+
+def _has_surrogate(text: str) -> bool:
+    if text.isascii():
+        return False
+    try:
+        text.encode()
+    except UnicodeEncodeError:
+        return True
+    return False
+
+
+def _is_text(data: bytes) -> bool:
+    try:
+        data.decode()
+    except UnicodeDecodeError:
+        return False
+    return True
