@@ -7,6 +7,8 @@ import contextlib
 import itertools
 import logging
 import os
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
@@ -39,6 +41,20 @@ def _empty(server: str, schema: str) -> None:
         connection.execute("SET session_replication_role = replica; SET synchronous_commit = off")  # no triggers
         for (table,) in connection.execute(_TABLES, (schema,)).fetchall():
             connection.execute(sql.SQL("DELETE FROM {}").format(sql.Identifier(schema, table)))
+
+
+def empty_databases(server: str) -> Callable[[], AbstractContextManager[str]]:
+    """A source of URLs of empty databases, one at a time. It empties one schema, which is quicker than a new one."""
+    schema = new_schema()
+
+    @contextlib.contextmanager
+    def database() -> Iterator[str]:
+        try:
+            yield f"{server}?schema={schema}"
+        finally:
+            _empty(server, schema)
+
+    return database
 
 
 class SharedClient(VirtualClient):

@@ -1,0 +1,124 @@
+"""The outside world of a program: the ledger of its effects, an outage, and the people and messages it waits for."""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from types import ModuleType
+from typing import Any
+
+from osprotocol.errors import InputExpiredError
+from tests.oracle import specimens
+from tests.oracle.behaviour import describe, spoil
+
+TENANT: ContextVar[str] = ContextVar("tenant", default="nobody")
+"""Every effect records it."""
+HOST = "host"
+"""The tenant when a client opens."""
+_MODULE = "oracle_program"
+_BOOM = re.compile(r"boom \d+")
+
+
+@dataclass(frozen=True)
+class Answer:
+    """A message, or a vote on an approval.
+
+    Attributes:
+        after: seconds from the moment at which the code names it. None means never.
+        value: of the message; whether the vote approves.
+    """
+
+    is_vote: bool
+    after: int | None
+    value: Any
+
+
+@dataclass
+class World:
+    """What a program sees of the outside. The reference and the engine each have one.
+
+    Attributes:
+        record: notes an effect.
+        expect: notes that the answer of that name will come.
+        attempt: the number of the running step's try.
+        is_down: whether the outage lasts. It ends when the failed run is retried.
+        isolates: whether what a step or a child changes stays there. This is where an engine departs from plain Python,
+            so in the reference they change nothing.
+    """
+
+    record: Callable[[str], None]
+    expect: Callable[[str, Answer], None]
+    attempt: Callable[[], int]
+    is_down: Callable[[], bool]
+    isolates: bool
+    names: dict[str, Any] = field(default_factory=dict)
+
+    def effect(self, name: str, *values: Any, down: list[Any] | None = None, flaky: bool = False) -> str:
+        """What a step does. Returns its entry in the ledger.
+
+        Args:
+            name: of the step.
+            *values: what it was given.
+            down: during the outage it fails if it was given one of these.
+            flaky: the entry tells which try it was.
+        """
+        described = list(map(describe, values))
+        if down and self.is_down() and not set(described).isdisjoint(map(describe, down)):
+            raise ConnectionError("outage")
+        specimens.CONNECTION.uses += 1
+        entry = f"{name}({', '.join(described)}) for {TENANT.get()}{f', try {self.attempt()}' if flaky else ''}"
+        self.record(entry)
+        return entry
+
+    def change(self, value: Any) -> None:
+        """Change an argument in place, or the context variable."""
+        if self.isolates and value is TENANT:
+            TENANT.set("spoiled")
+        elif self.isolates:
+            spoil(value)
+
+    def message(self, name: str, after: int | None, value: Any) -> str:
+        """Have a message sent under this key."""
+        self.expect(name, Answer(False, after, value))
+        return name
+
+    def question(self, name: str, after: int | None, approves: bool) -> str:
+        """Have a person answer the approval with this prompt."""
+        self.expect(name, Answer(True, after, approves))
+        return name
+
+    @contextmanager
+    def loaded(self, source: str) -> Iterator[ModuleType]:
+        """The module of a program, imported anew."""
+        module = ModuleType(_MODULE)
+        vars(module).update({name: one for name, one in vars(specimens).items() if not name.startswith("__")})
+        vars(module).update(self.names, TENANT=TENANT, describe=describe, boom=boom, outage=outage)
+        vars(module).update(attempt=self.attempt, InputExpiredError=InputExpiredError)
+        vars(module).update(effect=self.effect, change=self.change, message=self.message, question=self.question)
+        sys.modules[_MODULE] = module
+        try:
+            exec(compile(source, "<program>", "exec", dont_inherit=True), vars(module))
+            yield module
+        finally:
+            del sys.modules[_MODULE]
+
+
+def outage(error: Exception) -> Exception:
+    """Return a failure that the outage has caused. Raises any other failure."""
+    if "outage" not in str(error):
+        raise error
+    return error
+
+
+def boom(outcome: Any) -> str:
+    """Describe a result, or a failure that the program has planned, whatever wraps it. Raises any other failure."""
+    if not isinstance(outcome, BaseException):
+        return describe(outcome)
+    found = _BOOM.search(str(outcome))
+    if found is None:
+        raise outcome
+    return found.group()
