@@ -16,10 +16,14 @@ _opened_here: ContextVar[tuple[Client, ...]] = ContextVar("osprotocol_clients", 
 """Those that this task or thread has opened, or the code that began it; some may be closed by now."""
 
 
-def enter(client: Client) -> None:
-    """A client is connected."""
-    _open.append(client)
+def prepare(client: Client) -> None:
+    """A client is about to connect: it is the one of the code around it, and of the runs that it executes."""
     _opened_here.set((*(known for known in _opened_here.get() if known in _open), client))
+
+
+def enter(client: Client) -> None:
+    """It is connected."""
+    _open.append(client)
 
 
 def leave(client: Client) -> None:

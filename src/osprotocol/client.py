@@ -58,6 +58,7 @@ class Client:
     async def open(self) -> Self:
         """Connect. ``async with`` does this for you."""
         if self._opened is None:
+            _connected.prepare(self)
             self._opened = await self._open_engine()
             _connected.enter(self)
         return self

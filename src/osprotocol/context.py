@@ -348,6 +348,7 @@ class Context(ABC):
 
         For example: ``index, value = await ctx.first(ctx.wait_for_message("paid"), ctx.sleep(60))``. The other
         operations end: their requests close and their child runs are cancelled. Running steps finish first.
+        The first is what happened first by the stored times, however late a worker looks.
 
         Survives a crash: which operation was first.
         """

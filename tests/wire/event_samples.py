@@ -316,6 +316,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
                 "outcome": "`approved`, `rejected`, `answered`, `expired` or `cancelled`",
                 "by, vote, reason": "of the deciding answer",
                 "message": "number of the message that came",
+                "sent": "for a message that came before the wait: `at`, in microseconds since 1970, and `afterEvent`",
                 "code": "code that fits the run, so that nobody needs to answer",
             },
             {

@@ -14,7 +14,6 @@ from osprotocol._json import decode
 from osprotocol._large import at_hand, found_in, is_away, opened
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._outcome import failed_error
-from osprotocol.engine import for_nobody
 from osprotocol.errors import InvalidOptionError, OSProtocolError
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo
@@ -66,7 +65,7 @@ class Callbacks:
         self._queues.setdefault(run_id, deque()).append(call)
         if run_id not in self._runners:
             loop = asyncio.get_running_loop()
-            self._runners[run_id] = loop.create_task(self._run(run_id), context=for_nobody())
+            self._runners[run_id] = loop.create_task(self._run(run_id), context=self._worker.variables.copy())
 
     async def settled(self, run_id: str) -> None:
         """Wait until everything queued for a run has been called."""

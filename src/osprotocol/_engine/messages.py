@@ -18,6 +18,8 @@ from osprotocol.errors import InvalidAnswerError, InvalidTransitionError
 
 _KEPT_US = 7 * 86_400 * US_PER_S
 """A message is kept this long, and as long as there is an unfinished run that is older."""
+_EVENTS_BACK = 200
+"""Among so many of a run's last events a message finds its place; that decides only between equal instants."""
 
 
 def send(transaction: Transaction, message: Message, by: str, who: Acting | None) -> int:
@@ -39,7 +41,7 @@ def send(transaction: Transaction, message: Message, by: str, who: Acting | None
     detail = {"name": message.name, "key": message.key}
     transaction.note("message.send", who, None, detail, by=by)
     transaction.keep()  # whatever happens to one run, the message is there for the others
-    oldest = {request.run: request for request in reversed(transaction.waits_for(topic))}
+    oldest = {request.run: request for request in reversed(transaction.waits_for(topic)) if not _is_over(request, now)}
     return sum(_give(transaction, request, rows[0][0], message.value, by) for request in oldest.values())
 
 
@@ -75,7 +77,11 @@ def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> Non
     """The code no longer waits; what it was given there and has not seen is for a later wait."""
     transaction.apply(key, command)
     transaction.keep()
-    transaction.change("return_messages", key, command.position)
+    if transaction.change("return_messages", key, command.position):
+        for request in transaction.state(key).requests:  # it may be for one that waits already
+            if request.is_open and request.topic is not None:
+                transaction.lock(request.topic)
+                _give_next(transaction, transaction.state(key), request)
 
 
 def pass_over(transaction: Transaction, key: int, request: RequestState, command: c.RefuseAnswer) -> None:
@@ -100,9 +106,9 @@ def hand_over(transaction: Transaction, source: int, key: int, kept: set[str]) -
 def _give_next(transaction: Transaction, state: RunState, request: RequestState) -> None:
     since = _accepted(transaction, _oldest(transaction, state))
     for topic, until in _topics(transaction, state, request):
-        while rows := transaction.rows("next_message", topic, since, until, state.key):
-            message, value, by = rows[0]
-            if _give(transaction, request, message, value, by) or not _problems(request, value):
+        while rows := transaction.rows("next_message", topic, since, until, state.key, state.event - _EVENTS_BACK):
+            message, value, by, at, event = rows[0]
+            if _give(transaction, request, message, value, by, (at, event or 0)) or not _problems(request, value):
                 return
 
 
@@ -131,14 +137,26 @@ def _topics(transaction: Transaction, state: RunState, request: RequestState) ->
         yield topic_of(name, key), until
 
 
-def _give(transaction: Transaction, request: RequestState, message: int, value: str, by: str) -> bool:
+def _is_over(request: RequestState, now: int) -> bool:
+    """Whether the time of a wait is over, although no worker has closed it."""
+    return request.expires_at is not None and now >= request.expires_at
+
+
+def _give(
+    transaction: Transaction,
+    request: RequestState,
+    message: int,
+    value: str,
+    by: str,
+    sent: tuple[int, int] | None = None,
+) -> bool:
     """Whether the wait took it; what does not fit is passed over, and the run's log says so."""
     problems = _problems(request, value)
     if problems:
         _note_passed(transaction, request, message, "; ".join(f"{path}: {problem}" for path, problem in problems))
         return False
-    is_late = request.expires_at is not None and transaction.now >= request.expires_at
-    if is_late or not transaction.try_apply(request.run, c.Deliver(request.id, by, value, message)):
+    deliver = c.Deliver(request.id, by, value, message, sent)
+    if _is_over(request, transaction.now) or not transaction.try_apply(request.run, deliver):
         return False
     transaction.change("take_message", request.run, message, request.position)
     return True

@@ -273,12 +273,16 @@ class Delegate(NamedTuple):
 
 
 class Deliver(NamedTuple):
-    """A message came for which the code waits; `number` is its row."""
+    """A message came for which the code waits; `number` is its row.
+
+    If it came before the wait, `sent` says when, and after which event of the run.
+    """
 
     request_id: str
     by: str
     value: str
     number: int
+    sent: tuple[int, int] | None = None
 
 
 class RefuseAnswer(NamedTuple):

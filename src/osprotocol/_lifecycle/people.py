@@ -235,7 +235,8 @@ def deliver(change: Change, command: Deliver) -> None:
     ready = _ready_to_answer(change, command.request_id, ("message",), command.by, None)
     if ready is not None:
         response = _given(change, Seat(command.by), command.by, None, None)
-        _answer(change, ready[0], response, command.value, {"message": command.number})
+        sent = {} if command.sent is None else {"sent": {"at": command.sent[0], "afterEvent": command.sent[1]}}
+        _answer(change, ready[0], response, command.value, {"message": command.number, **sent})
 
 
 def delegate(change: Change, command: Delegate) -> None:

@@ -12,6 +12,7 @@ from osprotocol._runtime.driver import Wait
 from osprotocol._runtime.signals import ChapterEnded
 
 if TYPE_CHECKING:
+    from osprotocol._runtime.groups import Group
     from osprotocol._runtime.host import Place
 
 
@@ -23,7 +24,11 @@ class Withdrawn(Exception):
 
 
 class Branch:
-    """One line of execution of a run's code: the workflow itself, or a coroutine in a gather."""
+    """One line of execution of a run's code: the workflow itself, or a coroutine in a gather.
+
+    Attributes:
+        last_wait: in a `ctx.first`, the number of its last operation that was a wait, and when that was over.
+    """
 
     __slots__ = (
         "count",
@@ -31,6 +36,7 @@ class Branch:
         "is_foreign",
         "is_joining",
         "is_withdrawn",
+        "last_wait",
         "parent",
         "prefix",
         "step",
@@ -49,10 +55,30 @@ class Branch:
         self.is_joining = False
         self.is_foreign = False
         self.is_withdrawn = False
+        self.last_wait: tuple[int, int] | None = None
 
     def next_position(self) -> str:
         self.count += 1
         return f"{self.prefix}{self.count}"
+
+    @property
+    def race(self) -> Group | None:
+        """The outermost `ctx.first` in which it has rivals."""
+        found, branch = None, self
+        while branch.group is not None and branch.parent is not None:
+            if branch.group.is_race and len(branch.group.outcomes) > 1:
+                found = branch.group
+            branch = branch.parent
+        return found
+
+    @property
+    def ready_since(self) -> int | None:
+        """In a `ctx.first`, when the wait ended that its current operation directly follows."""
+        return self.last_wait[1] if self.last_wait is not None and self.last_wait[0] == self.count - 1 else None
+
+    def works_in(self, race: Group) -> bool:
+        """Whether it is part of that race, and waits neither for an outcome nor for other branches."""
+        return not self.is_joining and (self.wait is None or self.wait.position is None) and self.race is race
 
     @property
     def is_standing(self) -> bool:

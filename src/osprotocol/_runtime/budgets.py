@@ -38,7 +38,7 @@ async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> BudgetExce
     while is_limited(attempt.state.policy) and attempt.state.cancel == "none":
         spent, parent = used_up(attempt.state), attempt.state.parent_id
         if spent is None and parent is not None:
-            spent = await attempt.find(branch, partial(_used_up_above, parent))
+            spent = await attempt.find(branch, partial(_used_up_above, parent), for_outcome=False)
         if spent is not None and not spent.is_final:
             attempt.out.transact(partial(_ask, attempt), partial(_asked, attempt))
         await attempt.pass_boundary(branch, durable=True)

@@ -21,6 +21,8 @@ class Group:
         stops: at the first failure nothing new begins in the others.
         is_race: at the first outcome, whatever it is, what the others wait for is withdrawn.
         winner: the number of the branch that had it.
+        lag: in a race, how long after it happened the code got the last outcome, in microseconds.
+        event: the number of the event that told of that outcome.
     """
 
     def __init__(self, size: int, stops: bool, tally: Tally | None = None, *, is_race: bool = False) -> None:
@@ -29,6 +31,7 @@ class Group:
         self.stops = stops
         self.is_race = is_race
         self.winner: int | None = None
+        self.lag = self.event = 0
         self.tally = tally
         self.is_stopped = False
         self.is_closed = False
@@ -54,5 +57,6 @@ def stop(attempt: Attempt, group: Group, only: Branch | None = None) -> None:
             if position is not None and (position in attempt.draining or attempt.has_outcome(position)):
                 if group.is_race and position in attempt.draining:
                     attempt.draining[position].withdraw()
+                    attempt.agenda.withdraw(branch, branch.wait)
                 continue
             attempt.throw(branch.wait, BranchStopped())

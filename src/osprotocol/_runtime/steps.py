@@ -32,6 +32,7 @@ from osprotocol._runtime.replay import KEY, Recorded
 from osprotocol._runtime.requests import ask_attention
 from osprotocol._runtime.running import RunningStep
 from osprotocol._runtime.signals import Unwind
+from osprotocol._tasks import within
 from osprotocol.errors import (
     BudgetExceededError,
     InvalidValueError,
@@ -203,7 +204,7 @@ async def _take_up(call: _Call, recorded: Recorded) -> str | None:
     await attempt.pass_boundary(call.branch, durable=False)
     if begun.type == "step.retrying":
         told = decode(begun.value)
-        await _delay(call, told["until"] + attempt.state.paused_us - told["paused"])
+        await _delay(call, told["until"], told["paused"], begun.number)
         return None
     prompt = (
         f"Step {call.name!r} was interrupted while it was running, so it may or may not have had its effect. "
@@ -289,12 +290,13 @@ async def _try(call: _Call, number: int, started_at: int) -> tuple[bytes, Any]:
     if timeout is not None:
         timer = attempt.worker.clock.call_at(started_at + timeout.ms * _US_PER_MS, on_timeout)
     attempt.begin_step(branch, current)
-    token = running.set(current)
+    variables = contextvars.copy_context()  # what the step sets stays in it, as it does on replay
+    variables.run(running.set, current)
     try:
         if definition.is_async:
-            value = await definition.function(*args, **kwargs)
+            value = await within(variables, variables.run(definition.function, *args, **kwargs))
         else:
-            value = await _in_thread(call, args, kwargs, started_at)
+            value = await _in_thread(call, variables, args, kwargs, started_at)
         if branch.is_withdrawn and not attempt.cancel_delivered:
             raise Withdrawn  # the step has caught its cancellation
         return definition.result.dump(value)
@@ -319,24 +321,24 @@ async def _try(call: _Call, number: int, started_at: int) -> tuple[bytes, Any]:
             raise Withdrawn from None
         raise
     finally:
-        running.reset(token)
         if timer is not None:
             timer.cancel()
         attempt.end_step(branch, current)
         current.end()
 
 
-async def _in_thread(call: _Call, args: tuple[Any, ...], kwargs: dict[str, Any], started_at: int) -> Any:
+async def _in_thread(
+    call: _Call, variables: contextvars.Context, args: tuple[Any, ...], kwargs: dict[str, Any], started_at: int
+) -> Any:
     """Run a synchronous function in a thread; when nobody waits for it any more its result is told, not used."""
     attempt = call.attempt
-    context = contextvars.copy_context()
     is_given_up = False
 
     def run() -> Any:
         if is_given_up:
             return _NOT_BEGUN  # all threads were busy until now; by now the step may have been executed elsewhere
         try:
-            return context.run(call.definition.function, *args, **kwargs)
+            return variables.run(call.definition.function, *args, **kwargs)
         except StopIteration as stop:
             # A future cannot carry it: it would end the coroutine that awaits, without a word.
             raise RuntimeError(f"the step raised StopIteration({stop.value!r})") from stop
@@ -348,7 +350,7 @@ async def _in_thread(call: _Call, args: tuple[Any, ...], kwargs: dict[str, Any],
         is_given_up = True
         future.add_done_callback(lambda done: _tell_late(call, done, started_at))
         raise
-    return await value if asyncio.iscoroutine(value) else value
+    return await within(variables, value) if asyncio.iscoroutine(value) else value
 
 
 def _tell_late(call: _Call, done: asyncio.Future[Any], started_at: int) -> None:
@@ -391,8 +393,9 @@ async def _tries_again(call: _Call, error: Exception, failures: int, trace: str 
     if call.key is not None:
         told[KEY] = call.key
     attempt.out.record(call.entry("step.retrying", encode(told | call.given(failures))))
+    paused_us, event = attempt.state.paused_us, attempt.seen + 1
     await _on_retry(call, retry, error, failures)
-    await _delay(call, until)
+    await _delay(call, until, paused_us, event)
     return True
 
 
@@ -401,17 +404,12 @@ async def _on_retry(call: _Call, retry: Retry, error: Exception, failures: int) 
         await call.attempt.worker.call_back(call.attempt.key, "on_retry", retry.on_retry, error, failures)
 
 
-async def _delay(call: _Call, until: int) -> None:
+async def _delay(call: _Call, until: int, paused_us: int, event: int) -> None:
     attempt = call.attempt
-    if until <= attempt.worker.clock.now():
+    if call.branch.race is None and until + attempt.state.paused_us - paused_us <= attempt.worker.clock.now():
         return
     wait = Wait(loop=attempt.loop)
-
-    def over() -> None:
-        attempt.activate()
-        attempt.resolve(wait)
-
-    attempt.timers.call_at(wait, until, over)
+    attempt.agenda.add_timer(until, paused_us, event, call.branch, wait)
     await attempt.outcome(call.branch, call.position, wait)
 
 

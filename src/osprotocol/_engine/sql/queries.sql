@@ -329,7 +329,9 @@ SELECT {requests} FROM requests WHERE topic = ? AND status = 'open' ORDER BY key
 INSERT INTO messages (sent_as, topic, value, by, at, event) VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (sent_as) DO NOTHING RETURNING key;
 
 -- name: next_message
-SELECT key, value, by FROM messages WHERE topic = ?1 AND event >= ?2 AND event < ?3
+SELECT key, value, by, at, (
+  SELECT j.number FROM journal j WHERE j.run = ?4 AND j.number > ?5 AND j.id <= messages.event ORDER BY j.number DESC LIMIT 1
+) FROM messages WHERE topic = ?1 AND event >= ?2 AND event < ?3
 AND key NOT IN (SELECT message FROM taken WHERE run = ?4) ORDER BY key LIMIT 1;
 
 -- name: first_event
