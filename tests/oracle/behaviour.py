@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import dataclasses
 import io
+import zlib
 from array import array
 from collections import defaultdict, deque
 from collections.abc import (
@@ -32,6 +33,7 @@ from pydantic import BaseModel, ValidationError
 from tests.oracle.specimens import CONNECTION, LOCK, Plain, Slotted
 
 _SEQUENCES = (MutableSequence, tuple, KeysView, ValuesView, ItemsView)
+_LONGEST = 20_000
 _SPOILED = "spoiled"
 
 
@@ -40,6 +42,11 @@ def describe(value: Any) -> str:
 
     It reads iterators and streams to their end.
     """
+    text = _describe(value)
+    return text if len(text) <= _LONGEST else f"{text[:80]}... with checksum {zlib.crc32(ascii(text).encode())}"
+
+
+def _describe(value: Any) -> str:
     name = type(value).__name__.partition("[")[0]
     if value is CONNECTION or value is LOCK:
         return f"the {name}"

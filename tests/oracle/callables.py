@@ -18,7 +18,9 @@ class Form:
         function: its name.
         is_object: it belongs to an instance of a class that the engine cannot know.
         takes_options: `@step` can decorate it.
+        is_marked: `@step` has to decorate it.
         defaults: parameters of the function after the ones of the call.
+        shown: the name that the engine gives to a callable that has neither a name nor a return type.
     """
 
     around: str
@@ -28,7 +30,9 @@ class Form:
     function: str = "{name}"
     is_object: bool = False
     takes_options: bool = True
+    is_marked: bool = False
     defaults: str = ""
+    shown: str = ""
 
     def define(
         self, name: str, decorator: str, parameters: str, returns: str, body: list[str], *, is_async: bool
@@ -46,6 +50,13 @@ _PLAIN = "class {name}_owner:\n    def __init__(self, held):\n        self.held 
 _DATACLASS = "@dataclass\nclass {name}_owner:\n    held: Any\n\n{function}"
 _MODEL = "class {name}_owner(BaseModel):\n    held: Any\n\n{function}"
 _FACTORY = "def make_{name}(held):\n{function}\n    return {name}"
+_DECORATOR = """\
+def with_{name}(held):
+    @wraps({name})
+    def wrapper(*args, **kwargs):
+        return {name}(held, *args, **kwargs)
+    return wrapper"""
+_LAMBDA = "def make_{name}(held):\n    return lambda value, at='': {name}(held, value, at)"
 _METHOD = "{name}_owner(held={held}).{name}"
 
 FUNCTION = Form("{function}", "{name}", held="None")
@@ -62,5 +73,10 @@ FORMS = {
     "callable dataclass": Form(
         _DATACLASS.replace("_owner", ""), "{name}({held})", "self, ", "self.held", "__call__", takes_options=False
     ),
+    "method with options": Form(
+        _DATACLASS, _METHOD + ".with_options(timeout=60)", "self, ", "self.held", is_marked=True
+    ),
+    "decorated function": Form("{function}\n\n" + _DECORATOR, "with_{name}({held})", "held, ", takes_options=False),
+    "lambda": Form("{function}\n\n" + _LAMBDA, "make_{name}({held})", "held, ", takes_options=False, shown="<lambda>"),
     "default argument": Form(_FACTORY, "make_{name}({held})", held="own", defaults=", own=held"),
 }

@@ -112,9 +112,10 @@ class CallWriter:
             self.program.lossy.append(kind.loses)
         return kind
 
-    def form(self, *, with_options: bool = False) -> tuple[Form, Kind]:
+    def form(self, *, with_options: bool = False, typed: bool = False) -> tuple[Form, Kind]:
         """A form of callable, and the kind of what it holds."""
-        form = self.pick([FUNCTION, *(one for one in FORMS.values() if one.takes_options or not with_options)])
+        forms = [one for one in FORMS.values() if (one.takes_options or not with_options) and not (typed and one.shown)]
+        form = self.pick([FUNCTION, FUNCTION, *forms])
         return form, NOTHING if form is FUNCTION else self.draw(_REUSABLE)
 
     def define(
@@ -145,10 +146,11 @@ class CallWriter:
             effect: further arguments of the effect.
             varies: the retry may call it with other values.
         """
-        shape, held = form or self.form(with_options=bool(options))
+        shape, held = form or self.form(with_options=bool(options), typed=returns[1] != "entry")
         body = [*before, f"entry = effect({name!r}, at, HELD, value{effect})", "change(value)", *after]
         body += ["change(TENANT)"] * self.chance(12) + [f"return {returns[1]}"]
-        decorator = f"@step({options})" if options else "@step" * (shape.takes_options and self.chance(2))
+        is_marked = shape.is_marked or (shape.takes_options and self.chance(2))
+        decorator = f"@step({options})" if options else "@step" * is_marked
         is_async = not self.chance(3)
         self.definitions.append(
             shape.define(name, decorator, "value, at: Label = ''", returns[0], body, is_async=is_async)
@@ -156,9 +158,9 @@ class CallWriter:
         is_unknown = shape.is_object or held.is_object or argument.is_object
         differs = varies or scope.is_shifted or held.is_changing or argument.is_changing
         if scope.is_behind and (argument.is_iterator or (is_unknown and differs)):
-            self.program.doubtful.append(name)
+            self.program.doubtful.append(shape.shown or name)
         return Step(name, shape, held)
 
     def call(self, step: Step, argument: str) -> str:
         """An expression that calls a step."""
-        return f"ctx.step({step.callable(self.pick(step.held.variants))}, {argument}, at=at)"
+        return f"ctx.step({step.callable(self.pick(step.held.variants))}, {self.pick(('', 'value='))}{argument}, at=at)"

@@ -56,7 +56,8 @@ class History:
         waits: how often all runs waited under the last worker.
         due: the answers that will come, each with its time.
         expected: the names of all answers that the code has waited for.
-        failed: the runs that failed during the outage, once it is over.
+        failed: the runs that the outage has ended.
+        is_retried: the outage is over, and runs have been retried.
         endings: one for each caller, once the case is over.
     """
 
@@ -69,6 +70,7 @@ class History:
     due: dict[str, tuple[int, Answer]] = field(default_factory=dict)
     expected: list[str] = field(default_factory=list)
     failed: list[str] = field(default_factory=list)
+    is_retried: bool = False
     warnings: list[str] = field(default_factory=list)
     endings: list[Ending] = field(default_factory=list)
 
@@ -79,8 +81,15 @@ Work = Callable[[Case, str, History], History]
 def work(case: Case, database: str, history: History) -> History:
     """Import the program and work on its runs, until they are over or the next stop of the case."""
     shift = _Shift(case, database, history)
-    names = {"step": step, "workflow": workflow, "Context": Context}
-    world = World(shift.record, shift.expect, lambda: current_step().attempt, lambda: not history.failed, True, names)
+    world = World(
+        record=shift.record,
+        expect=shift.expect,
+        attempt=lambda: current_step().attempt,
+        is_down=lambda: not history.is_retried,
+        recover=shift.recover,
+        isolates=True,
+        names={"step": step, "workflow": workflow, "Context": Context},
+    )
     with (
         mock.patch.dict(known_workflows(), clear=True),
         _warnings(history),
@@ -117,12 +126,18 @@ class _Shift:
 
     def record(self, entry: str) -> None:
         history = self._history
-        history.ledger.append(Effect(entry, current_step().idempotency_key, history.workers, bool(history.failed)))
+        history.ledger.append(Effect(entry, current_step().idempotency_key, history.workers, history.is_retried))
 
     def expect(self, name: str, answer: Answer) -> None:
         if answer.after is not None and name not in self._history.expected:
             self._history.expected.append(name)
             self._history.due[name] = self._clock.now() + answer.after * _US_PER_S, answer
+
+    def recover(self) -> None:
+        """End the outage. What the code waits for in the retry is answered again."""
+        history = self._history
+        if not history.is_retried:
+            history.is_retried, history.expected = True, list(history.due)
 
     async def work(self, module: Any) -> None:
         history, stop, self._module = self._history, self._stop, module
@@ -156,11 +171,11 @@ class _Shift:
             if await self._deliver(worker):
                 continue
             if all([(await run.refresh()).status.is_final for run in runs]):
-                if not history.failed:
+                if not history.is_retried:
                     history.failed = [run.id for run in runs if "outage" in (await _ending(worker, run)).text]
-                    history.expected = [name for name in history.expected if name in history.due]
                 if not any(run.id in history.failed for run in runs):
                     break
+                self.recover()
                 runs = [await run.retry() if run.id in history.failed else run for run in runs]
                 continue
             history.waits += 1

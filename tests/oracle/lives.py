@@ -66,6 +66,12 @@ class Process(Life):
 
     async def die(self) -> None:
         """Also waits for the threads of its steps, which a real kill would have ended."""
+        self.is_dead = True
+        if self.engine is not None:
+            self.engine.worker.accepts = False
+            for attempt in list(self.engine.worker.attempts.values()):
+                attempt.fence()
+            await asyncio.sleep(0)  # a branch that is cancelled before it has begun would warn of its coroutine
         await super().die()
         if self.engine is not None and self.engine.worker._executor is not None:
             self.engine.worker._executor.shutdown()

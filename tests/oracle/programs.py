@@ -53,7 +53,10 @@ def programs(draw: Callable[[st.SearchStrategy[Any]], Any], focus: Focus) -> Pro
         first = [*_chapter(writer, outage), f"await ctx.continue_with(at, {writer.pick(given.variants)}, 2)"]
         body = ["if chapter == 1:", *indented(first), *body]
     body = ["seen, errors = [describe(given)], []", *body, f"return {writer.pick(returned.variants)}"]
-    writer.workflow("main", f", given: {given.annotation}, chapter: int = 1", returned.annotation, body)
+    options = "(retry=1)" * (outage != "none" and not writer.rejects and writer.chance(3))
+    if options:
+        body = ["if ctx.attempt > 1:", "    recover()", *body]
+    writer.workflow("main", f", given: {given.annotation}, chapter: int = 1", returned.annotation, body, options)
     head = _POSTPONED if writer.chance(4) else "Label = str"
     source = "\n\n".join([head, _REPORT, *writer.definitions]) + "\n"
     return replace(writer.program, source=source, given=writer.pick(given.variants))

@@ -14,7 +14,7 @@ import selectors
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
-from functools import partial, wraps
+from functools import partial
 from types import SimpleNamespace
 from typing import Any, NoReturn
 
@@ -75,8 +75,9 @@ def _call(program: Program, name: str, *, is_down: bool) -> tuple[str | None, li
         expect=context.expect,
         attempt=_attempt.get,
         is_down=lambda: is_down,
+        recover=lambda: None,
         isolates=False,
-        names={"step": _step, "workflow": _Workflow, "Context": PlainContext},
+        names={"step": _decorator(_Step), "workflow": _decorator(_Workflow), "Context": PlainContext},
     )
 
     async def call(module: Any) -> str | None:
@@ -119,22 +120,34 @@ class _VirtualLoop(asyncio.SelectorEventLoop):
         return []
 
 
-def _step(function: Any = None, /, *, retry: int = 0, **options: Any) -> Any:
-    """`@step`: of all options, only the retries change what plain Python does."""
-    if function is None:
-        return partial(_step, retry=retry)
+def _decorator(kind: type) -> Callable[..., Any]:
+    """`@step` or `@workflow`. Of all options, only the retries of a step change what a call does."""
 
-    @wraps(function)
-    async def tries(*args: Any, **kwargs: Any) -> Any:
+    def decorate(function: Any = None, /, *, retry: int = 0, **options: Any) -> Any:
+        return partial(kind, retry=retry) if function is None else kind(function, retry)
+
+    return decorate
+
+
+@dataclass
+class _Step:
+    function: Callable[..., Any]
+    retry: int
+
+    def __get__(self, instance: Any, owner: type) -> _Step:
+        return _Step(self.function.__get__(instance, owner), self.retry)
+
+    def with_options(self, **options: Any) -> _Step:
+        return self
+
+    async def __call__(self, *args: Any, **kwargs: Any) -> Any:
         for number in itertools.count(1):
             _attempt.set(number)
             try:
-                return await _awaited(function(*args, **kwargs))
+                return await _awaited(self.function(*args, **kwargs))
             except Exception:
-                if number > retry:
+                if number > self.retry:
                     raise
-
-    return tries
 
 
 async def _awaited(result: Any) -> Any:
@@ -144,6 +157,7 @@ async def _awaited(result: Any) -> Any:
 @dataclass
 class _Workflow:
     function: Callable[..., Awaitable[Any]]
+    retry: int
 
 
 class _NextChapter(BaseException):
@@ -152,6 +166,8 @@ class _NextChapter(BaseException):
 
 class PlainContext:
     """The operations of `osprotocol.Context` as ordinary calls."""
+
+    attempt = 1
 
     def __init__(self) -> None:
         self._answers: dict[str, tuple[float, Any]] = {}

@@ -91,7 +91,7 @@ class Oracle:
             raise Departure(f"{case}\n\n{found}")
         self.reached.update(ending.status for ending in history.endings)
         self.reached.update(cases=1, effects=len(history.ledger), kills=len(history.killed))
-        self.reached.update(retries=len(history.failed))
+        self.reached.update(retries=history.is_retried)
         self.reached["late workers"] += any(stop.downtime for stop in case.stops) and history.workers > 1
         return history
 

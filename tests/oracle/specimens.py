@@ -16,7 +16,7 @@ from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import Enum, Flag, IntEnum, StrEnum
 from fractions import Fraction
-from functools import partial
+from functools import partial, wraps
 from ipaddress import IPv4Address, IPv6Network
 from pathlib import Path, PurePosixPath
 from types import MappingProxyType, SimpleNamespace

@@ -100,7 +100,7 @@ class StatementWriter(CallWriter):
 
     def flaky(self, scope: Scope) -> Lines:
         """A step whose first try fails, after it has changed its argument."""
-        kind, name = self.argument(scope), self.name("step")
+        kind, name = self.argument(scope, iterators=not self._is_retried), self.name("step")
         after = ["if attempt() == 1:", "    raise TimeoutError('busy')"]
         step = self.define(name, scope, kind, options="retry=2", after=after, effect=", flaky=True")
         if kind.is_iterator:
@@ -195,10 +195,10 @@ class StatementWriter(CallWriter):
         lines = _caught([f"await {call}"]) if way == "fail" else self._keep(scope, returned, call)
         return [f"{variable} = {self.pick(given.variants)}", *lines, f"seen.append(describe({variable}))"]
 
-    def workflow(self, name: str, parameters: str, returns: str, body: Lines) -> None:
+    def workflow(self, name: str, parameters: str, returns: str, body: Lines, options: str = "") -> None:
         """Define a workflow."""
         head = f"async def {name}(ctx: Context, at: str{parameters}) -> {returns}:"
-        self.definitions.append("\n".join(["@workflow", head, *indented(body)]))
+        self.definitions.append("\n".join([f"@workflow{options}", head, *indented(body)]))
 
     def report(self) -> str:
         return "await ctx.step(report, at, seen)"
@@ -264,14 +264,10 @@ class StatementWriter(CallWriter):
         form, held = self.form()
         argument = self.argument(replace(scope, variables=[]), iterators=False)
         varied = argument if held is NOTHING or self.chance(3) else held
-        values = self.some(varied.variants, 2, 4)
-        step = self.define(
-            self.name("step"),
-            scope,
-            argument,
-            form=(form, held),
-            effect=f", down=[{', '.join(self.some(values, 1, 2))}]",
-        )
+        values = self.draw(st.permutations(varied.variants))[:3]
+        down = [values[0] if self.chance(2) else self.pick(values), *self.some(values, 0, 1)]
+        values += self.some(values, 0, 1)
+        step = self.define(self.name("step"), scope, argument, form=(form, held), effect=f", down=[{', '.join(down)}]")
         return self._each(step, argument, varied is argument, f"[{', '.join(values)}]", collects=True)
 
     def provisional(self, scope: Scope) -> Lines:

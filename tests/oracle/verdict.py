@@ -50,8 +50,8 @@ def difference(program: Program, expected: Expected, history: History) -> str | 
         return None
     if missing := wanted - done:
         return f"an effect is missing: {next(iter(missing))[:_SHOWN]}"
-    if bool(history.failed) != expected.is_retried:
-        return f"the outage made {'a' if history.failed else 'no'} run fail"
+    if history.is_retried != expected.is_retried:
+        return f"the outage made {'a' if history.is_retried else 'no'} run fail"
     return next(filter(None, (_disorder(chain, calls, kept) for chain in expected.chains)), None)
 
 
@@ -62,7 +62,7 @@ def _is_allowed(program: Program, ending: Ending, history: History) -> bool:
         return [name for name in steps if re.search(rf"(?<!\w){name}(?!\w)", ending.text)]
 
     if ending.status == "attention":
-        return bool(history.failed and named(program.doubtful))
+        return history.is_retried and bool(named(program.doubtful))
     if ending.status == "failed" and named(program.spent) and "iterator" in ending.text:
         return True
     if ending.status == "stuck" or not _REJECTION.search(ending.text):

@@ -45,7 +45,8 @@ class World:
         record: notes an effect.
         expect: notes that the answer of that name will come.
         attempt: the number of the running step's try.
-        is_down: whether the outage lasts. It ends when the failed run is retried.
+        is_down: whether the outage lasts.
+        recover: ends it. The code of a workflow that retries by itself calls this; else the person who retries does.
         isolates: whether what a step or a child changes stays there. This is where an engine departs from plain Python,
             so in the reference they change nothing.
     """
@@ -54,6 +55,7 @@ class World:
     expect: Callable[[str, Answer], None]
     attempt: Callable[[], int]
     is_down: Callable[[], bool]
+    recover: Callable[[], None]
     isolates: bool
     names: dict[str, Any] = field(default_factory=dict)
 
@@ -97,7 +99,7 @@ class World:
         module = ModuleType(_MODULE)
         vars(module).update({name: one for name, one in vars(specimens).items() if not name.startswith("__")})
         vars(module).update(self.names, TENANT=TENANT, describe=describe, boom=boom, outage=outage)
-        vars(module).update(attempt=self.attempt, InputExpiredError=InputExpiredError)
+        vars(module).update(attempt=self.attempt, recover=self.recover, InputExpiredError=InputExpiredError)
         vars(module).update(effect=self.effect, change=self.change, message=self.message, question=self.question)
         sys.modules[_MODULE] = module
         try:
