@@ -48,7 +48,7 @@ class Form:
 
 _PLAIN = "class {name}_owner:\n    def __init__(self, held):\n        self.held = held\n\n{function}"
 _DATACLASS = "@dataclass\nclass {name}_owner:\n    held: Any\n\n{function}"
-_MODEL = "class {name}_owner(BaseModel):\n    held: Any\n\n{function}"
+_MODEL = "class {name}_owner(BaseModel, ignored_types=(Callable,)):\n    held: Any\n\n{function}"
 _FACTORY = "def make_{name}(held):\n{function}\n    return {name}"
 _DECORATOR = """\
 def with_{name}(held):
