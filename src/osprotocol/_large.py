@@ -1,7 +1,7 @@
 """Large values in records: the text that stands for one, whose JSON is kept elsewhere by the digest of its bytes.
 
 That text is JSON too: the digest, the size and a preview, so that SQL can read it. It begins with a space, and so does
-the object in it. JSON that we write never has a space outside of a string, and nothing that a user gives can make one:
+the object in it. JSON that we write never has a space before a value, and nothing that a user gives can make one:
 a value that looks like the text of a large one is stored without the space.
 
 Some records hold more than the value, for example how a child run ended. Then the value is their last field.
@@ -14,7 +14,8 @@ from typing import Any, Final
 
 from pydantic_core import from_json
 
-from osprotocol._json import digest, encode
+from osprotocol._json import decode, digest, encode
+from osprotocol._values.annex import annex_of
 
 LARGE_BYTES: Final = 65_536
 """JSON that is longer is kept once, however many records hold it."""
@@ -91,6 +92,11 @@ def with_last(head: str, value: str) -> str:
 def last_of(text: str) -> str:
     """The text that stands for the large value in a record that `with_last` made."""
     return text[text.index(_MARK) : -1]
+
+
+def value_in(text: str, name: str) -> str | bytes:
+    """JSON of the value in a record that `with_last` made, with its annex; a large one has to be at hand."""
+    return text.data if isinstance(text, Large) else encode(decode(text)[name]) + annex_of(text[:-1])
 
 
 def opened(text: str) -> str | bytes:

@@ -13,7 +13,11 @@ from typing_extensions import TypedDict
 from osprotocol._bytes import with_any_bytes
 from osprotocol._json import digest, encode
 from osprotocol._redaction import branches
-from osprotocol._values.codec import EXACT, Codec
+from osprotocol._values.annex import Annexed, annex_of, notes_in, without_annex
+from osprotocol._values.codec import EXACT, Codec, Report
+from osprotocol._values.kinds import kind_of
+from osprotocol._values.losses import warn_of_losses
+from osprotocol._values.roundtrip import Loss, is_same
 from osprotocol.errors import InvalidValueError
 
 _NAMED = "named:"
@@ -35,21 +39,29 @@ class Parameters:
         types: annotation of each parameter, by its name, in order.
         defaults: of those that have one.
         positional: how many of the first can only be given by position.
+
+    Attributes:
+        strict: whether every loss of a part of an argument is an error.
     """
 
     def __init__(self, owner: str, types: Mapping[str, Any], defaults: Mapping[str, Any], positional: int = 0) -> None:
         self._what = f"input of workflow {owner!r}"
         self._names = tuple(types)
         self._defaults = defaults
-        self._is_remote = False
+        self._is_remote = self.strict = False
         self._positional = self._names[:positional]
         # A renamed parameter must never turn into its default: unknown fields are refused.
         kinds = {name: with_any_bytes(kind) for name, kind in types.items()}
         kinds |= {name: _optional(kinds[name], default) for name, default in defaults.items()}
         fields: Any = cast(Any, TypedDict)(owner, kinds)
-        fields.__pydantic_config__ = ConfigDict(extra="forbid", validate_by_name=True, validate_by_alias=True)
+        fields.__pydantic_config__ = ConfigDict(
+            extra="forbid", validate_by_name=True, validate_by_alias=True, arbitrary_types_allowed=True
+        )
         self._codec: Codec[dict[str, Any]] = Codec(
-            fields, self._what, is_exact=all(kind in EXACT for kind in types.values())
+            fields,
+            self._what,
+            is_exact=all(kind in EXACT for kind in types.values()),
+            undeclared=[name for name, kind in types.items() if kind is Any],
         )
 
     @classmethod
@@ -68,11 +80,13 @@ class Parameters:
             return None
         return {name: value for name, value in self._codec.schema().items() if name != "title"}
 
-    def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
+    def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any], report: Report | None = None) -> bytes:
         """JSON of the arguments of a call, with the defaults of those that are left out.
 
+        What is lost of them is told to `report`; without one, it is a Python warning or an error.
+
         Raises:
-            InvalidValueError: they do not fit.
+            InvalidValueError: they do not fit, or would lose an excluded field.
         """
         if len(args) > len(self._names):
             takes = "no arguments" if not self._names else f"only {', '.join(self._names)}"
@@ -83,7 +97,10 @@ class Parameters:
         twice = given.keys() & kwargs.keys()
         if twice:
             raise InvalidValueError(self._what, tuple((f"$.{name}", "is given twice") for name in sorted(twice)))
-        return self._codec.dump({**self._defaults, **given, **kwargs})[0]
+        return self._codec.dump({**self._defaults, **given, **kwargs}, report or self._warn)[0]
+
+    def _warn(self, what: str, losses: list[Loss]) -> None:
+        warn_of_losses(what, losses, is_input=True, strict=self.strict)
 
     def read(self, value: Any) -> Arguments:
         """The arguments of the call that a program or a person outside means by a JSON value.
@@ -141,12 +158,13 @@ class Parameters:
         return True
 
     def dump_given(self, value: Any) -> bytes:
-        """JSON of the arguments that `read` gives.
+        """JSON of the arguments that `read` gives. A value with an annex is what a client's `dump` wrote.
 
         Raises:
             InvalidValueError: the value does not fit.
         """
-        return self.dump(*self.read(value))
+        value, annex = value if isinstance(value, Annexed) else (value, "")
+        return self.dump(*(self.load(encode(value) + annex) if annex else self.read(value)))
 
     def load(self, data: str | bytes, digest: str = _NAMED) -> Arguments:
         """The arguments of the call, from what was stored with its `digest_of_input`.
@@ -158,14 +176,20 @@ class Parameters:
             return self._arguments(self._codec.load(data))
         return self._arguments(self._load_bare(data if isinstance(data, str) else data.decode()))
 
-    def is_same(self, stored: str | bytes, digest: str, data: bytes) -> bool:
-        """Whether a stored input is the same as that of a new call, as today's types read both.
+    def is_same(self, stored: str | bytes, digest: str, data: bytes, *, exactly: bool = False) -> bool:
+        """Whether a stored input is equal to that of a new call, as today's types read both.
+
+        With `exactly`, their annexes must say the same too, if the stored one has one: earlier releases wrote none.
 
         Raises:
             InvalidValueError: the stored one does not fit them.
         """
-        known = self.dump(*self.load(stored, digest))
-        return known == data or self._codec.load(known) == self._codec.load(data)
+        known = self.dump(*self.load(stored, digest), lambda what, losses: None)
+        if known == data or (not annex_of(stored) and without_annex(known) == without_annex(data)):
+            return True
+        if exactly and annex_of(stored) and notes_in(known) != notes_in(data):
+            return False
+        return is_same(self._codec.load(known), self._codec.load(data))
 
     def _load_bare(self, data: str) -> dict[str, Any]:
         """Version 0.1 knew one parameter, and stored its value alone; null where there was none."""
@@ -185,6 +209,8 @@ class Parameters:
 
 def _optional(kind: Any, default: Any) -> Any:
     """The type of a field that may be left out, and says what it is then."""
+    if kind_of(default) == "iterator":
+        return NotRequired[kind]
     try:
         told = {"default": to_jsonable_python(default)}
     except PydanticSerializationError:

@@ -19,6 +19,8 @@ from typing import Any
 
 from pydantic_core import from_json, to_json
 
+OTHER_NAMES = "x-otherNames"
+"""In the JSON Schema of an object: further keys that are read as a property, each with the name of that property."""
 MASK = "[redacted]"
 
 # Texts come from anybody and are long: a pattern that repeats begins at one place of a word only, so that trying it
@@ -171,6 +173,13 @@ def is_declared(schema: Mapping[str, Any], root: Mapping[str, Any]) -> bool:
     return any(one.get("format") == "password" or one.get("writeOnly") is True for one in branches(schema, root))
 
 
+def property_of(schema: Mapping[str, Any], key: Any) -> Any:
+    """The property that a key of an object stands for: itself, unless it is one of its `OTHER_NAMES`."""
+    others = schema.get(OTHER_NAMES)
+    name = others.get(key) if isinstance(others, Mapping) else None
+    return name if isinstance(name, str) else key
+
+
 def _inside(schema: Any, place: object, root: Mapping[str, Any]) -> Any:
     """What a schema says of a property, by its name, or of an item, by its index; None when that is nothing."""
     found = []
@@ -179,7 +188,8 @@ def _inside(schema: Any, place: object, root: Mapping[str, Any]) -> Any:
         if isinstance(place, int):
             first, others = one.get("prefixItems"), one.get("items")
             named = dict(enumerate(first)) if isinstance(first, list) else None
-        inner = named[place] if isinstance(named, Mapping) and place in named else others
+        name = property_of(one, place)
+        inner = named[name] if isinstance(named, Mapping) and name in named else others
         if isinstance(inner, Mapping):
             found.append(inner)
     return {"anyOf": found} if found else None

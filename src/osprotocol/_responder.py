@@ -6,14 +6,11 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Any, TypeVar
 
-from pydantic import BaseModel
-
 from osprotocol import _compat, _limits
 from osprotocol._ids import check_name
-from osprotocol._json import encode, plain
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.asking import payload_text
-from osprotocol._values.codec import codec
+from osprotocol._values.given import given_text
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import find_problem
 from osprotocol.engine import Engine, Message, Update
@@ -55,8 +52,8 @@ def message_of(name: str, value: Any, key: str, id: str | None, by: str | None) 
         InvalidNameError: its name is empty, too long or not printable. InvalidValueError: the value has no JSON form.
         LimitExceededError: it is too large.
     """
-    data, _ = codec(Any, f"message {name!r}").dump(plain(value) if isinstance(value, BaseModel) else value)
-    return Message(check_name(name, "message name"), data.decode(), str(key), id, by)
+    text = given_text(value, f"message {name!r}", "VALUE_BYTES", by_name=True)
+    return Message(check_name(name, "message name"), text, str(key), id, by)
 
 
 class Responder:
@@ -103,16 +100,16 @@ class Responder:
         value: Any = None,
     ) -> Request:
         """One person's yes or no; see `Execution.approve`."""
-        person, text = self._engine.person if by is None else by, payload_text(value, "value of approve")
+        person, text = self._engine.person if by is None else by, payload_text(value, "value of approve", is_read=True)
         vote = c.Vote(person, approved, request_id, check_text(reason, "reason"), seen, channel, text)
         return await self._send(vote)
 
     async def respond(self, value: Any, request_id: str | None, by: str | None, seen: str | None) -> Request:
         """An answer to an input or attention; see `Execution.respond`."""
         try:
-            text = encode(value)
-        except (ValueError, TypeError) as error:
-            raise InvalidAnswerError(self._run_id, request_id or "", (("$", f"has no JSON form: {error}"),)) from None
+            text = given_text(value, "answer", "VALUE_BYTES")
+        except InvalidValueError as error:
+            raise InvalidAnswerError(self._run_id, request_id or "", error.problems) from None
         parse(text, "answer")
         person = self._engine.person if by is None else by
         return await self._send(c.Respond(person, text, request_id, seen))

@@ -32,6 +32,8 @@ class Run(Generic[R_co]):
         self.options = workflow.run_options
         if kwargs or len(args) != len(workflow.parameters._names):
             self.options, args, kwargs = _compat.start_arguments(workflow, args, kwargs)
+        if not workflow.output.is_checked:
+            workflow.output.check()  # not after the run has had its effects
         self._data = workflow.parameters.dump(args, kwargs)
         self._engine = engine
         self._execution: Execution[R_co] | None = None

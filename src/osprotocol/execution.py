@@ -19,11 +19,10 @@ from contextlib import contextmanager
 from datetime import timedelta
 from typing import Any, Generic, Literal, TypeVar, cast, overload
 
-from pydantic import TypeAdapter, ValidationError
+from pydantic import TypeAdapter
 
 from osprotocol import _compat, _limits
 from osprotocol._attending import Attending
-from osprotocol._bytes import with_any_bytes
 from osprotocol._json import decode, encode
 from osprotocol._large import found_in, opened
 from osprotocol._lifecycle import commands as c
@@ -39,7 +38,7 @@ from osprotocol._lifecycle.edits import Editable
 from osprotocol._options import approval_config
 from osprotocol._outcome import error_of
 from osprotocol._responder import Responder, check_text, execute, message_of
-from osprotocol._values.problems import problems_of
+from osprotocol._values.codec import Codec, codec
 from osprotocol.engine import Engine, Update
 from osprotocol.errors import (
     CancelVetoedError,
@@ -276,7 +275,7 @@ class Execution(Generic[R_co]):
             data = opened(value)
             if data is value and (found := found_in(value)) is not None:
                 data = await self._read(found[0])
-            output: R_co = self._workflow.output.load(data) if self._workflow is not None else decode(data)
+            output: R_co = (codec(Any, "result") if self._workflow is None else self._workflow.output).load(data)
             return output
         raise error_of(self.snapshot)
 
@@ -597,7 +596,7 @@ class Execution(Generic[R_co]):
             InvalidTransitionError: the run has ended.
         """
         check_prompt(message, "message of wait_for_approval")
-        shown = payload_text(payload, "payload of wait_for_approval")
+        shown = payload_text(payload, "payload of wait_for_approval", is_read=edit is not None)
         decides = approval_config(
             config,
             "wait_for_approval",
@@ -614,11 +613,13 @@ class Execution(Generic[R_co]):
         editable, asked = None if edit is None else Editable(edit, shown), message
         while True:
             command = approval_request(0, None, None, asked, decides, shown, on_reject, editable)
-            approval = approval_of(await self._decided(command))
+            closed = await self._decided(command)
+            approval = approval_of(closed)
             if editable is None or not approval.approved:
                 return approval
             try:
-                return approval.model_copy(update={"value": editable.load(encode(approval.value))})
+                value = editable.load(encode(approval.value) + closed._annex)
+                return approval.model_copy(update={"value": value})
             except InvalidValueError as error:
                 # Someone changed it who had only the schema: ask again, and say why.
                 problems = "; ".join(f"{path}: {problem}" for path, problem in error.problems)
@@ -639,20 +640,22 @@ class Execution(Generic[R_co]):
             InvalidTransitionError: the run has ended.
         """
         check_prompt(prompt, "prompt of wait_for_input")
-        adapter: TypeAdapter[Any] = type if isinstance(type, TypeAdapter) else TypeAdapter(with_any_bytes(type))
+        answers: Codec[Any] = Codec(type, f"answer to {prompt!r}")
         milliseconds = span_ms(timeout, "wait_for_input.timeout", least=1)
-        command = input_request(0, None, None, prompt, adapter, milliseconds)
+        command = input_request(0, None, None, prompt, answers, milliseconds)
         while True:
             closed = await self._decided(command)
             if closed.status == "expired":
                 raise InputExpiredError(self.id, prompt, milliseconds)
-            answer = encode(closed.answer) if closed.large is None else await self._read(closed.large.digest)
+            answer = (
+                encode(closed.answer) + closed._annex if closed.large is None else await self._read(closed.large.digest)
+            )
             try:
-                return adapter.validate_json(answer)
-            except ValidationError as error:
+                return answers.load(answer)
+            except InvalidValueError as error:
                 # Someone answered who had only the schema: ask again, and say why.
-                problems = "; ".join(f"{path}: {message}" for path, message in problems_of(error))
-                command = input_request(0, None, None, f"{prompt} ({problems})", adapter, milliseconds)
+                problems = "; ".join(f"{path}: {message}" for path, message in error.problems)
+                command = input_request(0, None, None, f"{prompt} ({problems})", answers, milliseconds)
 
     async def _decided(self, command: c.OpenRequest) -> Request:
         with self._listening() as queue:

@@ -344,6 +344,7 @@ class Workflow(Generic[P, R]):
                     self.name, f"a workflow cannot have {one}, because its arguments are stored by name"
                 )
         self.parameters = _parameters(self.name, others, hints)
+        self.parameters.strict = self.strict
         self.output = _codec(hints.get("return", Any), f"result of workflow {self.name!r}")
 
     @property

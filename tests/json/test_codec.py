@@ -184,9 +184,9 @@ def test_a_value_that_comes_back_as_another_type_is_refused(annotation: Any, val
     assert said in problem(annotation, value)[1]
 
 
-def test_what_can_be_read_only_once_is_refused() -> None:
-    """The code would find it empty."""
-    assert "use a list" in problem(Iterable[int], [1, 2])[1]
+def test_a_list_that_is_declared_as_an_iterable_stays_a_list() -> None:
+    """The code may read it twice."""
+    assert dumped(Iterable[int], [1, 2]) == [1, 2]
 
 
 # ------------------------------------------------------------------------------------------ size and depth

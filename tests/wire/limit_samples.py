@@ -15,6 +15,7 @@ BEYOND: Final[dict[str, type[e.OSProtocolError] | str]] = {
     "ID_CHARACTERS": e.InvalidNameError,
     "IDEMPOTENCY_KEY_CHARACTERS": e.InvalidOptionError,
     "VALUE_BYTES": e.LimitExceededError,
+    "ITERATOR_BYTES": e.LimitExceededError,
     "PAYLOAD_BYTES": e.LimitExceededError,
     "TEXT_CHARACTERS": e.LimitExceededError,
     "ERROR_CHARACTERS": _CUT,

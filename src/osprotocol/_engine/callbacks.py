@@ -14,6 +14,7 @@ from osprotocol._json import decode
 from osprotocol._large import at_hand, found_in, is_away, opened
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._outcome import failed_error
+from osprotocol._values.codec import codec
 from osprotocol.errors import InvalidOptionError, OSProtocolError
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo
@@ -131,7 +132,7 @@ def _calls(
     if event.status is RunStatus.COMPLETED and options.on_complete is not None:
         workflow = known_workflows().get(state.workflow)
         data = opened(event.value or "null")
-        value = workflow.output.load(data) if workflow is not None else decode(data)
+        value = (codec(Any, "result") if workflow is None else workflow.output).load(data)
         yield "on_complete", options.on_complete, (value,)
     if event.status is RunStatus.FAILED and options.on_failed is not None:
         yield "on_failed", options.on_failed, (failed_error(state.id, state.attempt, ErrorInfo(**decode(event.value))),)

@@ -42,6 +42,7 @@ class RunLogs:
         self._listen = listen
         self._waiting: list[LogRow] = []
         self._written: dict[int, tuple[int, int]] = {}
+        self._warned: dict[tuple[str, str], None] = {}
         self._scheduled = False
 
     @property
@@ -89,6 +90,28 @@ class RunLogs:
         if not self._scheduled:
             self._scheduled = True
             asyncio.get_running_loop().call_later(_ROUND_S, self.flush)
+
+    def warn_once(self, run: int, run_id: str, attempt: int, message: str) -> None:
+        """Add a warning, unless this process or another one has added it before."""
+        if (run_id, message) in self._warned:
+            return
+        self._warned[run_id, message] = None
+        if len(self._warned) > _RUNS_COUNTED:
+            self._warned.pop(next(iter(self._warned)))
+        row = LogRow(run, self._clock.now(), "warning", message, attempt, None, None)
+
+        def write(transaction: Transaction) -> bool:
+            is_new = not transaction.rows("log_with_message", run, message)
+            if is_new:
+                transaction.log(row)
+            return is_new
+
+        def written(operation: Operation) -> None:
+            if operation.error is None and operation.result:
+                self._listen([row])
+
+        with suppress(EngineClosedError):
+            self._writer.put(FunctionOperation(write, written))
 
     def is_half_full(self, run: int) -> bool:
         """Whether the log of a run, as far as it is counted here, has more than half of what it may have."""

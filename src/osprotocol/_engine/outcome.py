@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from osprotocol import _limits
@@ -18,6 +19,7 @@ from osprotocol._runtime.attempt import Attempt
 from osprotocol._runtime.branches import causes_of
 from osprotocol._runtime.commits import Operation
 from osprotocol._runtime.failures import error_info, is_terminal, summary_of, text_of, traceback_of
+from osprotocol._runtime.losses import report_losses
 from osprotocol._runtime.mismatch import unasked
 from osprotocol._runtime.replay import read_journal
 from osprotocol._runtime.signals import ChapterEnded, Unwind
@@ -44,7 +46,7 @@ def end_with_result(worker: Worker, attempt: Attempt, result: Any) -> None:
     if _ended_too_early(attempt, "it returned"):
         return
     try:
-        data = attempt.workflow.output.dump(result)[0]
+        data = attempt.workflow.output.dump(result, partial(report_losses, attempt))[0]
     except OSProtocolError as unfit:
         worker.spawn(end_with_error(worker, attempt, unfit))
         return

@@ -13,7 +13,9 @@ from pydantic_core import from_json
 from osprotocol._extras import require_extra
 from osprotocol._http.address import Address, Token
 from osprotocol._http.problems import error_of
+from osprotocol._http.updates import ANNEX
 from osprotocol._ids import Ids
+from osprotocol._values.annex import annex_of, annexes_in
 from osprotocol._version import __version__
 from osprotocol.errors import (
     EngineClosedError,
@@ -209,6 +211,10 @@ class Calls:
             content = from_json(response.content) if kind in (_JSON, _PROBLEM) else None
         except ValueError:
             raise EngineError(where, "the response is not valid JSON") from None
+        if isinstance(content, dict) and (
+            annex := annex_of(response.content) or annexes_in(response.content, "result")[0]
+        ):
+            content[ANNEX] = annex
         if kind == _PROBLEM:
             error = error_of(content, where)
             if isinstance(error, EngineClosedError):  # the server's client, not ours: it is about to stop

@@ -19,7 +19,7 @@ from osprotocol._http.calls import Calls
 from osprotocol._http.logs import RecentLogs
 from osprotocol._http.parts import parts_of
 from osprotocol._http.stream import Stream
-from osprotocol._http.updates import ReceivedUpdate, as_promised, load
+from osprotocol._http.updates import ANNEX, ReceivedUpdate, as_promised, load
 from osprotocol._http.watches import Watches
 from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
@@ -275,7 +275,10 @@ class HttpEngine:
 
     @_asking
     async def find_request(self, request_id: str) -> Request:
-        return load(Request, await self.calls.get(bodies.request_path(request_id)))
+        found = await self.calls.get(bodies.request_path(request_id))
+        request = load(Request, found)
+        request._annex = found.get(ANNEX, "")
+        return request
 
     def recent_logs(self, run_id: str) -> list[str]:
         """What is known at once; that it was wanted brings what came since, for the next time."""

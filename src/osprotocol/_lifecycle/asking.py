@@ -5,16 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from pydantic import TypeAdapter
-from pydantic_core import PydanticSerializationError, to_json
-
 from osprotocol import _limits
 from osprotocol._json import encode
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, shown_digest
 from osprotocol._lifecycle.seats import GROUP, check_quorum, identity, is_group
+from osprotocol._values.codec import Codec
+from osprotocol._values.given import given_text
 from osprotocol._values.problems import find_problem
-from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError
+from osprotocol.errors import InvalidOptionError, LimitExceededError
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.request import Approval, Request
 
@@ -49,25 +48,13 @@ def check_config(config: ApprovalConfig, starters: Sequence[str] = ()) -> None:
         raise InvalidOptionError("ApprovalConfig.escalate_ms", problem)
 
 
-def payload_text(payload: Any, what: str) -> str | None:
-    """JSON of what is shown to people.
+def payload_text(payload: Any, what: str, *, is_read: bool = False) -> str | None:
+    """JSON of what is shown to people; with its annex if code will read it back.
 
     Raises:
         InvalidValueError: it has no JSON form. LimitExceededError: it is too large.
     """
-    if payload is None:
-        return None
-    problem = find_problem(payload)
-    data = b""
-    try:
-        data = to_json(payload)
-    except (PydanticSerializationError, ValueError) as error:
-        problem = problem or ("$", f"has no JSON form: {str(error).splitlines()[0]}")
-    if problem is not None:
-        raise InvalidValueError(what, (problem,))
-    if len(data) > _limits.PAYLOAD_BYTES:
-        raise LimitExceededError(what, len(data), "PAYLOAD_BYTES", _limits.PAYLOAD_BYTES)
-    return data.decode()
+    return None if payload is None else given_text(payload, what, "PAYLOAD_BYTES", is_read=is_read)
 
 
 def check_prompt(prompt: str, what: str) -> str:
@@ -126,10 +113,10 @@ def rules_of(config: ApprovalConfig) -> tuple[dict[str, Any], ...]:
 
 
 def input_request(
-    key: int, epoch: int | None, position: str | None, prompt: str, adapter: TypeAdapter[Any], timeout_ms: int | None
+    key: int, epoch: int | None, position: str | None, prompt: str, answer: Codec[Any], timeout_ms: int | None
 ) -> c.OpenRequest:
     """The command that asks for an input."""
-    schema = encode(adapter.json_schema())
+    schema = encode(answer.schema())
     return c.OpenRequest(
         epoch=epoch,
         key=key,
@@ -154,11 +141,11 @@ def message_request(
     position: str | None,
     name: str,
     topic: str,
-    adapter: TypeAdapter[Any],
+    answer: Codec[Any],
     timeout_ms: int | None,
 ) -> c.OpenRequest:
     """The command that waits for a message."""
-    asked = input_request(key, epoch, position, name, adapter, timeout_ms)
+    asked = input_request(key, epoch, position, name, answer, timeout_ms)
     return asked._replace(kind="message", topic=topic)
 
 

@@ -45,6 +45,11 @@ class Editable:
             raise InvalidOptionError(_EDIT, f"is not a JSON Schema: {problem[0]} {problem[1]}")
         self.load(payload)
 
+    @property
+    def compared_schema(self) -> dict[str, Any]:
+        """The schema as the journal has its digest."""
+        return self.schema if self._codec.annotation is Any else self._codec.schema(with_names=False)
+
     def load(self, payload: str) -> Any:
         """A payload as the type.
 

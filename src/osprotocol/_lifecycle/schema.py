@@ -13,6 +13,8 @@ from typing import Any
 
 from pydantic_core import SchemaError, SchemaValidator, ValidationError, core_schema
 
+from osprotocol._redaction import property_of
+
 _TYPES: dict[str, Callable[[Any], bool]] = {
     "string": lambda value: isinstance(value, str),
     "integer": lambda value: (
@@ -212,13 +214,14 @@ def _fields(
     value: dict[str, Any], schema: dict[str, Any], root: _Root, path: str, depth: int
 ) -> Iterator[tuple[str, str]]:
     known = _dict(schema.get("properties"))
+    given = {property_of(schema, key) for key in value}
     for name in _list(schema.get("required")):
-        if isinstance(name, str) and name not in value:
+        if isinstance(name, str) and name not in given:
             yield f"{path}.{name}", "is required"
     others = schema.get("additionalProperties", True)
     for name, child in value.items():
-        if name in known:
-            yield from _problems(child, known[name], root, f"{path}.{name}", depth + 1)
+        if (declared := property_of(schema, name)) in known:
+            yield from _problems(child, known[declared], root, f"{path}.{name}", depth + 1)
         elif others is False:
             yield f"{path}.{name}", "is not a known field"
         else:

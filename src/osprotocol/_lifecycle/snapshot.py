@@ -12,6 +12,7 @@ from osprotocol._lifecycle.edits import is_changed, payload_of
 from osprotocol._lifecycle.rules import escalates_at, parse_rules
 from osprotocol._lifecycle.spending import account_of, is_for_budget
 from osprotocol._lifecycle.state import TITLE, RequestState, RunState
+from osprotocol._values.annex import annex_of
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.failures import Reason, reason_of
 from osprotocol.protocol.large import preview
@@ -175,7 +176,7 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
     """The request as it looks from outside."""
     answer, large = preview(state.answer)
     rules = parse_rules(state.rules)
-    return Request(
+    request = Request(
         id=state.id,
         run_id=run_id,
         workflow=workflow,
@@ -207,3 +208,6 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
         message=state.message,
         gate=state.position is None and state.kind != "attention" and not is_for_budget(state),
     )
+    if request.gate:
+        request._annex = annex_of(state.answer or state.payload)
+    return request

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from osprotocol._json import decode
 from osprotocol._lifecycle import commands as c
+from osprotocol._runtime.losses import report_losses
 from osprotocol._runtime.mismatch import Asked, check_recorded
 from osprotocol._runtime.signals import ChapterEnded
 
@@ -14,6 +15,7 @@ if TYPE_CHECKING:
     from osprotocol._runtime.attempt import Attempt
     from osprotocol._runtime.branches import Branch
     from osprotocol._runtime.replay import Recorded
+    from osprotocol._values.roundtrip import Loss
 
 _NAME = "continue_with"
 
@@ -25,9 +27,12 @@ async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], k
         InvalidValueError: the arguments do not fit the workflow's parameters.
         ChapterEnded: else.
     """
-    data = attempt.workflow.parameters.dump(args, kwargs)
+    lost: list[tuple[str, list[Loss]]] = []
+    data = attempt.workflow.parameters.dump(args, kwargs, lambda what, losses: lost.append((what, losses)))
     position = branch.next_position()
     if check_recorded(attempt, position, Asked("value", _NAME)) is None:
+        for what, losses in lost:  # not of what an earlier release has accepted
+            report_losses(attempt, what, losses, is_input=True)
         # A cancel that came first is told here. The record keeps a replay from waiting for one that came later.
         await attempt.pass_boundary(branch, durable=False)
         attempt.out.record(c.Entry("value.recorded", position, _NAME))

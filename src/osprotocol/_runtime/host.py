@@ -104,6 +104,9 @@ class Host(Protocol):
     ) -> None:
         """Add a line to the run's log."""
 
+    def warn_once(self, attempt: Attempt, message: str) -> None:
+        """Add a warning to the run's log, unless the log has it."""
+
     def report_progress(self, attempt: Attempt, current: int, total: int, message: str | None) -> None:
         """Store how far the run is."""
 

@@ -26,6 +26,7 @@ from osprotocol._runtime.driver import Wait
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
 from osprotocol._runtime.interruption import is_ending, leave_to_next
 from osprotocol._runtime.large import fetched_event
+from osprotocol._runtime.losses import report_losses
 from osprotocol._runtime.mismatch import Asked, check_recorded, load
 from osprotocol._runtime.offers import take_offered
 from osprotocol._runtime.replay import KEY, Recorded
@@ -42,12 +43,14 @@ from osprotocol.errors import (
     StepFailedError,
     StepTimedOutError,
     TerminalError,
+    WorkflowDefinitionError,
 )
 from osprotocol.protocol.retry import Retry, RetryLater
 from osprotocol.workflow import StepDefinition, running, step_definition
 
 _US_PER_MS = 1_000
 _NOT_BEGUN = object()
+_NEVER_RETRIED = (TerminalError, InvalidValueError, WorkflowDefinitionError, Withdrawn)
 _PLAIN = str | int | float | bool | None
 
 
@@ -275,6 +278,8 @@ def _end_cancelled(call: _Call, outcome: c.Entry) -> None:
 async def _try(call: _Call, number: int, started_at: int) -> tuple[bytes, Any]:
     """Call the function once."""
     attempt, branch, definition = call.attempt, call.branch, call.definition
+    if not definition.result.is_checked:
+        definition.result.check()  # a type that cannot be stored fails before the effect
     args, kwargs = copies(call.args, call.kwargs)
     current = RunningStep(attempt, call.name, call.position, call.key, number, started_at, call.title)
     timeout, task = definition.options.timeout, branch.task
@@ -299,7 +304,7 @@ async def _try(call: _Call, number: int, started_at: int) -> tuple[bytes, Any]:
             value = await _in_thread(call, variables, args, kwargs, started_at)
         if branch.is_withdrawn and not attempt.cancel_delivered:
             raise Withdrawn  # the step has caught its cancellation
-        return definition.result.dump(value)
+        return definition.result.dump(value, partial(report_losses, attempt))
     except (SystemExit, KeyboardInterrupt) as error:
         raise RuntimeError(f"the step raised {type(error).__name__}: {error}") from error
     except asyncio.CancelledError as error:
@@ -379,7 +384,7 @@ async def _tries_again(call: _Call, error: Exception, failures: int, trace: str 
         (call.name, call.position),
         {"traceback": trace} if trace else {},
     )
-    if retry is None or failures > retry.attempts or isinstance(error, TerminalError | InvalidValueError | Withdrawn):
+    if retry is None or failures > retry.attempts or isinstance(error, _NEVER_RETRIED):
         return False
     if isinstance(error, RetryLater):
         delay = error.after_ms * _US_PER_MS

@@ -1,85 +1,142 @@
 """Values to JSON and back: the only doors through which user data enters and leaves the store.
 
-A value that does not come back equal is refused with the path of the offending part: nothing is stored that
-replay would hand out differently.
+Each value is read back before it is stored. What its JSON does not say goes into the annex. What is lost all the same
+is reported, and a value that would change is rejected with the path of the offending part.
 """
 
 from __future__ import annotations
 
 import math
-import re
-from collections.abc import Callable, Iterator
+from collections import Counter, OrderedDict, defaultdict, deque
+from collections.abc import Callable, Collection
 from copy import deepcopy
-from functools import lru_cache
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from functools import lru_cache, partial
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeAlias, TypeVar
 
-from pydantic import PydanticSchemaGenerationError, TypeAdapter, ValidationError
-from pydantic.errors import PydanticUserError
+from pydantic import ValidationError
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
 from osprotocol import _limits
-from osprotocol._bytes import with_any_bytes
-from osprotocol._values.kinds import parts_of
-from osprotocol._values.problems import find_problem, problems_of
+from osprotocol._values import scalars
+from osprotocol._values.annex import LAST, Notes, annex_for, notes_in
+from osprotocol._values.forms import Forms, to_data
+from osprotocol._values.iterators import Allowance, Drained, Restored, is_lazy
+from osprotocol._values.kinds import kind_of, parts_of
+from osprotocol._values.nodes import UnsupportedTypeError, allowance
+from osprotocol._values.notes import restore
+from osprotocol._values.problems import TOO_DEEP, find_problem, path_to, problems_of
+from osprotocol._values.replacing import replace_parts, with_plain_times
+from osprotocol._values.roundtrip import Loss, RoundTrip
+from osprotocol._values.schemas import json_schema
+from osprotocol._values.survey import PLAIN, SCALARS, classes_in, is_too_deep
 from osprotocol.errors import InvalidValueError, LimitExceededError, WorkflowDefinitionError
 
 if TYPE_CHECKING:
     from osprotocol.codec import StepCodec
 
 T = TypeVar("T")
+Report: TypeAlias = Callable[[str, list[Loss]], None]
+"""Is told what is lost of a value, with the name of that value. It may raise to reject the value."""
+
 EXACT = (str, int, bool, type(None))
-_BRACKETS = re.compile(rb'"(?:[^"\\]|\\.)*"|([\[{])|([\]}])')
+_UNDECLARED: Final[frozenset[type]] = frozenset(
+    (list, tuple, deque, dict, OrderedDict, Counter, defaultdict, SimpleNamespace)
+)
+"""The containers that need no declared type."""
+WRITE_ERRORS: Final = (PydanticSerializationError, ValueError, TypeError, RecursionError)
+
+
+class _Way(NamedTuple):
+    """How a value is written and read."""
+
+    is_exact: bool = False
+    by_alias: bool | None = None
+    exclude_unset: bool = False
+
+
+_USUAL: Final = _Way()
+_WAYS: Final = (
+    _USUAL,
+    _Way(is_exact=True),
+    _Way(by_alias=True),  # for a validator that looks at the raw keys
+    _Way(exclude_unset=True),  # for a default that is not valid, or a validator that looks at what is set
+)
+"""In the order in which they are tried. The last two change the shape of the JSON."""
+
+
+class _Stored(NamedTuple):
+    """A value's JSON with its annex, what is read from that, and what `RoundTrip` has found."""
+
+    data: bytes
+    back: Any
+    losses: list[Loss]
+    changes: list[Loss]
 
 
 class Codec(Generic[T]):
     """Validates, stores and restores the values of one type.
 
     Args:
-        annotation: the type; ``Any`` means plain JSON values only.
+        annotation: the type; ``Any`` means JSON's own values, arrays and frames only.
         what: how errors name the value, for example "result of step 'load'".
         is_exact: whatever fits the type comes back the same from JSON, as a text does. It need not be tried.
+        undeclared: the fields of the type that have no declared type themselves.
+
+    Attributes:
+        is_checked: whether `check` has nothing left to do.
     """
 
-    __slots__ = ("_adapter", "_check", "_is_exact", "_read", "_schema", "_write", "annotation", "what")
+    __slots__ = ("_forms", "_is_exact", "_schemas", "_undeclared", "annotation", "is_checked", "what")
 
-    def __init__(self, annotation: Any, what: str, *, is_exact: bool = False) -> None:
-        self.annotation = annotation
+    def __init__(self, annotation: Any, what: str, *, is_exact: bool = False, undeclared: Collection[str] = ()) -> None:
+        self.annotation, self.what = annotation, what
+        self.is_checked = annotation is Any
         self._is_exact = is_exact or annotation in EXACT or annotation is bytes
-        self.what = what
-        self._schema: dict[str, Any] | None = None
-        self._adapter: TypeAdapter[T] | None = None
-        if isinstance(annotation, TypeAdapter):
-            self._adapter = annotation
-        # Replaced by the compiled functions of the type with its first use, which is when it has to exist.
-        self._check: Callable[[Any], T] = lambda value: self._compiled()._check(value)
-        self._read: Callable[[bytes | str], T] = lambda data: self._compiled()._read(data)
-        self._write: Callable[[Any], bytes] = lambda value: self._compiled()._write(value)
+        self._undeclared = [()] if annotation is Any else [(name,) for name in undeclared]
+        self._schemas: dict[bool, dict[str, Any]] = {}
+        self._forms: Forms | None = None
 
-    def _compiled(self) -> Codec[T]:
-        adapter = self.adapter
-        self._check = adapter.validator.validate_python
-        self._read = adapter.validator.validate_json
-        self._write = adapter.serializer.to_json
-        return self
+    def prepare(self) -> Forms:
+        """Compile the type. That happens with its first use, when all names in it have to exist.
+
+        Raises:
+            WorkflowDefinitionError: its values cannot be stored.
+        """
+        if self._forms is None:
+            try:
+                self._forms = Forms(self.annotation)
+            except UnsupportedTypeError as error:
+                raise self._unsupported(str(error)) from None
+        return self._forms
+
+    def check(self) -> None:
+        """Find out before there is a value whether it could be stored.
+
+        Raises:
+            WorkflowDefinitionError: it could not.
+        """
+        if self.annotation is not Any and (obstacle := self.prepare().obstacle) is not None:
+            raise self._unsupported(obstacle)
+        self.is_checked = True
+
+    def _unsupported(self, why: str) -> WorkflowDefinitionError:
+        advice = f"use a dataclass or a pydantic model of plain data, {self._or_codec}"
+        return WorkflowDefinitionError(self.what, f"its type is not supported: {why}; {advice}")
 
     @property
-    def adapter(self) -> TypeAdapter[T]:
-        if self._adapter is None:
-            try:
-                self._adapter = TypeAdapter(with_any_bytes(self.annotation))
-            except (PydanticSchemaGenerationError, PydanticUserError, NameError) as error:
-                raise WorkflowDefinitionError(
-                    self.what, f"its type is not supported: {str(error).splitlines()[0]}"
-                ) from None
-        return self._adapter
+    def _or_codec(self) -> str:
+        if self.what.startswith("result of step"):
+            return "or pass a StepCodec to @step(codec=...)"
+        return "because only the result of a step can have its own codec="
 
-    def schema(self) -> dict[str, Any]:
-        """The JSON Schema of the type."""
+    def schema(self, *, with_names: bool = True) -> dict[str, Any]:
+        """The JSON Schema of the type; without names, as pydantic makes it, and as journals have its digest."""
         if self.annotation is Any:
             return {}
-        if self._schema is None:  # a server needs those of all workflows for each run that it starts
-            self._schema = self.adapter.json_schema()
-        return deepcopy(self._schema)
+        if with_names not in self._schemas:  # a server needs those of all workflows for each run that it starts
+            self._schemas[with_names] = json_schema(self.prepare().schema, with_names=with_names)
+        return deepcopy(self._schemas[with_names])
 
     def validate(self, value: Any) -> T:
         """The value as the type, from Python data.
@@ -90,7 +147,7 @@ class Codec(Generic[T]):
         if self.annotation is Any:
             return value  # type: ignore[no-any-return]
         try:
-            return self._check(value)
+            return (self._forms or self.prepare()).usual.validate_python(value)  # type: ignore[no-any-return]
         except ValidationError as error:
             raise InvalidValueError(self.what, problems_of(error)) from None
 
@@ -100,64 +157,159 @@ class Codec(Generic[T]):
         Raises:
             InvalidValueError: the data does not fit the type.
         """
+        notes = self._restoring(notes_in, data) if data[-1:] in LAST else None
         if self.annotation is Any:
             try:
-                return from_json(data)  # type: ignore[no-any-return]
+                value = from_json(data)
             except ValueError as error:
                 raise InvalidValueError(self.what, (("$", f"is not JSON: {error}"),)) from None
-        try:
-            return self._read(data)
-        except ValidationError as error:
-            raise InvalidValueError(self.what, problems_of(error)) from None
+        else:
+            forms = self._forms or self.prepare()
+            try:
+                value = (forms.exact if notes and "exact" in notes else forms.usual).validate_json(data)
+            except ValidationError as error:
+                raise InvalidValueError(self.what, problems_of(error)) from None
+        return self._restoring(restore, value, notes) if notes else value  # type: ignore[no-any-return]
 
-    def dump(self, value: Any) -> tuple[bytes, T]:
-        """JSON of the value, and the value as it will come back from that JSON.
+    def _restoring(self, function: Callable[..., Any], *arguments: Any) -> Any:
+        try:
+            return function(*arguments)
+        except (ValueError, TypeError, LookupError, AttributeError, ArithmeticError, ImportError, OSError) as error:
+            raise InvalidValueError(self.what, (("$", f"cannot be restored: {error}"),)) from None
+
+    def dump(self, value: Any, report: Report | None = None) -> tuple[bytes, T]:
+        """JSON of the value with its annex, and the value as it will come back from that.
 
         Raises:
             InvalidValueError: it does not fit the type, or does not survive (NaN, secrets, keys that are not text).
             LimitExceededError: the JSON is larger than VALUE_BYTES.
+            WorkflowDefinitionError: no value of the type can be stored.
         """
-        plain = type(value) in EXACT
+        if self._is_exact or (self.annotation is Any and type(value) in EXACT):
+            back = value if self.annotation is Any else self.validate(value)
+            return self._write(back), back
+        classes = {type(value)} if type(value) in SCALARS else classes_in(value)
         if self.annotation is Any:
-            if not plain:
-                _check_plain(value, self.what)
-            data, back = self._encode(value, to_json), value
-            if not plain:
-                back = from_json(data)
-        else:
+            if not classes <= PLAIN:
+                self._check_undeclared(value, "$", 0)
+        elif classes <= PLAIN or not any(map(is_lazy, classes)):
             value = self.validate(value)
-            data = self._encode(value, self._write)
-            back = value if self._is_exact else self._reload(value, data)
-            if not plain and _is_too_deep(data):
-                raise InvalidValueError(self.what, (("$", f"is nested deeper than JSON_DEPTH = {_limits.JSON_DEPTH}"),))
+        else:
+            value = self._validate_lazy(value)
+        data, back, losses, changes = self._round_trip(value, classes)
         if len(data) > _limits.VALUE_BYTES:
             raise LimitExceededError(self.what, len(data), "VALUE_BYTES", _limits.VALUE_BYTES)
+        if (losses or changes) and report is not None:
+            report(self.what, losses + changes)
         return data, back
 
-    def _encode(self, value: Any, encode: Callable[[Any], bytes]) -> bytes:
+    def _write(self, value: Any, way: _Way = _USUAL) -> bytes:
         try:
-            return encode(value)
-        except (PydanticSerializationError, UnicodeEncodeError, ValueError, RecursionError) as error:
-            problem = find_problem(value) or ("$", f"has no JSON form: {str(error).splitlines()[0]}")
-            raise InvalidValueError(self.what, (problem,)) from None
+            if self._forms is None or self.annotation is Any:
+                data = to_json(value, fallback=to_data, inf_nan_mode="null")
+            else:
+                serializer = self._forms.exact_serializer if way.is_exact else self._forms.serializer
+                data = serializer.to_json(
+                    value, by_alias=way.by_alias, exclude_unset=way.exclude_unset, fallback=to_data, warnings=False
+                )
+        except WRITE_ERRORS as error:
+            raise unwritable(self.what, value, error) from None
+        if len(data) > _limits.VALUE_BYTES:
+            raise LimitExceededError(self.what, len(data), "VALUE_BYTES", _limits.VALUE_BYTES)
+        return data
 
-    def _reload(self, value: T, data: bytes) -> T:
-        if isinstance(value, Iterator):
-            raise InvalidValueError(self.what, (("$", "can be read only once; use a list"),))
+    def _round_trip(self, value: Any, classes: set[type]) -> _Stored:
+        """Store a valid value in the first way that brings it back. `classes` are those before it was validated."""
+        outcomes: list[_Stored | InvalidValueError] = []
+        for way in _WAYS[: 1 if self.annotation is Any else None]:
+            try:
+                stored = self._try(value, classes, way)
+            except InvalidValueError as error:
+                outcomes.append(error)
+                continue
+            if not (stored.changes and way is _USUAL and self._forms and self._forms.needs_exact):
+                return stored
+            outcomes.append(stored)
+        if isinstance(outcomes[0], InvalidValueError):
+            raise outcomes[0]
+        return outcomes[0]
+
+    def _try(self, value: Any, classes: set[type], way: _Way) -> _Stored:
+        is_plain, forms = classes <= PLAIN, None if self.annotation is Any else self._forms
+        data = self._write(value if is_plain else with_plain_times(value, classes, self.what), way)
+        if len(data) > 2 * _limits.JSON_DEPTH and is_too_deep(data):
+            raise InvalidValueError(self.what, (find_problem(value) or ("$", TOO_DEEP),))
         try:
-            back = self._read(data)
-            if back == value:
-                return back
-            problem = find_problem(value) or _find_other_type(value, back)
-            if problem is None and self._write(back) == data:
-                return back
-            problem = problem or ("$", "changes when it is stored as JSON")
-        except (ValidationError, PydanticSerializationError) as error:
-            problem = find_problem(value) or (
-                "$",
-                f"cannot be read back from JSON: {str(error).splitlines()[-1].strip()}",
+            back = (
+                from_json(data) if forms is None else (forms.exact if way.is_exact else forms.usual).validate_json(data)
             )
-        raise InvalidValueError(self.what, (problem,)) from None
+        except (ValueError, TypeError, LookupError) as error:  # validators that expect other keys raise these
+            raise InvalidValueError(self.what, (self._unreadable(value, error),)) from None
+        if is_plain and (forms is None or type(value) in SCALARS or classes_in(value) <= PLAIN) and value == back:
+            return _Stored(data, back, [], [])
+        if is_plain and forms is None:
+            self._check_undeclared(value, "$", 0)
+        trip = RoundTrip(forms.excluded if forms else (), self._undeclared)
+        notes: Notes = self._restoring(trip.compare, value, back)
+        if trip.changes and not trip.problems and self._write(back, way) != data:
+            trip.problems.append((trip.changes[0].path, "changes when it is stored as JSON"))
+        if trip.problems:
+            raise InvalidValueError(self.what, (trip.problems[0],))
+        annex = annex_for(notes | {"exact": True} if way.is_exact else notes).encode()
+        return _Stored(data + annex, self._restoring(restore, back, notes), trip.losses, trip.changes)
+
+    def _unreadable(self, value: Any, error: Exception) -> tuple[str, str]:
+        path, why = problems_of(error)[0] if isinstance(error, ValidationError) else ("$", repr(error))
+        if any(path.endswith(f".{name}") for _, name in (self._forms.excluded if self._forms else ())):
+            return path, "is excluded from JSON, but is required; remove exclude from it, or give it a default"
+        if "NaTType" in map(scalars.name_of, classes_in(value)):
+            why += "; NaT is stored as null, so declare it as 'datetime | None'"
+        return find_problem(value) or (path, f"cannot be read back from JSON: {why}")
+
+    def _validate_lazy(self, value: Any) -> Any:
+        """A value that has iterators, as the type. They are read only where it asks for a collection."""
+        within = Allowance(self.what, "VALUE_BYTES")
+        token = allowance.set(within)
+        try:
+            value = self.prepare().lazy.validate_python(value)
+        except ValidationError as error:
+            raise InvalidValueError(self.what, problems_of(error)) from None
+        finally:
+            allowance.reset(token)
+        return replace_parts(value, is_lazy, partial(self._left_lazy, within), self.what, self.prepare().excluded)
+
+    def _left_lazy(self, within: Allowance, lazy: Any, path: str) -> Any:
+        """What is written for something that validation has not read. Writing it would read any iterator."""
+        cls = type(lazy)
+        if cls is Restored or cls.__name__ == "ValidatorIterator":  # the `Iterable` field of a model
+            try:
+                return Drained(within.drain(lazy))
+            except ValidationError as error:
+                raise InvalidValueError(self.what, ((path, problems_of(error)[0][1]),)) from None
+        is_written_by_user = self.prepare().has_serializers and cls.__module__ not in ("builtins", "itertools")
+        if kind_of(lazy) == "iterator" and not is_written_by_user:
+            raise InvalidValueError(self.what, ((path, "can be read only once; use a list, or declare it as one"),))
+        return lazy
+
+    def _check_undeclared(self, value: Any, path: str, depth: int) -> None:
+        """Reject what could not come back without a declared type, before anything reads it."""
+        cls, problem = type(value), None
+        if cls in EXACT or scalars.name_of(cls) is not None or kind_of(value) == "array":
+            return
+        if depth > _limits.JSON_DEPTH:
+            problem = TOO_DEEP
+        elif isinstance(value, float):
+            problem = None if math.isfinite(value) else f"{value} is not a JSON number"
+        elif cls in _UNDECLARED:
+            for key, part in parts_of(value):
+                if isinstance(value, dict) and not isinstance(key, str):
+                    raise InvalidValueError(self.what, ((path, f"key {key!r} is not text"),))
+                self._check_undeclared(part, path_to(path, key), depth + 1)
+        elif not isinstance(value, str | int):
+            problem = f"a {cls.__name__} value cannot be stored without a declared type; annotate the function"
+            problem += f", {self._or_codec}" if self.what.startswith("result of step") else ""
+        if problem is not None:
+            raise InvalidValueError(self.what, ((path, problem),))
 
 
 class OwnCodec(Codec[T]):
@@ -172,7 +324,7 @@ class OwnCodec(Codec[T]):
     def load(self, data: bytes | str) -> T:
         return self._own.load(super().load(data))
 
-    def dump(self, value: Any) -> tuple[bytes, T]:
+    def dump(self, value: Any, report: Report | None = None) -> tuple[bytes, T]:
         data, back = super().dump(self._own.dump(value))
         return data, self._own.load(back)
 
@@ -183,60 +335,26 @@ def codec(annotation: Any, what: str) -> Codec[Any]:
     return Codec(annotation, what)
 
 
-def _find_other_type(value: Any, back: Any, path: str = "$") -> tuple[str, str] | None:
-    """The first part of a value that comes back from JSON as something of another type, as (path, message)."""
-    if isinstance(value, list | tuple) and isinstance(back, list | tuple):
-        children = [
-            (f"{path}[{index}]", one, other) for index, (one, other) in enumerate(zip(value, back, strict=False))
-        ]
-    elif type(value) is type(back) or (isinstance(value, dict) and isinstance(back, dict)):
-        others = dict(parts_of(back))
-        children = [(f"{path}.{name}", one, others.get(name)) for name, one in parts_of(value)]
-    elif value == back:
-        return None
-    else:
-        return path, f"{type(value).__name__} would come back as {type(back).__name__}; declare its type"
-    found = (_find_other_type(one, other, inner) for inner, one, other in children)
-    return next((problem for problem in found if problem is not None), None)
+def unwritable(what: str, value: Any, error: Exception) -> Exception:
+    """The error for a value that pydantic could not write."""
+    cause: BaseException | None = error
+    while cause is not None and not isinstance(cause, LimitExceededError):
+        cause = cause.__cause__
+    if cause is not None:
+        return LimitExceededError(what, cause.size, cause.limit_name, cause.limit)
+    why = str(error).splitlines()[0].removeprefix("Error serializing to JSON: ").removeprefix("ValueError: ")
+    problem = find_problem(value) or _find_unknown(value, "$") or ("$", f"has no JSON form: {why}")
+    return InvalidValueError(what, (problem,))
 
 
-def _is_too_deep(data: bytes) -> bool:
-    """Whether JSON text is nested deeper than JSON_DEPTH; almost always told by counting its brackets."""
-    if data.count(b"[") + data.count(b"{") <= _limits.JSON_DEPTH:
-        return False
-    depth = 0
-    for found in _BRACKETS.finditer(data):
-        if found.lastindex is not None:
-            depth += 1 if found.lastindex == 1 else -1
-            if depth > _limits.JSON_DEPTH:
-                return True
-    return False
-
-
-def _check_plain(value: Any, what: str, path: str = "$", depth: int = 0) -> None:
-    kind = type(value)
-    if kind in EXACT:
-        return
-    if depth > _limits.JSON_DEPTH:
-        raise InvalidValueError(what, ((path, f"is nested deeper than JSON_DEPTH = {_limits.JSON_DEPTH}"),))
-    if isinstance(value, float):
-        if not math.isfinite(value):
-            raise InvalidValueError(what, ((path, f"{value} is not a JSON number"),))
-    elif kind is dict:
-        for key, child in value.items():
-            if type(key) is not str:
-                raise InvalidValueError(what, ((path, f"key {key!r} is not text"),))
-            _check_plain(child, what, f"{path}.{key}", depth + 1)
-    elif kind is list or kind is tuple:
-        for index, child in enumerate(value):
-            _check_plain(child, what, f"{path}[{index}]", depth + 1)
-    elif not isinstance(value, str | int):
-        raise InvalidValueError(
-            what,
-            (
-                (
-                    path,
-                    f"a {kind.__name__} value cannot be stored without a declared type; annotate the function",
-                ),
-            ),
-        )
+def _find_unknown(value: Any, path: str) -> tuple[str, str] | None:
+    """The first part of a value that has no JSON form, as (path, message)."""
+    if kind_of(value) in ("array", "object", "callable"):
+        try:
+            to_data(value)
+        except (ValueError, LimitExceededError) as error:
+            return path, str(error)
+    for key, part in parts_of(value):
+        if found := _find_unknown(part, path_to(path, key)):
+            return found
+    return None

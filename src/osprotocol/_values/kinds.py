@@ -128,3 +128,13 @@ def parts_of(value: Any) -> Iterator[tuple[Any, Any]]:
     """The parts of a container or record, each with its index, key or name. Other kinds have none."""
     parts = _PARTS.get(kind_of(value))
     return iter(()) if parts is None else parts(value)
+
+
+def set_field(record: Any, name: str, part: Any) -> None:
+    """Put a value in a field, also of a frozen record, without validation and without marking it as set."""
+    if not isinstance(record, BaseModel):
+        object.__setattr__(record, name, part)
+    elif name in (record.__pydantic_extra__ or ()):
+        record.__pydantic_extra__[name] = part  # type: ignore[index]
+    else:
+        record.__dict__[name] = part

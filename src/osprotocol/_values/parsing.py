@@ -8,7 +8,7 @@ from typing import Any
 from pydantic_core import from_json
 
 from osprotocol import _limits
-from osprotocol._values.problems import find_problem
+from osprotocol._values.problems import find_problem, path_to
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
 
@@ -53,7 +53,7 @@ def _path_to_repeated(value: Any, path: str) -> tuple[str, str] | None:
     known: set[str | int] = set()
     children = value if isinstance(value, _Pairs) else enumerate(value) if isinstance(value, list) else ()
     for name, child in children:
-        inner = f"{path}[{name}]" if isinstance(name, int) else f"{path}.{name}"
+        inner = path_to(path, name)
         if name in known:
             return inner, "appears twice"
         known.add(name)

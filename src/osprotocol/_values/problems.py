@@ -12,6 +12,8 @@ from osprotocol._values.kinds import parts_of
 
 Problems = tuple[tuple[str, str], ...]
 
+TOO_DEEP = f"is nested deeper than JSON_DEPTH = {_limits.JSON_DEPTH}"
+
 
 def problems_of(error: ValidationError) -> Problems:
     """Pydantic's complaints as (path, message) pairs."""
@@ -23,10 +25,15 @@ def path_of(location: tuple[int | str, ...]) -> str:
     return "$" + "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in location)
 
 
+def path_to(path: str, key: object) -> str:
+    """The path of a part, from that of what holds it."""
+    return f"{path}[{key}]" if isinstance(key, int) else f"{path}.{key}"
+
+
 def find_problem(value: Any, path: str = "$", depth: int = 0, *, any_bytes: bool = False) -> tuple[str, str] | None:
     """The first part of a value that JSON cannot carry, as (path, message). Encoded, it carries `any_bytes`."""
     if depth > _limits.JSON_DEPTH:
-        return path, f"is nested deeper than JSON_DEPTH = {_limits.JSON_DEPTH}"
+        return path, TOO_DEEP
     if isinstance(value, float) and not math.isfinite(value):
         return path, f"{value} is not a JSON number"
     if isinstance(value, str) and _has_surrogate(value):
@@ -41,8 +48,7 @@ def find_problem(value: Any, path: str = "$", depth: int = 0, *, any_bytes: bool
     if isinstance(value, BaseModel):
         any_bytes = value.model_config.get("ser_json_bytes", "utf8") != "utf8"
     for name, child in parts_of(value):
-        inner = f"{path}[{name}]" if isinstance(name, int) else f"{path}.{name}"
-        found = find_problem(child, inner, depth + 1, any_bytes=any_bytes)
+        found = find_problem(child, path_to(path, name), depth + 1, any_bytes=any_bytes)
         if found is not None:
             return found
     return None

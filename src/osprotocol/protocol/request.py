@@ -120,6 +120,8 @@ class Request(Wire):
     damaged: str | None = None
 
     _responder: Responder | None = PrivateAttr(default=None)
+    _annex: str = PrivateAttr(default="")
+    """Of the answer to a gate, or of its payload."""
 
     @property
     def seen(self) -> str:

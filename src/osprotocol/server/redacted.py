@@ -96,7 +96,10 @@ def clean_request(request: Request, *, fully: bool) -> Request:
         changed["digest"] = MASK  # by which a guess of what is blacked out could be proved
     if request.kind == "approval" and request.schema_ is not None:
         changed["schema_"] = None  # it may name parts of the payload, and only voters need it
-    return clean.model_copy(update=changed) if changed else clean
+    if changed:
+        clean = clean.model_copy(update=changed)
+        clean._annex = ""  # it may have keys that are blacked out
+    return clean
 
 
 def clean_schedule(schedule: ScheduleInfo, *, fully: bool) -> ScheduleInfo:

@@ -18,6 +18,7 @@ from starlette.responses import Response, StreamingResponse
 from osprotocol import _limits
 from osprotocol._json import decode
 from osprotocol._large import WHOLE_BYTES
+from osprotocol._values.annex import Annexed, annexes_in
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import problems_of
 from osprotocol.engine import Engine, Update
@@ -44,6 +45,8 @@ KEPT_BYTES = 65_536
 """Of an answer; a larger one is not kept, so that many of them do not fill the database."""
 _PLACES = {"runs": "runs", "retry": "runs", "fork": "runs", "requests": "requests"}
 """Where that is what the last word of a path makes."""
+_ANNEXED = frozenset(("input", "inputs", "value", "payload"))
+"""The fields of bodies that hold a user's value."""
 _LEGIBLE = range(0x20, 0x7F)
 
 _log = logging.getLogger("osprotocol.server")
@@ -137,11 +140,23 @@ def takes(model: type[B], *, optional: bool = False) -> Any:
             body = model.model_validate_json(raw or b"{}", strict=True)
         except ValidationError as error:
             raise InvalidValueError("body", problems_of(error)) from None
+        body = _with_annexes(body, raw)
         return Call(body, hashlib.sha256(raw).hexdigest(), f"{request.method} {request.url.path}", _key_of(request))
 
     read.body_model = model  # type: ignore[attr-defined]
     read.body_is_optional = optional  # type: ignore[attr-defined]
     return Depends(read)
+
+
+def _with_annexes(body: B, raw: bytes) -> B:
+    """A body whose values are `Annexed` where a Python client has sent an annex."""
+    for name in _ANNEXED.intersection(type(body).model_fields):
+        value, (annex, of_items) = getattr(body, name), annexes_in(raw, name)
+        if name == "inputs" and any(of_items):
+            return body.model_copy(update={name: tuple(map(Annexed, value, of_items))})
+        if name != "inputs" and annex and value is not None:
+            return body.model_copy(update={name: Annexed(value, annex)})
+    return body
 
 
 def _key_of(request: Request) -> str | None:

@@ -116,6 +116,9 @@ SELECT id, at, level, message, attempt, step, fields, position FROM logs WHERE r
 -- name: newest_logs
 SELECT id, at, level, message, attempt, step, fields, position FROM logs WHERE run = ? ORDER BY id DESC LIMIT ?;
 
+-- name: log_with_message
+SELECT id FROM logs WHERE run = ? AND message = ? LIMIT 1;
+
 -- name: count_logs
 SELECT count(*), coalesce(sum(length(message) + coalesce(length(fields), 0)), 0) FROM logs WHERE run = ?;
 

@@ -25,7 +25,7 @@ from osprotocol.protocol.http import ApproveBody, DelegateBody, GateBody, Respon
 from osprotocol.protocol.request import Request
 from osprotocol.server.access import Permission, Principal, allow, right_to_answer
 from osprotocol.server.openapi import FINDING, FINDING_REQUEST, POSTING, READING, answers
-from osprotocol.server.replies import Call, once, reply, reply_whole_items, takes
+from osprotocol.server.replies import Call, json_of, once, reply, reply_whole_items, takes
 from osprotocol.server.routes import api_router
 from osprotocol.server.serving import Here, ServingFor
 
@@ -82,7 +82,8 @@ async def list_inbox(
 @router.get("/requests/{request_id}", responses=answers(Request, *FINDING_REQUEST))
 async def get_request(request_id: str, here: Here, who: Reader) -> Response:
     """Get a request. The first characters of its id are enough if they are unique."""
-    return reply(await here.engine.whole(await here.engine.find_request(request_id)))
+    request = await here.engine.whole(await here.engine.find_request(request_id))
+    return reply(json_of(request) + request._annex.encode())
 
 
 # --------------------------------------------------------------------- answering
@@ -283,7 +284,7 @@ def _gate_command(body: GateBody) -> c.OpenRequest:
             raise e.InvalidOptionError("kind", "an approval takes a config, not timeoutMs")
         config = body.config or ApprovalConfig()
         check_config(config)
-        shown = payload_text(body.payload, "payload")
+        shown = payload_text(body.payload, "payload", is_read=True)
         editable = None if body.schema_ is None else Editable(body.schema_, shown)
         return approval_request(0, None, None, body.prompt, config, shown, body.on_reject, editable)
     if body.config is not None or body.payload is not None:

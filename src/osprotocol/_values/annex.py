@@ -1,0 +1,115 @@
+"""The annex of a stored value: notes on what its JSON does not say, written as whitespace after that JSON.
+
+Every reader of JSON ignores it, and it goes wherever the text goes. It is `_MARK`, followed by the bits of the notes'
+deflated JSON, with a space for 0 and a tab for 1. JSON cannot have a tab in a string, so no value looks like an annex.
+Stored values have this format, so it never changes. `notes.py` says what the notes mean.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import zlib
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from pydantic_core import from_json, to_json
+
+from osprotocol import _limits
+from osprotocol.errors import InvalidValueError
+
+Notes: TypeAlias = dict[str, Any]
+
+LAST: Final = frozenset((" ", "\t", b" ", b"\t"))
+"""What a text with an annex ends with."""
+_MARK: Final = "\t \t\t  \t \t   \t\t\t "
+_MARK_BYTES: Final = _MARK.encode()
+_WORDS: Final = b'"numpy":"<i8","array":true,"as":"tuple","zone":"Europe/America/{"items":[0,{"fields":{"":{"set":["'
+"""The preset dictionary of the compression."""
+_WINDOW: Final = -15
+_TO_BLANKS, _TO_BITS = str.maketrans("01", " \t"), str.maketrans(" \t", "01")
+_BETWEEN = re.compile(r"[\s,:]*")
+_SKIPPING = json.JSONDecoder(parse_int=len, parse_float=len)
+
+
+class Annexed(NamedTuple):
+    """JSON data from outside, with the annex that came with it."""
+
+    data: Any
+    annex: str
+
+
+def annex_for(notes: Notes | None) -> str:
+    """The annex that holds these notes; empty if there are none."""
+    if not notes:
+        return ""
+    deflating = zlib.compressobj(wbits=_WINDOW, zdict=_WORDS)
+    data = deflating.compress(to_json(notes)) + deflating.flush()
+    return _MARK + f"{int.from_bytes(data):0{8 * len(data)}b}".translate(_TO_BLANKS)
+
+
+def annex_of(text: str | bytes | None) -> str:
+    """The annex at the end of a JSON text; empty if it has none."""
+    if text is None or text[-1:] not in LAST:
+        return ""
+    blanks = text[len(text.rstrip()) :]
+    found = blanks if isinstance(blanks, str) else blanks.decode()
+    return found if found.startswith(_MARK) else ""
+
+
+def without_annex(data: bytes) -> bytes:
+    """The JSON alone."""
+    return data.rstrip()
+
+
+def notes_in(text: str | bytes) -> Notes:
+    """The notes in the annex of a JSON text; empty if it has none.
+
+    Raises:
+        ValueError: the annex is damaged.
+    """
+    bits = annex_of(text)[len(_MARK) :].translate(_TO_BITS)
+    if not bits:
+        return {}
+    try:
+        data = int(bits, 2).to_bytes(len(bits) // 8)
+        notes = from_json(zlib.decompressobj(_WINDOW, _WORDS).decompress(data, _limits.VALUE_BYTES))
+    except (zlib.error, OverflowError) as error:
+        raise ValueError(str(error)) from None
+    if not isinstance(notes, dict):
+        raise ValueError("it is not an object")
+    return notes
+
+
+def annex_of_field(text: str, name: str) -> str:
+    """The annex for one field of an object, from that of the object.
+
+    Raises:
+        InvalidValueError: that is damaged.
+    """
+    try:
+        notes = notes_in(text)
+        return annex_for(notes.get("fields", {}).get(name, {}) | {key: True for key in notes if key == "exact"})
+    except (ValueError, AttributeError, TypeError) as error:
+        raise InvalidValueError("answer", (("$", f"cannot be restored: {error}"),)) from None
+
+
+def annexes_in(body: bytes, name: str) -> tuple[str, list[str]]:
+    """The annexes in a valid JSON object: that of one field, and if the field is a list, that of each item."""
+    if _MARK_BYTES not in body:
+        return "", []
+    parts = _parts(body.decode())
+    field = next((part for key, part in zip(parts[::2], parts[1::2], strict=True) if json.loads(key) == name), "")
+    return annex_of(field), [annex_of(item) for item in _parts(field)] if field.startswith("[") else []
+
+
+def _parts(text: str) -> list[str]:
+    """The items of a list, or the keys and values of an object, each with the whitespace after it."""
+    found, at = list[str](), len(text) - len(text.lstrip()) + 1
+    while True:
+        start = _BETWEEN.match(text, at).end()  # type: ignore[union-attr]
+        if found:
+            found[-1] += text[at:start].partition(",")[0].partition(":")[0]
+        if text[start] in "]}":
+            return found
+        at = _SKIPPING.raw_decode(text, start)[1]
+        found.append(text[start:at])

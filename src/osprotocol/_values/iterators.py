@@ -1,0 +1,92 @@
+"""Reads iterators that may be endless, in bounded memory."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from itertools import chain, islice
+from sys import getsizeof
+from typing import Any, Final
+
+from pydantic_core import PydanticSerializationError, from_json, to_json
+
+from osprotocol import _limits
+from osprotocol._values.kinds import kind_of_class
+from osprotocol._values.survey import PLAIN, SCALARS, levels_of
+from osprotocol.errors import LimitExceededError
+
+_BATCH_ITEMS: Final = 4_096
+_BATCH_BYTES: Final = 65_536
+_RECORD_BYTES: Final = 300
+"""What `getsizeof` leaves out of a record: the dict of its fields."""
+
+
+class Drained(list[Any]):
+    """The items of an iterator. They come back as an iterator."""
+
+    __slots__ = ()
+
+
+class Restored(chain):  # type: ignore[type-arg]
+    """An iterator that was stored, and can be stored again."""
+
+    __slots__ = ()
+
+
+def is_lazy(cls: type) -> bool:
+    """Whether the instances of a class make their items while they are read, so that these may be too many."""
+    return cls is range or (kind_of_class(cls) in ("iterator", "object") and issubclass(cls, Iterable))
+
+
+class Allowance:
+    """What the iterators in one value may yield together.
+
+    Args:
+        what: how errors name the value.
+        limit_name: the limit for its JSON.
+    """
+
+    __slots__ = ("_json_bytes", "_limit_name", "_memory_bytes", "_what")
+
+    def __init__(self, what: str, limit_name: str) -> None:
+        self._what, self._limit_name = what, limit_name
+        self._json_bytes = self._memory_bytes = 0
+
+    def drain(self, lazy: Iterable[Any]) -> list[Any]:
+        """All items. Until their end is reached, those that JSON keeps exactly are held as JSON, which is smaller.
+
+        Raises:
+            LimitExceededError: they are too many.
+        """
+        items, held, size = iter(lazy), list[Iterable[Any]](), 1
+        while batch := list(islice(items, size)):
+            before = self._json_bytes + self._memory_bytes
+            held.append(self._hold(batch))
+            is_small = self._json_bytes + self._memory_bytes - before < _BATCH_BYTES
+            size = min(2 * size, _BATCH_ITEMS) if is_small else max(size // 2, 1)
+        return list(chain.from_iterable(held))
+
+    def _hold(self, batch: list[Any]) -> Iterable[Any]:
+        levels = list(levels_of(batch))[1:]
+        are_rows = levels[0][1] == {tuple} and levels[1][1] <= SCALARS
+        if are_rows or all(classes <= PLAIN for _, classes in levels):
+            with suppress(PydanticSerializationError, ValueError):
+                data = to_json(batch)
+                if not any(dict in classes for _, classes in levels) or from_json(data) == batch:
+                    self._json_bytes += len(data) - 1
+                    self._check(self._what, self._json_bytes, self._limit_name)
+                    return _unpacked(data, are_rows)
+        for level, classes in levels:
+            has_records = any(kind_of_class(cls) in ("record", "object") for cls in classes)
+            self._memory_bytes += sum(map(getsizeof, level)) + has_records * _RECORD_BYTES * len(level)
+        self._check(f"the objects that an iterator yields for the {self._what}", self._memory_bytes, "ITERATOR_BYTES")
+        return batch
+
+    @staticmethod
+    def _check(what: str, size: int, limit_name: str) -> None:
+        if size > (limit := getattr(_limits, limit_name)):
+            raise LimitExceededError(what, size, limit_name, limit)
+
+
+def _unpacked(data: bytes, are_rows: bool) -> Iterator[Any]:
+    yield from map(tuple, from_json(data)) if are_rows else from_json(data)

@@ -1,0 +1,75 @@
+"""Replaces the parts of a value that pydantic must not see, without changing the value."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from copy import copy
+from datetime import timedelta
+from typing import Any
+
+from osprotocol import _limits
+from osprotocol._values import scalars
+from osprotocol._values.iterators import Drained
+from osprotocol._values.kinds import kind_of, parts_of, set_field
+from osprotocol._values.problems import TOO_DEEP, path_to
+from osprotocol._values.survey import SCALARS, classes_in
+from osprotocol.errors import InvalidValueError
+
+
+def replace_parts(
+    value: Any,
+    is_meant: Callable[[type], bool],
+    replace: Callable[[Any, str], Any],
+    what: str,
+    skipped: Collection[tuple[type, str]] = (),
+) -> Any:
+    """A value with something else for some parts. What holds such a part is copied, not changed.
+
+    Args:
+        value: the value.
+        is_meant: which parts, by their class.
+        replace: is given such a part and its path.
+        what: how errors name the value.
+        skipped: fields that stay as they are, as (class, name).
+    """
+
+    def visit(part: Any, path: str, depth: int) -> Any:
+        if depth > _limits.JSON_DEPTH:
+            raise InvalidValueError(what, ((path, TOO_DEEP),))
+        if is_meant(type(part)):
+            part = replace(part, path)
+        if type(part) in SCALARS or not any(map(is_meant, classes_in(part))):
+            return part
+        parts = [(key, one) for key, one in parts_of(part) if (type(part), key) not in skipped]
+        changed = {key: made for key, one in parts if (made := visit(one, path_to(path, key), depth + 1)) is not one}
+        return _with_parts(part, changed) if changed else part
+
+    return visit(value, "$", 0)
+
+
+def _with_parts(value: Any, changed: dict[Any, Any]) -> Any:
+    kind = kind_of(value)
+    if kind == "mapping":
+        return {**value, **changed}
+    if kind != "record":
+        items = [changed.get(key, part) for key, part in parts_of(value)]
+        if isinstance(value, tuple):
+            return tuple.__new__(type(value), items)
+        return Drained(items) if type(value) is Drained else items
+    made = copy(value)
+    for name, part in changed.items():
+        set_field(made, name, part)
+    return made
+
+
+def with_plain_times(value: Any, classes: Collection[type], what: str) -> Any:
+    """A value without pandas' NaT and Timedelta, which pydantic cannot write. `classes` are those in the value."""
+    return replace_parts(value, _is_odd_time, _plain_time, what) if any(map(_is_odd_time, classes)) else value
+
+
+def _is_odd_time(cls: type) -> bool:
+    return scalars.name_of(cls) in ("NaTType", "Timedelta")
+
+
+def _plain_time(part: Any, path: str) -> timedelta | None:
+    return timedelta(part.days, part.seconds, part.microseconds) if isinstance(part, timedelta) else None

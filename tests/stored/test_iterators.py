@@ -1,0 +1,109 @@
+"""Iterators are read only where a collection is asked for, and endless ones only up to the limit."""
+
+import inspect
+import itertools
+import subprocess
+import sys
+from collections.abc import Iterable
+from typing import Any
+
+import pytest
+from pydantic import BaseModel
+
+from osprotocol import _limits
+from osprotocol._values.codec import Codec
+from osprotocol._values.given import given_text
+from osprotocol.errors import InvalidValueError, LimitExceededError
+
+BOUNDED = """
+import itertools, resource
+from pydantic import BaseModel
+from osprotocol import workflow
+from osprotocol.errors import LimitExceededError
+
+class Item(BaseModel):
+    number: int
+
+@workflow
+async def main(ctx, items: {annotation}): ...
+
+resource.setrlimit(resource.RLIMIT_DATA, (400 << 20, 400 << 20))
+try:
+    main.create_run({value})
+except LimitExceededError:
+    print("rejected")
+"""
+
+
+class Item(BaseModel):
+    number: int
+
+
+class Lazy(BaseModel):
+    numbers: Iterable[int]
+
+
+ENDLESS: list[tuple[Any, Any]] = [
+    (list[int], itertools.count),
+    (set[int], lambda: itertools.repeat(0)),
+    (tuple[int, ...], lambda: range(10**30)),
+    (Iterable[int], itertools.count),
+    (dict[str, list[int]], lambda: {"a": itertools.count()}),
+    (list[list[int]], lambda: (itertools.count() for _ in itertools.count())),
+    (list[list[int]], lambda: [range(5_000)] * 1_000),
+    (list[Item], lambda: (Item(number=number) for number in itertools.count())),
+    (Lazy, lambda: Lazy(numbers=itertools.count())),
+]
+
+
+IDS = ["list", "set", "range", "Iterable", "in a dict", "nested", "together", "models", "in a model"]
+
+
+@pytest.fixture
+def _low_limits(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_limits, "VALUE_BYTES", 100_000)
+    monkeypatch.setattr(_limits, "ITERATOR_BYTES", 200_000)
+
+
+@pytest.mark.usefixtures("_low_limits")
+@pytest.mark.parametrize(("annotation", "make"), ENDLESS, ids=IDS)
+def test_an_endless_value_is_rejected_at_the_limit(annotation: Any, make: Any) -> None:
+    with pytest.raises(LimitExceededError):
+        Codec[Any](annotation, "value").dump(make())
+
+
+@pytest.mark.usefixtures("_low_limits")
+@pytest.mark.parametrize("make", [make for _, make in ENDLESS], ids=IDS)
+def test_an_endless_message_answer_or_payload_is_rejected_at_the_limit(make: Any) -> None:
+    with pytest.raises(LimitExceededError):
+        given_text(make(), "value", "VALUE_BYTES")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("annotation", "value"),
+    [("list[int]", "itertools.count()"), ("list[Item]", "(Item(number=n) for n in itertools.count())")],
+)
+def test_an_endless_input_needs_less_than_400_mb(annotation: str, value: str) -> None:
+    code = BOUNDED.format(annotation=annotation, value=value)
+    assert subprocess.run([sys.executable, "-c", code], capture_output=True, check=False).stdout == b"rejected\n"
+
+
+@pytest.mark.parametrize("annotation", [Any, dict[str, Any], dict[str, int]], ids=str)
+def test_an_iterator_that_is_rejected_is_not_read(annotation: Any) -> None:
+    numbers = (number for number in range(3))
+    with pytest.raises(InvalidValueError, match=r"\$\.a"):
+        Codec[Any](annotation, "value").dump({"a": numbers})
+    assert inspect.getgeneratorstate(numbers) == inspect.GEN_CREATED
+
+
+@pytest.mark.parametrize(
+    "items", [[1, 2.5, "a", None], [(1, "a"), (2, "b")], [{"a": [1]}, {1: (2,)}], list(range(9_999))]
+)
+def test_a_finite_iterator_gives_its_items_as_they_are(items: list[Any]) -> None:
+    assert Codec[Any](list[Any], "value").dump(iter(items))[1] == items
+
+
+def test_an_iterator_that_raises_is_an_error_with_its_path() -> None:
+    with pytest.raises(InvalidValueError, match=r"\$\.a: .*ZeroDivisionError"):
+        Codec[Any](dict[str, list[int]], "value").dump({"a": (1 // number for number in (1, 0))})
