@@ -12,6 +12,7 @@ import pytest
 from osprotocol import ApprovalConfig, Budget, Client, Context, Timeout, _ids, _limits, step, testing, workflow
 from osprotocol._engine.books import Books
 from osprotocol._engine.webhooks import check_url
+from osprotocol._values.given import given_text
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.reach import Address
 from osprotocol.workflow import Workflow
@@ -90,6 +91,7 @@ WAYS: dict[str, Callable[[Client], object]] = {
     "ID_CHARACTERS": lambda client: _ids.check_id("x" * 129),
     "IDEMPOTENCY_KEY_CHARACTERS": lambda client: echo.with_options(key="x" * 257),
     "VALUE_BYTES": lambda client: echo.create_run("x" * 67_108_865),
+    "ITERATOR_BYTES": lambda client: given_text((bytes(2**20) for _ in range(129)), "value", "VALUE_BYTES"),
     "PAYLOAD_BYTES": lambda client: client.schedule(
         "often", timedelta(seconds=1), client.create_run(echo, "x" * 1_048_577)
     ),
