@@ -24,6 +24,16 @@ Databases = Callable[[], AbstractContextManager[str]]
 
 _DOWNTIMES = (1_000, 4, 0)
 _PLACES = st.integers(0, 99)
+# After ten examples, Hypothesis mostly varies those that it has made. New seeds reach more kinds of programs.
+_BATCH = settings(
+    max_examples=10,
+    database=None,
+    deadline=None,
+    phases=(Phase.generate, Phase.shrink),
+    suppress_health_check=list(HealthCheck),
+    report_multiple_bugs=False,
+    verbosity=Verbosity.quiet,
+)
 
 
 class Departure(AssertionError):
@@ -126,8 +136,8 @@ def _kill(after: bool) -> str:
     return "after commit" if after else "before commit"
 
 
-class _SmallEnough(BaseException):
-    """Ends the shrinking, which Hypothesis would go on with for minutes."""
+class _Enough(BaseException):
+    """Ends a search. Hypothesis would go on shrinking for minutes."""
 
 
 def search(check: Callable[[Trial], None], focus: str, examples: int, *, number: int = 0, shrinks: int = 400) -> None:
@@ -143,32 +153,25 @@ def search(check: Callable[[Trial], None], focus: str, examples: int, *, number:
     Raises:
         Departure: for the smallest program found.
     """
-    departures: list[tuple[int, Departure]] = []
-    numbers = itertools.count(1)
+    checked: list[Trial] = []
+    departures: list[str] = []
+    tries = itertools.count(1)
 
-    @seed(f"{focus} {number}")
-    @settings(
-        max_examples=examples,
-        database=None,
-        deadline=None,
-        phases=(Phase.generate, Phase.shrink),
-        suppress_health_check=list(HealthCheck),
-        report_multiple_bugs=False,
-        verbosity=Verbosity.quiet,
-    )
-    @given(trials(focus))
     def holds(trial: Trial) -> None:
-        example = next(numbers)
-        if departures and example > departures[0][0] + shrinks:
-            raise _SmallEnough
+        if next(tries) > shrinks if departures else len(checked) == examples:
+            raise _Enough
+        if not departures:
+            if trial in checked:
+                return
+            checked.append(trial)
         try:
             check(trial)
         except Departure as departure:
-            departures.append((example, departure))
+            departures.append(str(departure))
             raise
 
-    with suppress(Departure, Flaky, _SmallEnough):
-        holds()
+    with suppress(Departure, Flaky, _Enough):
+        for batch in itertools.count():
+            seed(f"{focus} {number} {batch}")(_BATCH(given(trials(focus))(holds)))()
     if departures:
-        smallest = min((str(departure) for _, departure in departures), key=len)
-        raise Departure(f"# example {departures[0][0]} of {focus!r}, seed {number}\n{smallest}")
+        raise Departure(f"# example {len(checked)} of {focus!r}, seed {number}\n{min(departures, key=len)}")
