@@ -12,7 +12,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.asking import payload_text
 from osprotocol._values.given import given_text
 from osprotocol._values.parsing import parse
-from osprotocol._values.problems import find_problem
+from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem
 from osprotocol.engine import Engine, Message, Update
 from osprotocol.errors import InvalidAnswerError, InvalidValueError, LimitExceededError, RequestClosedError
 from osprotocol.protocol.approval import Channel
@@ -109,6 +109,8 @@ class Responder:
         try:
             text = given_text(value, "answer", "VALUE_BYTES")
         except InvalidValueError as error:
+            if error.problems[0][1].endswith((NOT_A_NUMBER, TOO_DEEP)):
+                raise  # as for such JSON from outside
             raise InvalidAnswerError(self._run_id, request_id or "", error.problems) from None
         parse(text, "answer")
         person = self._engine.person if by is None else by

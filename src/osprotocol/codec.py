@@ -11,7 +11,7 @@ T = TypeVar("T")
 class StepCodec(ABC, Generic[T]):
     """Stores and restores what a step returns and raises. Pass one to ``@step(codec=...)``.
 
-    You need it only for types that pydantic cannot validate, such as the messages of an agent framework.
+    You need it only for types that cannot be stored otherwise, such as the messages of an agent framework.
     """
 
     @abstractmethod

@@ -480,8 +480,8 @@ def workflow(function: Any = None, /, **settings: Any) -> Any:
         function: the function, if the decorator has no parentheses.
         **settings: `name` (default: the function's name), `version` (stored with each run), `title` (what people read
             of a run, such as ``"Refund {order.amount} EUR"``), `strict` (awaiting anything other than a context
-            operation is an error instead of a warning), and default options for its runs. These are the options of
-            `Workflow.with_options`, except `key`, `start_at` and `connection`.
+            operation, or losing a part of a stored value, is an error instead of a warning), and default options for
+            its runs. These are the options of `Workflow.with_options`, except `key`, `start_at` and `connection`.
 
     Raises:
         InvalidOptionError: an option is unknown or not valid.

@@ -2,6 +2,7 @@
 
 import dataclasses
 import math
+import re
 import typing
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -110,6 +111,7 @@ class Dog(BaseModel):
 
 class Box(BaseModel, Generic[T]):
     type: T
+    mode: int = 0
 
 
 class Open(BaseModel):
@@ -237,7 +239,7 @@ def frame() -> pd.DataFrame:
         "at": pd.to_datetime(["2026-01-01 00:00:00.000000001", None, "2026-07-01 00:00:00.0"]).tz_localize(BERLIN),
         "span": pd.to_timedelta([1, None, 3], "s"),
         "day": [date(2026, 1, 1), pd.NaT, None],
-        "price": [Decimal("1.10"), Decimal("2.25"), math.nan],
+        "price": [Decimal("1.10"), Decimal("2.5"), math.nan],
         "month": pd.period_range("2026-01", periods=3, freq="M"),
         "bin": pd.cut([1, 5, 9], 3),
         "pair": [(1, 2), (3, 4), None],
@@ -312,6 +314,8 @@ OWN: dict[str, tuple[Any, Any]] = {
         dict,
         lambda: {"a": Counter("aab"), "b": defaultdict(list), "c": deque([1], 3), "d": (1,)},
     ),
+    "subclasses for a dict": (list[dict[str, int]], lambda: [Counter("aab"), defaultdict(int, a=1), {"a": 1}]),
+    "flags": (re.Pattern, lambda: re.compile("a", re.IGNORECASE)),
     "integer keys": (dict, lambda: {1: "a", "b": {2: None}}),
     "frame or text": (list[pd.DataFrame | str], lambda: [small(), "text"]),
     "declared scalars": (tuple[np.int32, np.float64, np.bool_], lambda: (np.int32(1), np.float64("nan"), np.True_)),
@@ -345,6 +349,7 @@ ARRAYS: dict[str, Any] = {
     "MultiIndex": pivoted,
     "series": lambda: pd.Series([1.0, math.nan], pd.date_range("2026-01-01", periods=2, tz=BERLIN), name=0),
     "series with a tuple as its name": lambda: pivoted()["sum", "min"],
+    "row of a frame": lambda: frame().drop(columns=["month", "bin"]).iloc[0],
     "counts": lambda: frame()["bin"].value_counts(),
     "index": lambda: pd.Index([3, 1], name="n"),
     "polars frame": lambda: pl.DataFrame({"a": [1, None], "b": [math.nan, 1.0], "c": [["x"], []], "d": [SUMMER, None]}),

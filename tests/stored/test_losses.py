@@ -240,7 +240,7 @@ def test_an_optional_field_of_an_arbitrary_type_may_be_empty() -> None:
         ({"a": np.array([Receipt()])}, r"\$\.a: an array of dtype object"),
         (np.ma.masked_array([1], [True]), "MaskedArray cannot be stored"),
         (pd.DataFrame({"paid": [Receipt()]}), "column 'paid' of dtype object"),
-        (pd.DataFrame({"when": [{"a": (1,)}, {"b": 2}]}), "column 'when' of dtype object"),
+        (pd.DataFrame({"when": [{"a": Receipt()}, {"b": 2}]}), "column 'when' of dtype object"),
         (pl.DataFrame({"paid": [Receipt()]}), "column 'paid' holds Python objects"),
     ],
 )

@@ -1,6 +1,7 @@
 """Stored values in runs: embedded, replayed and through a server."""
 
 import asyncio
+from collections.abc import Iterable
 from datetime import timedelta
 from typing import Any
 
@@ -141,3 +142,11 @@ async def test_a_key_does_not_depend_on_which_defaults_were_set() -> None:
     flow = echo.with_options(key="one")
     async with testing.connect():
         assert (await flow.start(Change(name="a"))).id == (await flow.start(Change(name="a", phone=None))).id
+
+
+async def test_a_key_compares_iterators_by_their_items() -> None:
+    flow = through_a_run(Iterable[int], list, []).with_options(key="one")
+    async with testing.connect():
+        assert (await flow.start(iter([1]))).id == (await flow.start(iter([1]))).id
+        with pytest.raises(IdempotencyConflictError):
+            await flow.start(iter([2]))

@@ -7,6 +7,7 @@ is reported, and a value that would change is rejected with the path of the offe
 from __future__ import annotations
 
 import math
+import re
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Collection
 from copy import deepcopy
@@ -25,9 +26,9 @@ from osprotocol._values.iterators import Allowance, Drained, Restored, is_lazy
 from osprotocol._values.kinds import kind_of, parts_of
 from osprotocol._values.nodes import UnsupportedTypeError, allowance
 from osprotocol._values.notes import restore
-from osprotocol._values.problems import TOO_DEEP, find_problem, path_to, problems_of
-from osprotocol._values.replacing import replace_parts, with_plain_times
-from osprotocol._values.roundtrip import Loss, RoundTrip
+from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem, path_to, problems_of
+from osprotocol._values.replacing import DICTS, replace_parts, with_dict_classes, with_plain_times
+from osprotocol._values.roundtrip import Loss, RoundTrip, is_equal
 from osprotocol._values.schemas import json_schema
 from osprotocol._values.survey import PLAIN, SCALARS, classes_in, is_too_deep
 from osprotocol.errors import InvalidValueError, LimitExceededError, WorkflowDefinitionError
@@ -44,6 +45,7 @@ _UNDECLARED: Final[frozenset[type]] = frozenset(
     (list, tuple, deque, dict, OrderedDict, Counter, defaultdict, SimpleNamespace)
 )
 """The containers that need no declared type."""
+_OR_CODEC: Final = "or pass a StepCodec to @step(codec=...)"
 WRITE_ERRORS: Final = (PydanticSerializationError, ValueError, TypeError, RecursionError)
 
 
@@ -121,14 +123,13 @@ class Codec(Generic[T]):
         self.is_checked = True
 
     def _unsupported(self, why: str) -> WorkflowDefinitionError:
-        advice = f"use a dataclass or a pydantic model of plain data, {self._or_codec}"
+        other = _OR_CODEC if self._is_of_step else "because only the result of a step can have a codec="
+        advice = f"use a dataclass or a pydantic model of plain data, {other}"
         return WorkflowDefinitionError(self.what, f"its type is not supported: {why}; {advice}")
 
     @property
-    def _or_codec(self) -> str:
-        if self.what.startswith("result of step"):
-            return "or pass a StepCodec to @step(codec=...)"
-        return "because only the result of a step can have its own codec="
+    def _is_of_step(self) -> bool:
+        return self.what.startswith("result of step")
 
     def schema(self, *, with_names: bool = True) -> dict[str, Any]:
         """The JSON Schema of the type; without names, as pydantic makes it, and as journals have its digest."""
@@ -174,7 +175,16 @@ class Codec(Generic[T]):
     def _restoring(self, function: Callable[..., Any], *arguments: Any) -> Any:
         try:
             return function(*arguments)
-        except (ValueError, TypeError, LookupError, AttributeError, ArithmeticError, ImportError, OSError) as error:
+        except (
+            ValueError,
+            TypeError,
+            LookupError,
+            AttributeError,
+            ArithmeticError,
+            ImportError,
+            OSError,
+            re.error,
+        ) as error:
             raise InvalidValueError(self.what, (("$", f"cannot be restored: {error}"),)) from None
 
     def dump(self, value: Any, report: Report | None = None) -> tuple[bytes, T]:
@@ -192,10 +202,11 @@ class Codec(Generic[T]):
         if self.annotation is Any:
             if not classes <= PLAIN:
                 self._check_undeclared(value, "$", 0)
-        elif classes <= PLAIN or not any(map(is_lazy, classes)):
-            value = self.validate(value)
         else:
-            value = self._validate_lazy(value)
+            is_plain = classes <= PLAIN
+            has_lazy = (self._forms or self.prepare()).has_iterables or (not is_plain and any(map(is_lazy, classes)))
+            valid = self._validate_lazy(value) if has_lazy else self.validate(value)
+            value = valid if is_plain or classes.isdisjoint(DICTS) else with_dict_classes(valid, value)
         data, back, losses, changes = self._round_trip(value, classes)
         if len(data) > _limits.VALUE_BYTES:
             raise LimitExceededError(self.what, len(data), "VALUE_BYTES", _limits.VALUE_BYTES)
@@ -230,9 +241,14 @@ class Codec(Generic[T]):
             if not (stored.changes and way is _USUAL and self._forms and self._forms.needs_exact):
                 return stored
             outcomes.append(stored)
-        if isinstance(outcomes[0], InvalidValueError):
-            raise outcomes[0]
-        return outcomes[0]
+        first = outcomes[0]
+        if not isinstance(first, InvalidValueError):
+            return first
+        path, message = first.problems[0]
+        if self._is_of_step and message.endswith(("declare its type", "has no JSON form")):
+            convert = "; convert it" * message.endswith("form")
+            raise InvalidValueError(self.what, ((path, f"{message}{convert}, {_OR_CODEC}"),))
+        raise first
 
     def _try(self, value: Any, classes: set[type], way: _Way) -> _Stored:
         is_plain, forms = classes <= PLAIN, None if self.annotation is Any else self._forms
@@ -245,7 +261,8 @@ class Codec(Generic[T]):
             )
         except (ValueError, TypeError, LookupError) as error:  # validators that expect other keys raise these
             raise InvalidValueError(self.what, (self._unreadable(value, error),)) from None
-        if is_plain and (forms is None or type(value) in SCALARS or classes_in(value) <= PLAIN) and value == back:
+        is_simple = forms is not None and forms.is_simple and classes.isdisjoint(DICTS)
+        if (is_simple or (is_plain and (forms is None or classes_in(value) <= PLAIN))) and is_equal(value, back):
             return _Stored(data, back, [], [])
         if is_plain and forms is None:
             self._check_undeclared(value, "$", 0)
@@ -299,7 +316,7 @@ class Codec(Generic[T]):
         if depth > _limits.JSON_DEPTH:
             problem = TOO_DEEP
         elif isinstance(value, float):
-            problem = None if math.isfinite(value) else f"{value} is not a JSON number"
+            problem = None if math.isfinite(value) else f"{value} {NOT_A_NUMBER}"
         elif cls in _UNDECLARED:
             for key, part in parts_of(value):
                 if isinstance(value, dict) and not isinstance(key, str):
@@ -307,7 +324,7 @@ class Codec(Generic[T]):
                 self._check_undeclared(part, path_to(path, key), depth + 1)
         elif not isinstance(value, str | int):
             problem = f"a {cls.__name__} value cannot be stored without a declared type; annotate the function"
-            problem += f", {self._or_codec}" if self.what.startswith("result of step") else ""
+            problem += f", {_OR_CODEC}" if self._is_of_step else ""
         if problem is not None:
             raise InvalidValueError(self.what, ((path, problem),))
 
@@ -349,7 +366,7 @@ def unwritable(what: str, value: Any, error: Exception) -> Exception:
 
 def _find_unknown(value: Any, path: str) -> tuple[str, str] | None:
     """The first part of a value that has no JSON form, as (path, message)."""
-    if kind_of(value) in ("array", "object", "callable"):
+    if kind_of(value) in ("array", "object", "callable") or type(value) in (range, slice):
         try:
             to_data(value)
         except (ValueError, LimitExceededError) as error:

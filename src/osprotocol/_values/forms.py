@@ -30,6 +30,7 @@ from osprotocol._values.nodes import (
     compiling,
     drained,
     initialized,
+    is_node,
     iterable,
     nodes_in,
     paths_for,
@@ -40,6 +41,13 @@ from osprotocol._values.nodes import (
 Purpose: TypeAlias = Literal["usual", "exact", "lazy"]
 
 _COLLECTIONS: Final = ("list", "tuple", "set", "frozenset", "deque")
+_SIMPLE: Final = frozenset(
+    (
+        *("int", "float", "str", "bool", "none", "date", "uuid", "literal", "list", "tuple", "dict", "nullable"),
+        *("default", "typed-dict", "typed-dict-field"),
+    )
+)
+"""The nodes whose valid values have nothing that `==` does not compare."""
 _RECORDS: Final = ("model", "dataclass", "typed-dict")
 _ALWAYS: Final = (*_RECORDS, "model-fields", "dataclass-args", "model-field", "dataclass-field", "typed-dict-field")
 """The nodes whose inner schemas apply to every value."""
@@ -55,6 +63,8 @@ class Forms:
         excluded: the fields that may be left out of JSON, as (class, name); the class of a TypedDict is `dict`.
         needs_exact: why `usual` may not read what was written: ``names`` that are aliases of other fields, or ``init``.
         obstacle: why no value can be stored, although the type can validate one; else None.
+        is_simple: whether a value that comes back equal is the same in every way.
+        has_iterables: whether it has an `Iterable`, which only `lazy` validates as pydantic does.
         has_own_json: whether a field's JSON is not simply that of its value.
         has_private: whether a model has private attributes.
         has_serializers: whether a function writes a part.
@@ -66,7 +76,8 @@ class Forms:
     def __init__(self, annotation: Any) -> None:
         self.excluded: set[tuple[type, str]] = set()
         self.needs_exact: set[str] = set()
-        self.has_own_json = self.has_private = self.has_serializers = False
+        self.has_iterables = self.has_own_json = self.has_private = self.has_serializers = False
+        self.is_simple = True
         self.obstacle: str | None = None
         self._classes: set[type] = set()
         self.schema, adapter = schema_of(annotation)
@@ -154,17 +165,18 @@ class Forms:
             return part if all(new is old for new, old in zip(made, part, strict=True)) else type(part)(made)
         if not isinstance(part, dict):
             return part
-        is_node = isinstance(part.get("type"), str) or "mode" in part
         if part.get("type") in _RECORDS:
             owner = part
             self._classes |= {part["cls"]} if part["type"] != "typed-dict" else set()
-        keys = [key for key in INNER if key in part] if is_node else part
+        keys = [key for key in INNER if key in part] if is_node(part) else part
         inner = {key: new for key in keys if (new := self._adapted(part[key], purpose, owner)) is not part[key]}
         node = {**part, **inner} if inner else part
-        return self._node(node, purpose, owner or {}) if is_node else node
+        return self._node(node, purpose, owner or {}) if is_node(part) else node
 
     def _node(self, node: Node, purpose: Purpose, owner: Node) -> Node:
         kind = node.get("type")
+        is_open = kind in ("list", "dict") and not node.keys() & {"items_schema", "values_schema"}
+        self.is_simple &= kind in _SIMPLE and not is_open and "extras_schema" not in node
         self.has_serializers |= "function" in node.get("serialization", ())
         if kind == "is-instance" and (convert := _converter(node["cls"])) is not None:
             kept: Node = {key: node[key] for key in ("ref", "serialization") if key in node}
@@ -174,7 +186,7 @@ class Forms:
             writer = core_schema.wrap_serializer_function_ser_schema(as_text, schema=node.get("schema"))
             return {**node, "serialization": writer}
         if kind == "generator":
-            items = {**node, "type": "list"}
+            items, self.has_iterables = {**node, "type": "list"}, True
             return (
                 wrapped(items, partial(core_schema.no_info_wrap_validator_function, iterable))
                 if purpose == "lazy"
@@ -222,6 +234,7 @@ class Forms:
 
     def _record(self, node: Node, purpose: Purpose) -> Node:
         config = node.get("config", {})
+        self.is_simple &= "allow" not in (node.get("extra_behavior"), config.get("extra_fields_behavior"))
         self.has_own_json |= config.get("ser_json_bytes", "utf8") != "utf8"
         self.has_private |= bool(getattr(node.get("cls"), "__private_attributes__", None))
         if config.get("validate_by_alias") is False or (purpose == "exact" and config.get("validate_by_name")):

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import pyarrow as pa
 
-from osprotocol._values.survey import PLAIN, classes_in
+from osprotocol._values.cells import read_cell, write_cell
 
 _LAYOUT: Final = b"osprotocol"
 
@@ -47,16 +47,19 @@ def write(value: Any) -> bytes:
         index, layout["labels"] = value.index, _nested(value.columns)
     elif isinstance(value, pd.Series):
         columns = [("the series", value)]
-        index, layout["name"] = value.index, _names([value.name])
+        index, layout["name"] = value.index, write_cell(value.name)
     if attrs := getattr(value, "attrs", None):
-        if not _is_json(attrs):
-            raise ValueError("its attrs are not plain JSON data; convert or clear them")
-        layout["attrs"] = attrs
-    layout["index"] = {"names": _names(index.names), "multi": isinstance(index, pd.MultiIndex)}
+        try:
+            layout["attrs"] = write_cell(attrs)
+        except ValueError as error:
+            raise ValueError(f"its attrs cannot be stored ({error}); convert or clear them") from None
+    layout["index"] = {"names": write_cell(list(index.names)), "multi": isinstance(index, pd.MultiIndex)}
     if isinstance(index, pd.RangeIndex):
         layout["index"]["range"] = [index.start, index.stop, index.step]
     else:
-        layout["index"]["freq"] = getattr(index, "freqstr", None)
+        freq = getattr(index, "freq", None)
+        is_named = freq is not None and not isinstance(index, pd.PeriodIndex) and _has_name(pd, freq)
+        layout["index"]["freq"] = freq.freqstr if freq is not None and is_named else None
         columns += [("the index", index.get_level_values(level)) for level in range(index.nlevels)]
     written = [_write_column(what, pd.Series(one.array, dtype=one.dtype, copy=False)) for what, one in columns]
     layout["columns"] = [how for _, how in written]
@@ -64,23 +67,16 @@ def write(value: Any) -> bytes:
     return write_table(table.replace_schema_metadata({_LAYOUT: json.dumps(layout)}))
 
 
+def _has_name(pd: Any, freq: Any) -> bool:
+    """Whether the text of a frequency says all of it, as it does not of one with holidays."""
+    try:
+        return bool(pd.tseries.frequencies.to_offset(freq.freqstr) == freq)
+    except ValueError:
+        return False
+
+
 def _nested(index: Any) -> str:
     return b64encode(write(index)).decode()
-
-
-def _names(names: Any) -> list[Any]:
-    """Names, which may be anything that can be a label."""
-    import pandas as pd
-
-    return [name if type(name) in (str, int, type(None)) else {"label": _nested(pd.Index([name]))} for name in names]
-
-
-def _is_json(value: Any) -> bool:
-    """Whether `json` brings a value back as it is."""
-    try:
-        return classes_in(value) <= PLAIN and repr(json.loads(json.dumps(value))) == repr(value)
-    except (ValueError, RecursionError):
-        return False
 
 
 def _write_column(what: str, column: Any) -> tuple[Any, dict[str, Any]]:
@@ -104,50 +100,10 @@ def _write_column(what: str, column: Any) -> tuple[Any, dict[str, Any]]:
 
 
 def _write_objects(cells: list[Any]) -> tuple[Any, dict[str, Any]]:
-    """Python objects: as one Arrow type if that brings them back as they are, else each as JSON."""
-    import pandas as pd
-
-    classes = set(map(type, cells))
-    if classes <= {str, type(None)}:
-        return pa.array(cells, pa.large_string()), {"objects": "arrow"}
-    if _is_json(cells):
-        return pa.array(map(json.dumps, cells), pa.large_string()), {"objects": "json"}
-    gaps = {
-        name: found
-        for name, gap in _gaps(pd).items()
-        if (found := [row for row, cell in enumerate(cells) if type(cell) is type(gap) and pd.isna(cell)])
-    }
-    filled = _filled(list(cells), gaps, dict.fromkeys(gaps))
-    array = pa.array(filled)
-    classes = set(map(type, filled)) - {type(None)}
-    how = "numpy" if classes and all(cls.__module__ == "numpy" for cls in classes) else "arrow"
-    how = "tuples" if classes == {tuple} else how
-    back = _objects(array, how)
-    if list(map(type, back)) != list(map(type, filled)) or (how != "numpy" and back != filled):
-        raise ValueError(f"it holds {', '.join(sorted(cls.__name__ for cls in classes))}, which would change")
-    return array, {"objects": how, "gaps": gaps}
-
-
-def _gaps(pd: Any) -> dict[str, Any]:
-    """What stands for a missing value, besides None."""
-    return {"nan": float("nan"), "NA": pd.NA, "NaT": pd.NaT}
-
-
-def _filled(cells: list[Any], gaps: dict[str, list[int]], fillers: dict[str, Any]) -> list[Any]:
-    for name, rows in gaps.items():
-        for row in rows:
-            cells[row] = fillers[name]
-    return cells
-
-
-def _objects(array: Any, how: str) -> list[Any]:
-    if how == "numpy":
-        present = iter(array.drop_null().to_numpy(zero_copy_only=False))
-        return [next(present).copy() if is_valid else None for is_valid in array.is_valid().to_pylist()]
-    cells: list[Any] = array.to_pylist()
-    if how == "arrow":
-        return cells
-    return [None if cell is None else json.loads(cell) if how == "json" else tuple(cell) for cell in cells]
+    """Python objects: texts as they are, anything else as the JSON of `cells.py`."""
+    if set(map(type, cells)) <= {str, type(None)}:
+        return pa.array(cells, pa.large_string()), {"objects": "text"}
+    return pa.array(list(map(write_cell, cells)), pa.large_string()), {"objects": "cells"}
 
 
 def read(name: str, data: bytes) -> Any:
@@ -164,20 +120,16 @@ def read(name: str, data: bytes) -> Any:
         return index
     if labels is None:
         value = columns[0].copy()
-        value.name = _read_names(layout["name"])[0]
+        value.name = read_cell(layout["name"])
     else:
         value = pd.DataFrame(dict(enumerate(columns[:count])), index=pd.RangeIndex(len(index)), copy=True)
         value.columns = labels
-    value.index, value.attrs = index, layout.get("attrs", {})
+    value.index, value.attrs = index, read_cell(layout["attrs"]) if "attrs" in layout else {}
     return value
 
 
 def _read_nested(text: str) -> Any:
     return read("pandas.Index", b64decode(text))
-
-
-def _read_names(names: list[Any]) -> list[Any]:
-    return [_read_nested(name["label"]).tolist()[0] if isinstance(name, dict) else name for name in names]
 
 
 def _read_index(pd: Any, columns: list[Any], how: dict[str, Any]) -> Any:
@@ -188,9 +140,9 @@ def _read_index(pd: Any, columns: list[Any], how: dict[str, Any]) -> Any:
         index = pd.MultiIndex.from_arrays(levels)
     else:
         index = levels[0]
-        if how["freq"] is not None and not isinstance(index, pd.PeriodIndex):
+        if how["freq"] is not None:
             index = type(index)(index, freq=how["freq"])
-    index.names = _read_names(how["names"])
+    index.names = read_cell(how["names"])
     return index
 
 
@@ -198,7 +150,8 @@ def _read_column(pd: Any, array: Any, how: dict[str, Any]) -> Any:
     if "categories" in how:
         return pd.Series(pd.Categorical.from_codes(array.to_numpy(), _read_nested(how["categories"]), how["ordered"]))
     if "objects" in how:
-        return pd.Series(_filled(_objects(array, how["objects"]), how.get("gaps", {}), _gaps(pd)), dtype=object)
+        cells = array.to_pylist()
+        return pd.Series(cells if how["objects"] == "text" else list(map(read_cell, cells)), dtype=object)
     if "arrow" in how:
         dtype = pd.ArrowDtype(array.type)
     elif "storage" in how:

@@ -107,13 +107,16 @@ def fields_of(record: Any) -> dict[str, Any]:
     if isinstance(record, BaseModel):
         held = record.__dict__
         return {name: held[name] for name in cls.model_fields if name in held} | (record.__pydantic_extra__ or {})
-    if is_dataclass(cls):
-        names = [field.name for field in fields(cls)]
-    elif hasattr(cls, "__attrs_attrs__"):
-        names = [field.name for field in cls.__attrs_attrs__]
-    else:
+    names = _field_names(cls)  # type: ignore[arg-type]
+    if names is None:
         return dict(vars(record))
     return {name: getattr(record, name) for name in names if hasattr(record, name)}
+
+
+@lru_cache(maxsize=1_024)
+def _field_names(cls: type) -> list[str] | None:
+    declared = fields(cls) if is_dataclass(cls) else getattr(cls, "__attrs_attrs__", None)
+    return None if declared is None else [field.name for field in declared]
 
 
 _PARTS: Final[dict[Kind, Callable[[Any], Any]]] = {

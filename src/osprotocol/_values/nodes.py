@@ -76,8 +76,14 @@ def _typing_typed_dicts() -> Iterator[None]:
             module._SUPPORTS_TYPEDDICT = False
 
 
+def is_node(part: Any) -> bool:
+    """Whether a part of a core schema is a schema, a field or a parameter, and not a collection of them."""
+    return isinstance(part, dict) and isinstance(part.get("type", part.get("name")), str)
+
+
 def nodes_in(part: Any) -> Iterator[Node]:
-    if isinstance(part, dict) and (isinstance(part.get("type"), str) or "mode" in part):
+    """A node, or those in a collection."""
+    if is_node(part):
         yield part
     elif isinstance(part, dict | list | tuple):
         for one in part.values() if isinstance(part, dict) else part:
@@ -109,10 +115,12 @@ def wrapped(node: Node, wrap: Callable[[Any], Any]) -> Node:
 
 
 def as_text(value: Any, write: Callable[[Any], Any]) -> str:
+    """A `Json[...]` field as the text that it is read from."""
     return to_json(write(value)).decode()
 
 
 def drained(value: Any) -> Any:
+    """The items of a lazy value that is given for a collection; any other value as it is."""
     try:
         return allowance.get().drain(value) if is_lazy(type(value)) else value
     except LimitExceededError:
@@ -122,6 +130,7 @@ def drained(value: Any) -> Any:
 
 
 def iterable(value: Any, validate: Callable[[Any], list[Any]]) -> list[Any]:
+    """The items of what is given for an `Iterable`."""
     items = validate(list(value) if isinstance(value, str | bytes | dict) else drained(value))
     return Drained(items) if kind_of(value) == "iterator" else items
 

@@ -13,6 +13,7 @@ The notes on a value are an object. Stored values have these keys, so their mean
     zone     the key of a ZoneInfo
     tzname   the name of a fixed offset
     fold     of a datetime or time
+    flags    of a regular expression
     array    the text is the data URL of an array or frame
     numpy    the dtype of a scalar
     pandas   the class of a scalar, its nanoseconds and its unit
@@ -25,6 +26,7 @@ since, or may be a receiver's.
 from __future__ import annotations
 
 import hashlib
+import re
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, MutableMapping
 from datetime import datetime, time, timedelta, timezone
@@ -78,6 +80,8 @@ def details_of(value: Any) -> Notes:
         elif isinstance(zone, timezone) and zone.tzname(None) != timezone(zone.utcoffset(None)).tzname(None):
             notes["tzname"] = zone.tzname(None)
         return notes
+    if isinstance(value, re.Pattern) and value.flags & ~re.UNICODE:
+        return {"flags": value.flags}
     if isinstance(value, deque) and value.maxlen is not None:
         return {"maxlen": value.maxlen}
     if isinstance(value, defaultdict):
@@ -121,6 +125,8 @@ def restore_itself(value: Any, notes: Notes) -> Any:
         value = defaultdict(_FACTORIES[notes["factory"]], value)
     if "maxlen" in notes and type(value) is deque and len(value) <= notes["maxlen"]:
         value = deque(value, notes["maxlen"])
+    if "flags" in notes and isinstance(value, re.Pattern):
+        value = re.compile(value.pattern, notes["flags"] & ~re.DEBUG)
     if "array" in notes and isinstance(value, str):
         value = arrays.from_text(value)
     if "numpy" in notes:

@@ -12,6 +12,7 @@ from osprotocol._values.kinds import parts_of
 
 Problems = tuple[tuple[str, str], ...]
 
+NOT_A_NUMBER = "is not a JSON number"
 TOO_DEEP = f"is nested deeper than JSON_DEPTH = {_limits.JSON_DEPTH}"
 
 
@@ -35,7 +36,7 @@ def find_problem(value: Any, path: str = "$", depth: int = 0, *, any_bytes: bool
     if depth > _limits.JSON_DEPTH:
         return path, TOO_DEEP
     if isinstance(value, float) and not math.isfinite(value):
-        return path, f"{value} is not a JSON number"
+        return path, f"{value} {NOT_A_NUMBER}"
     if isinstance(value, str) and _has_surrogate(value):
         return path, "contains a lone surrogate, which is not valid text"
     if isinstance(value, dict) and any(isinstance(key, str) and _has_surrogate(key) for key in value):

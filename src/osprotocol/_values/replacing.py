@@ -1,19 +1,24 @@
-"""Replaces the parts of a value that pydantic must not see, without changing the value."""
+"""Replaces the parts of a value that pydantic would get wrong, without changing the value."""
 
 from __future__ import annotations
 
+from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Callable, Collection
 from copy import copy
 from datetime import timedelta
-from typing import Any
+from typing import Any, Final
 
 from osprotocol import _limits
 from osprotocol._values import scalars
 from osprotocol._values.iterators import Drained
 from osprotocol._values.kinds import kind_of, parts_of, set_field
+from osprotocol._values.notes import class_note, details_of, restore_itself
 from osprotocol._values.problems import TOO_DEEP, path_to
 from osprotocol._values.survey import SCALARS, classes_in
 from osprotocol.errors import InvalidValueError
+
+DICTS: Final[frozenset[type]] = frozenset((OrderedDict, Counter, defaultdict))
+"""The subclasses of dict that notes can bring back."""
 
 
 def replace_parts(
@@ -73,3 +78,17 @@ def _is_odd_time(cls: type) -> bool:
 
 def _plain_time(part: Any, path: str) -> timedelta | None:
     return timedelta(part.days, part.seconds, part.microseconds) if isinstance(part, timedelta) else None
+
+
+def with_dict_classes(valid: Any, given: Any, depth: int = 0) -> Any:
+    """A validated value in which the `DICTS` that were given for a dict still have their class."""
+    cls = type(valid)
+    if valid is given or depth > _limits.JSON_DEPTH:
+        return valid
+    if cls in (list, tuple) and type(given) is cls and len(valid) == len(given):
+        return cls([with_dict_classes(one, other, depth + 1) for one, other in zip(valid, given, strict=True)])
+    if cls is not dict or not isinstance(given, dict) or valid.keys() != given.keys():
+        return valid
+    made = {key: with_dict_classes(part, given[key], depth + 1) for key, part in valid.items()}
+    notes = class_note(type(given), dict) | details_of(given)
+    return made if type(given) is defaultdict and "factory" not in notes else restore_itself(made, notes)

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
-from datetime import datetime, time
+from datetime import UTC, date, datetime, time, timedelta
 from functools import cached_property
 from typing import Any, NamedTuple
+from uuid import UUID
 
 from pydantic import BaseModel
 
@@ -17,9 +18,10 @@ from osprotocol._values.iterators import Drained
 from osprotocol._values.kinds import LIVE, fields_of, kind_of, kind_of_class
 from osprotocol._values.notes import class_note, details_of, label_of, restore_itself
 from osprotocol._values.problems import find_problem, path_of
-from osprotocol._values.survey import SCALARS
+from osprotocol._values.survey import SCALARS, classes_in
 
 _MISSING: Any = object()
+_FLAT = SCALARS | {bytes, date, timedelta, UUID}
 
 
 class Loss(NamedTuple):
@@ -67,7 +69,7 @@ class RoundTrip:
         if cls is type(back) and isinstance(value, BaseModel):
             return self._model(value, back)
         kind, notes = kind_of_class(cls), Notes()
-        if self._is_stored and not (cls is type(back) and cls in (list, dict)):
+        if self._is_stored and not (cls is type(back) and (kind == "record" or cls in (list, tuple, dict))):
             notes = self._notes(value, back)
             if cls is not Drained and notes:
                 back = restore_itself(back, notes)
@@ -118,7 +120,7 @@ class RoundTrip:
         if cls is Drained or (cls is tuple and read is list and self._is_stored):
             return True
         is_alike = any(isinstance(value, base) and isinstance(back, base) for base in (list | tuple, dict))
-        if not is_alike and not _is_equal(value, back):
+        if not is_alike and not is_equal(value, back):
             message = f"{cls.__name__} would come back as {read.__name__}; declare its type"
             self.problems.append(self._problem_in(value) or (self._here, message))
             return False
@@ -134,10 +136,10 @@ class RoundTrip:
         kind = kind_of_class(cls)
         if kind == "array":
             if (difference := arrays.difference(value, back)) is not None:
-                self.problems.append((self._here, f"changes when it is stored: {difference}"))
+                self.changes.append(Loss(self._here, f"{self._place} changes when it is stored: {difference}"))
         elif isinstance(value, datetime | time) and scalars.name_of(type(value)) != "NaTType":
             self._moment(value, back)
-        elif _is_equal(value, back):
+        elif is_equal(value, back):
             return
         elif kind in LIVE and (kind != "object" or cls.__eq__ is object.__eq__):
             if kind == "object" and not self.is_same(*map(self._attributes, (value, back))):
@@ -155,10 +157,8 @@ class RoundTrip:
         is_same = value.replace(tzinfo=None) == back.replace(tzinfo=None) and value.utcoffset() == back.utcoffset()
         if not is_same and value != back:
             self._change(value)
-        elif zone is not None and zone.utcoffset(None) is None and str(zone) != str(back.tzinfo):
-            self._lose("loses its time zone and keeps only the offset; use a zoneinfo.ZoneInfo")
-        elif zone is not None and zone.utcoffset(None) is None and type(zone) is not type(back.tzinfo):
-            self._lose("comes back with another class of time zone; use a zoneinfo.ZoneInfo")
+        elif zone is not None and zone.utcoffset(None) is None and not _is_same_zone(zone, back.tzinfo):
+            self._lose("loses its time zone; only a zoneinfo.ZoneInfo is kept, and not through a custom serializer")
 
     def _change(self, value: Any) -> None:
         if (problem := self._problem_in(value)) is not None:
@@ -186,8 +186,12 @@ class RoundTrip:
         self._owners.append(owner)
         for key, part, other in triples:
             cls = type(part)
-            if cls in SCALARS and cls is type(other) and part == other:
-                continue
+            if cls is type(other):  # the most common parts, without a call
+                if cls in _FLAT or (cls is datetime and (part.tzinfo is None or part.tzinfo is UTC) and not part.fold):
+                    if part == other:
+                        continue
+                elif cls is list and SCALARS.issuperset(map(type, part)) and is_equal(part, other):
+                    continue
             path[-1] = key
             if excluded and (owner, key) in excluded and not self._is_written(part, other):
                 advice = "remove exclude from it, or pass the value in another way"
@@ -288,16 +292,24 @@ class RoundTrip:
 
 
 def is_same(one: Any, other: Any) -> bool:
-    """Whether two values that were read from JSON are equal, also if they hold arrays or iterators."""
-    return _is_equal(one, other) or RoundTrip().is_same(one, other)
+    """Whether two values that were read from JSON are equal, also if they hold arrays or numpy's NaN."""
+    kinds = set(map(kind_of_class, classes_in(one)))
+    return ("array" not in kinds and is_equal(one, other)) or (
+        kinds.isdisjoint(LIVE) and RoundTrip().is_same(one, other)
+    )
 
 
-def _is_equal(one: Any, other: Any) -> bool:
+def is_equal(one: Any, other: Any) -> bool:
+    """Whether `==` says so."""
     try:
         return bool(one == other)
-    except (ValueError, TypeError, ArithmeticError):  # arrays and NA have no truth value
+    except Exception:  # noqa: BLE001 - arrays and NA have no truth value, and each library has its own error
         return False
 
 
 def _is_nan(value: Any) -> bool:
-    return kind_of(value) == "atom" and not _is_equal(value, value)
+    return kind_of(value) == "atom" and not is_equal(value, value)
+
+
+def _is_same_zone(one: Any, other: Any) -> bool:
+    return type(one) is type(other) and str(one) == str(other)

@@ -73,10 +73,17 @@ def as_numpy(value: Any, note: list[str]) -> Any:
 
 
 def as_pandas(value: Any, note: list[Any]) -> Any:
-    """A scalar of pandas from its JSON data, or from the datetime or timedelta that was made of that."""
-    import pandas as pd
+    """A scalar of pandas from its JSON data, or from the datetime or timedelta that was made of that.
 
+    Without pandas, it stays Python's own, if that is equal.
+    """
     name, *details = note
+    try:
+        import pandas as pd
+    except ImportError:
+        if details and not details[0]:
+            return value
+        raise
     if name in ("NaTType", "NAType"):
         return pd.NaT if name == "NaTType" else pd.NA
     nanoseconds, unit = details

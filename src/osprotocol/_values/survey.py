@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from itertools import accumulate, chain, compress, repeat
-from operator import attrgetter, is_, not_
+from operator import attrgetter, is_
 from typing import Any, Final
 
 from pydantic import BaseModel
@@ -15,6 +15,7 @@ from osprotocol._values.kinds import fields_of, kind_of_class
 SCALARS: Final = frozenset((str, int, float, bool, type(None)))
 PLAIN: Final = SCALARS | {list, dict}
 """The classes of JSON's own values."""
+_HOLDERS: Final = ("sequence", "set", "mapping", "record")
 _LEVELS: Final = 4 * _limits.JSON_DEPTH
 _NOT_STRUCTURE: Final = bytes(set(range(256)) - set(b'"[]{}'))
 _STEPS: Final = dict(zip(b"[{]}", (1, 1, -1, -1), strict=True))
@@ -24,26 +25,28 @@ def levels_of(value: Any) -> Iterator[tuple[list[Any], set[type]]]:
     """A value, then its parts, then their parts, each time with their classes. Keys count as parts."""
     level, seen = [value], set[int]()
     for _ in range(_LEVELS):
-        classes = set(map(type, level))
+        types = list(map(type, level))
+        classes = set(types)
         yield level, classes
-        if classes <= SCALARS:
+        holders = [cls for cls in classes - SCALARS if kind_of_class(cls) in _HOLDERS]
+        if not holders:
             return
-        others = compress(level, map(not_, map(SCALARS.__contains__, map(type, level))))
-        unseen = {id(one): one for one in others if id(one) not in seen}
-        seen.update(unseen)
-        level = []
-        for cls in classes - SCALARS:
-            level += _parts(cls, compress(unseen.values(), map(is_, map(type, unseen.values()), repeat(cls))))
+        below: list[Any] = []
+        for cls in holders:
+            group = level if len(classes) == 1 else list(compress(level, map(is_, types, repeat(cls))))
+            ids = set(map(id, group))
+            if len(ids) < len(group) or not seen.isdisjoint(ids):
+                group = list({id(one): one for one in group if id(one) not in seen}.values())
+            seen |= ids
+            below += _parts(cls, group)
+        level = below
 
 
-def _parts(cls: type, values: Iterable[Any]) -> Iterable[Any]:
+def _parts(cls: type, values: list[Any]) -> Iterable[Any]:
     """The parts of values of one class."""
     kind = kind_of_class(cls)
     if kind in ("sequence", "set"):
         return chain.from_iterable(values)
-    if kind not in ("mapping", "record"):
-        return ()
-    values = list(values)
     if kind == "mapping":
         return chain(chain.from_iterable(values), chain.from_iterable(map(cls.values, values)))  # type: ignore[attr-defined]
     if issubclass(cls, BaseModel):
@@ -54,7 +57,12 @@ def _parts(cls: type, values: Iterable[Any]) -> Iterable[Any]:
 
 def classes_in(value: Any) -> set[type]:
     """The classes of a value and of everything in it."""
-    found = set[type]()
+    cls = type(value)
+    if cls is list or cls is dict:  # most values are flat
+        found = set(map(type, value if cls is list else chain(value, value.values())))
+        if found <= SCALARS:
+            return found | {cls}
+    found = set()
     for _, classes in levels_of(value):
         found |= classes
     return found
