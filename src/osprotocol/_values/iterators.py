@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from datetime import date, datetime
 from itertools import chain, islice
 from sys import getsizeof
 from typing import Any, Final
@@ -17,8 +18,11 @@ from osprotocol.errors import LimitExceededError
 
 _BATCH_ITEMS: Final = 4_096
 _BATCH_BYTES: Final = 65_536
-_RECORD_BYTES: Final = 300
-"""What `getsizeof` leaves out of a record: the dict of its fields."""
+_OBJECT_BYTES: Final = 300
+"""What `getsizeof` leaves out of an object, such as the dict of its fields."""
+_ITEM_BYTES: Final = 40
+"""A number in a list."""
+_FLAT: Final = PLAIN | {tuple, bytes, date, datetime}
 
 
 class Drained(list[Any]):
@@ -58,13 +62,16 @@ class Allowance:
         Raises:
             LimitExceededError: they are too many.
         """
+        self._check_memory()
         items, held, size = iter(lazy), list[Iterable[Any]](), 1
         while batch := list(islice(items, size)):
             before = self._json_bytes + self._memory_bytes
             held.append(self._hold(batch))
             is_small = self._json_bytes + self._memory_bytes - before < _BATCH_BYTES
             size = min(2 * size, _BATCH_ITEMS) if is_small else max(size // 2, 1)
-        return list(chain.from_iterable(held))
+        found = list(chain.from_iterable(held))
+        self._memory_bytes += _ITEM_BYTES * len(found)  # it counts against the next iterator
+        return found
 
     def _hold(self, batch: list[Any]) -> Iterable[Any]:
         levels = list(levels_of(batch))[1:]
@@ -77,10 +84,12 @@ class Allowance:
                     self._check(self._what, self._json_bytes, self._limit_name)
                     return _unpacked(data, are_rows)
         for level, classes in levels:
-            has_records = any(kind_of_class(cls) in ("record", "object") for cls in classes)
-            self._memory_bytes += sum(map(getsizeof, level)) + has_records * _RECORD_BYTES * len(level)
-        self._check(f"the objects that an iterator yields for the {self._what}", self._memory_bytes, "ITERATOR_BYTES")
+            self._memory_bytes += sum(map(getsizeof, level)) + (0 if classes <= _FLAT else _OBJECT_BYTES * len(level))
+        self._check_memory()
         return batch
+
+    def _check_memory(self) -> None:
+        self._check(f"the objects that iterators yield for the {self._what}", self._memory_bytes, "ITERATOR_BYTES")
 
     @staticmethod
     def _check(what: str, size: int, limit_name: str) -> None:
