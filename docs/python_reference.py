@@ -36,7 +36,11 @@ _SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
         ("RunStatus", "RunSnapshot", "ExecutionProgress", "Waiting", "StepRecord", "LogLine", "Part", "Event", "Page"),
     ),
     ("Errors and version", osprotocol, ("OSProtocolError", "TerminalError", "__version__")),
-    ("Test workflows", testing, ("connect", "VirtualClient", "VirtualClock", "People", "Person", "Given")),
+    (
+        "Test workflows",
+        testing,
+        ("verify", "Verifier", "connect", "VirtualClient", "VirtualClock", "People", "Person", "Given", "Message"),
+    ),
 )
 _RETURNED = {"Client": Schedule}
 """A class without a public name, shown after the class whose method returns it."""

@@ -7,6 +7,7 @@ import logging
 import shlex
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import Any
 
 _FIRST = 3
 _GRACE_S = 0.1
@@ -45,10 +46,14 @@ class Notices:
 
     Attributes:
         command: how `osp` is called for these runs.
+        is_silent: nothing is written.
+        on_wait: for tests: gets each run that is awaited without a timeout, and the future that ends the wait.
     """
 
     def __init__(self, command: str = "osp") -> None:
         self.command = command
+        self.is_silent = False
+        self.on_wait: Callable[[Any, asyncio.Future[None]], None] | None = None
         self._series: dict[tuple[str, ...], _Series] = {}
         self._told: dict[str, None] = {}
         self._awaited: dict[str, None] = {}
@@ -121,6 +126,8 @@ class Notices:
         )
 
     def _tell(self, kind: tuple[str, ...], level: int, run_id: str, line: str, sum_up: Callable[[int], str]) -> None:
+        if self.is_silent:
+            return
         series = self._series.setdefault(kind, _Series(level))
         if series.written < _FIRST:
             series.written += 1

@@ -231,12 +231,12 @@ class Execution(Generic[R_co]):
         seconds = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
         try:
             async with asyncio.timeout(seconds):
-                await self._finished()
+                await self._finished(has_timeout=seconds is not None)
         except TimeoutError:
             pass
         return self.status
 
-    async def _finished(self) -> None:
+    async def _finished(self, *, has_timeout: bool = False) -> None:
         if not self._is_committed:
             await self._check_committed()
         while not self.status.is_final:
@@ -248,6 +248,8 @@ class Execution(Generic[R_co]):
                 self._tell_attention(self._update)
             future = asyncio.get_running_loop().create_future()
             self._waiting = (*self._waiting, future)
+            if self._engine.notices.on_wait is not None and not has_timeout:
+                self._engine.notices.on_wait(self, future)
             await future
         await self._engine.settled(self.id)
 

@@ -5,7 +5,20 @@ from __future__ import annotations
 import asyncio
 from typing import Any, assert_type
 
-from osprotocol import Client, Execution, Retry, Run, RunOptions, RunSnapshot, RunStatus, Workflow, connect, run, start
+from osprotocol import (
+    Client,
+    Execution,
+    Retry,
+    Run,
+    RunOptions,
+    RunSnapshot,
+    RunStatus,
+    Workflow,
+    connect,
+    run,
+    start,
+    testing,
+)
 from osprotocol.protocol.events import Page
 from osprotocol.protocol.request import Request
 from tests.typing.definitions import Order, Receipt, publish, publish_again, sell, tick, tick_again
@@ -102,3 +115,11 @@ async def refused(client: Client) -> None:
     await client.runs(status=3)  # type: ignore[arg-type]
     text: str = await (await sell.start(Order(1, 2.0))).result  # type: ignore[assignment]
     assert_type(text, str)
+
+
+async def verifying() -> None:
+    assert_type(await testing.verify(publish, "Tokyo"), str)
+    verifier = testing.Verifier(messages=[testing.Message("paid", 1)], reset=list, probe=list, max_crashes=3)
+    assert_type(await verifier.verify(sell, Order(1, 2.0)), Receipt)
+    await testing.verify(publish, 1)  # type: ignore[arg-type]
+    await verifier.verify(publish, subject="Tokyo")  # type: ignore[call-arg]

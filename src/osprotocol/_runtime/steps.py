@@ -220,6 +220,8 @@ async def _take_up(call: _Call, recorded: Recorded) -> str | None:
 
 
 async def _execute(call: _Call, failures: int) -> Any:
+    if call.attempt.intercept is not None:
+        call.definition = call.attempt.intercept(call.definition)
     attempt, branch, definition = call.attempt, call.branch, call.definition
     while True:
         if not attempt.may_begin(branch):

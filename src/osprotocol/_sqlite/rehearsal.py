@@ -96,14 +96,14 @@ async def _rehearse_one(worker: Worker, state: RunState) -> Rehearsed:
         return Rehearsed(state.id, state.workflow, f"The code has no workflow {state.workflow!r}; {advice}")
     rows = worker.store.here.rows("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))
     events = [event_of_row(row[2:-1]) for row in rows]
-    run = _Rehearsal(worker, workflow, state, events)
+    run = Rehearsal(worker, workflow, state, events)
     with contextlib.redirect_stdout(sys.stderr):  # what the code prints is no data of ours
         for_nobody().run(run.start, execute(run))
         problem = await run.result()
     return Rehearsed(state.id, state.workflow, problem, run.difference, bool(run.replaced))
 
 
-class _Rehearsal(Attempt):
+class Rehearsal(Attempt):
     """An attempt that leaves memory where it would do something."""
 
     def __init__(self, worker: Worker, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:

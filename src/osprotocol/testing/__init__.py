@@ -1,7 +1,9 @@
-"""Tools for tests of workflows: virtual time, scripted people and a temporary database."""
+"""Tools for tests of workflows: virtual time, scripted people, a temporary database, and `verify`."""
 
 from osprotocol.testing.client import VirtualClient, connect
 from osprotocol.testing.clock import VirtualClock
 from osprotocol.testing.people import Given, People, Person
+from osprotocol.testing.script import Message
+from osprotocol.testing.verifier import Verifier, verify
 
-__all__ = ["Given", "People", "Person", "VirtualClient", "VirtualClock", "connect"]
+__all__ = ["Given", "Message", "People", "Person", "Verifier", "VirtualClient", "VirtualClock", "connect", "verify"]

@@ -17,8 +17,9 @@ from osprotocol.connect import connect_hooked
 from osprotocol.engine import Engine
 from osprotocol.testing.clock import VirtualClock
 from osprotocol.testing.people import People
+from osprotocol.testing.stuck import Awaited
 
-_FOR_GOOD_MS = 86_400_000
+FOR_GOOD_MS = 86_400_000
 
 
 class _Activity:
@@ -71,7 +72,7 @@ class VirtualClient(Client):
         self._settings = settings
         self._folder: tempfile.TemporaryDirectory[str] | None = None
         self._detach: Callable[[], None] | None = None
-        self._serving: asyncio.Task[None] | None = None
+        self._serving: list[asyncio.Task[None]] = []
 
     @property
     def path(self) -> Path:
@@ -97,18 +98,24 @@ class VirtualClient(Client):
             raise
         if self._detach is None:
             self._detach = self.clock.attach(_Activity(self._engine, self.people))
-            self._serving = asyncio.get_running_loop().create_task(self.people.serve(self, self.clock))
+            awaited = Awaited(self.people)
+            self._engine.notices.on_wait = awaited.add
+            self._serving = [
+                asyncio.create_task(self.people.serve(self, self.clock)),
+                asyncio.create_task(awaited.watch()),
+            ]
         return self
 
     async def _leave(self) -> None:
         if self._detach is not None:
             self._detach()
             self._detach = None
-        if self._serving is not None:
-            self._serving.cancel()
+        serving, self._serving = self._serving, []
+        for task in serving:
+            task.cancel()
+        for task in serving:
             with contextlib.suppress(asyncio.CancelledError):
-                await self._serving
-            self._serving = None
+                await task
 
     async def close(self) -> None:
         """Park all runs, and delete the database if it is temporary."""
@@ -178,7 +185,7 @@ def connect(
     worker: bool = True,
     concurrency: int = 100,
     log_level: int = logging.INFO,
-    linger_ms: int = _FOR_GOOD_MS,
+    linger_ms: int = FOR_GOOD_MS,
 ) -> VirtualClient:
     """Return a client with a temporary database, virtual time and repeatable ids. Use it with ``async with``.
 

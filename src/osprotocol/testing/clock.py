@@ -191,9 +191,13 @@ class VirtualClock:
         while self._timers and self._timers[0][2].is_cancelled:
             heapq.heappop(self._timers)
 
-    def _due(self, target: int) -> bool:
+    @property
+    def _next_at(self) -> int | None:
         self._drop_cancelled()
-        return bool(self._timers) and self._timers[0][0] <= target
+        return self._timers[0][0] if self._timers else None
+
+    def _due(self, target: int) -> bool:
+        return (at := self._next_at) is not None and at <= target
 
     def _fire_next(self) -> None:
         when = self._timers[0][0]

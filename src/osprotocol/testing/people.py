@@ -134,6 +134,7 @@ class People:
     def __init__(self, *persons: Person) -> None:
         self._person_by_name = {person.name: person for person in persons}
         self._acting: set[asyncio.Task[None]] = set()
+        self._answering: list[str] = []
         self.moves = 0
 
     def __getitem__(self, name: str) -> Person:
@@ -169,6 +170,7 @@ class People:
             self._acting.add(task)
             task.add_done_callback(self._acting.discard)
 
+        self._answering.append(request.id)
         if line.after_ms:
             clock.call_at(clock.now() + line.after_ms * US_PER_MS, begin)
         else:
@@ -181,4 +183,5 @@ class People:
         except OSProtocolError as refused:
             error = refused
         person.given.append(Given(request, line.action, error))
+        self._answering.remove(request.id)
         self.moves += 1

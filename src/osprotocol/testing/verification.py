@@ -1,0 +1,287 @@
+"""Compares trials with straight runs, and tells what differs because of parking or a crash from what varies anyway.
+
+A step may return a new id each time, and threads finish in any order. So a difference counts only if the trial shows
+the same value every time that it is repeated, and no straight run ever does.
+"""
+
+from __future__ import annotations
+
+import inspect
+import shutil
+import time
+from collections.abc import Iterable
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from osprotocol._run import Run
+from osprotocol.errors import InvalidOptionError
+from osprotocol.testing.leaves import Leaves, leaves_of, shown
+from osprotocol.testing.places import count_as_users
+from osprotocol.testing.replays import check_replays
+from osprotocol.testing.sensors import sensing
+from osprotocol.testing.trials import Plan, Point, Trial
+from osprotocol.testing.variables import Variable, Variables, restore
+from osprotocol.testing.watching import Notes, Spot, defined_at, key_of
+
+if TYPE_CHECKING:
+    from osprotocol.testing.verifier import Verifier
+
+_ROUNDS = 12
+"""A coin that is thrown in a step passes for a difference once in 4 ** 13 trials."""
+_FURTHER_ROUNDS = 3
+"""For further steps that are not safe to repeat, when the test fails anyway."""
+_NOWHERE = Spot("", "")
+
+
+class _Key(NamedTuple):
+    """Of one leaf of what a trial shows: of a `call`, an `outcome`, the `result`, the `probe` or a `list`."""
+
+    of: str
+    spot: Spot
+    path: str
+
+
+class _Sample(NamedTuple):
+    trial: Trial
+    seen: dict[_Key, str]
+
+
+class Verification:
+    """All trials of one run.
+
+    Args:
+        verifier: the settings.
+        run: what each trial starts.
+        folder: for their databases.
+    """
+
+    def __init__(self, verifier: Verifier, run: Run[Any], folder: Path) -> None:
+        self._verifier = verifier
+        self._stand_ins = {key_of(step): function for step, function in verifier._stand_ins.items()}
+        self._run = run
+        self._folder = folder
+        self._number = 0
+        self._variables = Variables()
+        self._passed: dict[Variable, list[Any]] = {}
+        self._lists: list[Variable] = []
+        self._straight: list[_Sample] = []
+        self._unsafe: dict[str, str] = {}
+        self._clean: Leaves | None = None
+        self._patience_s = 1.0
+
+    async def check(self) -> Trial:
+        """Give the first straight run.
+
+        Raises:
+            AssertionError: something differs.
+        """
+        __tracebackhide__ = True
+        first = await self._first()
+        try:
+            await self._second()
+            await self._compare(Plan(is_parked=True))
+            for point in _spread(first.points, self._verifier._max_crashes):
+                await self._compare(Plan(crash_at=point, loses_variables=bool(self._passed)))
+        finally:
+            restore(self._passed)
+        if self._unsafe:
+            advice = "Pass current_step().idempotency_key to what it changes, or use @step(at_most_once=True)."
+            raise AssertionError("\n".join((*self._unsafe.values(), advice)))
+        return first
+
+    # ------------------------------------------------------------------- trials
+
+    async def _first(self) -> Trial:
+        """The straight run, in which the code is watched, and the replays of its journals."""
+        __tracebackhide__ = True
+        verifier, variables = self._verifier, self._variables
+        count_as_users(inspect.unwrap(self._run.workflow.function))
+        trial = await self._prepare(Plan(), variables)
+        for function in filter(None, (verifier._reset, verifier._probe)):
+            variables.add_outside(function)
+        began = time.monotonic()
+        try:
+            with sensing() as sensed:
+                await trial.run(self._run, verifier._people, verifier._messages)
+            self._patience_s += 2 * (time.monotonic() - began)
+            self._passed = {one: one.first for one in variables.from_step_to_step()}
+            written = (one for one in variables if one.writers and self._passed and one not in self._passed)
+            self._lists = [one for one in written if isinstance(one.holder, list)]
+            self._straight.append(await self._sample(trial, {one: len(one.first) for one in self._lists}))
+            problem = sensed[0] if sensed else trial.stuck or await check_replays(trial, variables, self._probe)
+        finally:
+            await trial.close()
+        if problem is not None:
+            raise AssertionError(problem)
+        return trial
+
+    async def _second(self) -> None:
+        """Straight once more: what differs now varies by itself."""
+        __tracebackhide__ = True
+        first = self._straight[0].trial
+        again = first
+        for _ in range(_ROUNDS):
+            again = (await self._control()).trial
+            if first.error is not None or (again.error is None and again.stuck is None):
+                return
+        raise AssertionError(
+            f"{defined_at(self._run.workflow.function)}: the run completes only the first time, then: "
+            f"{again.error or again.stuck}. Undo the effects of its steps with testing.Verifier(reset=...)."
+        )
+
+    async def _prepare(self, plan: Plan, variables: Variables | None = None) -> Trial:
+        restore(self._passed)
+        if self._verifier._reset is not None:
+            await _called(self._verifier._reset)
+            sizes = {path: text for path, text in (await self._probe()).items() if not path or text.startswith("a ")}
+            if self._clean is not None and sizes != self._clean:
+                raise InvalidOptionError("Verifier.reset", "does not undo all that the probe sees")
+            self._clean = sizes
+        notes = Notes(self._stand_ins, variables, plan.only_repeats)
+        trial = Trial(plan, notes, self._number, self._folder / str(self._number) / "runs.db")
+        trial.patience_s = self._patience_s
+        if plan.loses_variables:
+            trial.on_crash = lambda: restore(self._passed)
+        self._number += 1
+        return trial
+
+    async def _try(self, plan: Plan) -> _Sample:
+        trial = await self._prepare(plan)
+        lengths = {one: len(one.holder) for one in self._lists}
+        try:
+            await trial.run(self._run, self._verifier._people, self._verifier._messages)
+        finally:
+            await trial.close()
+            shutil.rmtree(trial.path.parent, ignore_errors=True)
+        return await self._sample(trial, lengths)
+
+    async def _control(self) -> _Sample:
+        self._straight.append(await self._try(Plan()))
+        return self._straight[-1]
+
+    async def _probe(self) -> Leaves:
+        probe = self._verifier._probe
+        return {} if probe is None else leaves_of(await _called(probe), is_ordered=False)
+
+    async def _sample(self, trial: Trial, lengths: dict[Variable, int]) -> _Sample:
+        seen: dict[_Key, str] = {}
+        for spot, call in trial.notes.calls.items():
+            for of, leaves in (("call", call.arguments | {"": f"step {call.name}"}), ("outcome", call.outcome or {})):
+                seen |= {_Key(of, spot, path): text for path, text in leaves.items()}
+        for of, leaves in (("result", trial.outcome), ("probe", await self._probe())):
+            seen |= {_Key(of, _NOWHERE, path): text for path, text in leaves.items()}
+        for variable, length in lengths.items():
+            for item in variable.holder[length:]:
+                told = ", ".join(text for path, text in leaves_of(item).items() if not path.endswith("(type)"))
+                seen[_Key("list", _NOWHERE, f"{variable.name!r} gets {told}")] = "true"
+        return _Sample(trial, seen)
+
+    # ---------------------------------------------------------------- comparing
+
+    async def _compare(self, plan: Plan) -> None:
+        __tracebackhide__ = True
+        sample = await self._try(plan)
+        trial = sample.trial
+        names = dict.fromkeys(call.name for call in trial.notes.repeated.values())
+        if trial.notes.mismatch is not None:
+            raise AssertionError(f"{trial.notes.mismatch}, {_when(trial)}.{self._lost(plan)}")
+        if trial.is_void or (names and names.keys() <= self._unsafe.keys()):
+            return
+        keys = await self._confirmed(sample)
+        is_flaky = not self._straight[0].trial.notes.failed.isdisjoint(trial.notes.repeated)
+        if is_flaky and any(key.of in ("call", "result") for key in keys):
+            return  # a step that fails now and then is free to do otherwise when it is repeated
+        if keys and plan.loses_variables:
+            kept = await self._try(plan._replace(loses_variables=False))
+            lost = [key for key in keys if kept.seen.get(key) != sample.seen.get(key)]
+            if lost:
+                raise AssertionError(f"{self._told(sample, lost[0])}, {_when(trial)}.{self._lost(plan)}")
+        keys = [key for key in keys if key.of in ("call", "result", "probe")]
+        if not keys:
+            return
+        for name in [name for name in names if name not in self._unsafe]:
+            alone = sample if len(names) == 1 else await self._try(plan._replace(only_repeats=name))
+            found = keys if alone is sample else [key for key in await self._confirmed(alone) if key.of != "outcome"]
+            place = next((call.place for call in alone.trial.notes.repeated.values() if call.name == name), None)
+            if found and place is not None:
+                key = next((key for key in found if key.of == "probe"), found[0])
+                told = self._told(alone, key, has_place=False)
+                doubt = "" if key.of == "probe" else ", or needs something that an earlier step left in memory"
+                self._unsafe[name] = f"{place}: step {name} is not safe to repeat{doubt}: {told}, {_when(alone.trial)}."
+        if not self._unsafe:
+            raise AssertionError(f"{self._told(sample, keys[0])}, {_when(trial)}.")
+
+    async def _confirmed(self, sample: _Sample) -> list[_Key]:
+        """Where a trial differs from the straight runs every time."""
+        plan, seen = sample.trial.plan, sample.seen
+        every = dict.fromkeys((*seen, *self._straight[0].seen))
+        # What varies by itself differs only by no longer varying, as when a new id is lost.
+        keys = [key for key in every if plan.loses_variables or len({one.seen.get(key) for one in self._straight}) == 1]
+        for _ in range(_FURTHER_ROUNDS if self._unsafe else _ROUNDS):
+            if not (keys := self._telling(sample, keys)):
+                break
+            again = await self._try(plan)
+            keys = [key for key in keys if again.seen.get(key) == seen.get(key)]
+            if keys:
+                await self._control()
+        return self._telling(sample, keys)
+
+    def _telling(self, sample: _Sample, keys: Iterable[_Key]) -> list[_Key]:
+        """Those of the keys that no straight run has so, if they say something about the crash."""
+        plan = sample.trial.plan
+        keys = [key for key in keys if all(one.seen.get(key) != sample.seen.get(key) for one in self._straight)]
+        other_calls = {key.spot for key in keys if key.of == "call"}
+        has_cause = any(key.of == "outcome" and key.spot not in other_calls for key in keys)
+        is_other_order = all(one.trial.order != sample.trial.order for one in self._straight)
+        if (
+            is_other_order
+            and not has_cause
+            and sample.trial.stuck is None
+            and any(key.of in ("call", "result") for key in keys)
+        ):
+            return []  # parallel steps ended in another order, and the code may go by that
+        is_visible = plan.loses_variables or any(key.of in ("call", "result", "probe") for key in keys)
+        return keys if is_visible else []
+
+    def _told(self, sample: _Sample, key: _Key, *, has_place: bool = True) -> str:
+        first = self._straight[0]
+        here, there = ({key.path: one.seen[key]} if key in one.seen else {} for one in (sample, first))
+        call = sample.trial.notes.calls.get(key.spot) or first.trial.notes.calls.get(key.spot)
+        place = defined_at(self._run.workflow.function) if call is None else call.place
+        what = {"result": f"the result{key.path}", "probe": f"probe(){key.path}", "list": f"that {key.path}"}.get(
+            key.of
+        )
+        if call is not None and key.of == "outcome":
+            what = f"the outcome{key.path} of step {call.name}"
+        elif call is not None:
+            what = (
+                f"the argument{key.path} of step {call.name}"
+                if key.path
+                else f"the call at position {key.spot.position}"
+            )
+        told = f"{what} is {shown(there, key.path)} in a straight run, but {shown(here, key.path)}"
+        return f"{place}: {told}" if has_place else told
+
+    def _lost(self, plan: Plan) -> str:
+        if not plan.loses_variables:
+            return ""
+        told = self._variables.describe(list(self._passed), in_workflow=False)
+        return f" {told} If the variable stands for another system, clear it in testing.Verifier(reset=...)."
+
+
+def _when(trial: Trial) -> str:
+    if trial.plan.crash_at is None:
+        return "when the run is parked at every wait"
+    return f"after a crash at the commit that stores {trial.plan.crash_at}"
+
+
+def _spread(points: list[Point], most: int | None) -> list[Point]:
+    """At most so many of the points, evenly spread, with the last."""
+    if most is None or len(points) <= most:
+        return points
+    return [points[(len(points) * number - 1) // most] for number in range(1, most + 1)]
+
+
+async def _called(function: Any) -> Any:
+    value = function()
+    return await value if inspect.isawaitable(value) else value

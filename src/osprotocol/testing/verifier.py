@@ -1,0 +1,111 @@
+"""`verify`: does a workflow give the same result when it is replayed, parked, or crashes at any commit?"""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Any, ParamSpec, TypeVar
+
+from osprotocol.errors import InvalidOptionError
+from osprotocol.testing.people import People
+from osprotocol.testing.script import Message
+from osprotocol.workflow import Workflow
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+
+class Verifier:
+    """`verify` with settings.
+
+    Args:
+        people: people who answer requests by script, anew in each run.
+        messages: the messages that each run gets.
+        stand_ins: by step, a function that is called in its place. The step keeps its options and its result type.
+        max_crashes: at most so many crashes, spread evenly over the commits. Default: one at each commit.
+        reset: called before each run, to undo the effects of the one before. May be async.
+        probe: returns the effects that a run has had, such as the rows of a table; their order does not count. With it,
+            steps that are not safe to repeat are named. May be async, and needs a `reset`.
+
+    Raises:
+        InvalidOptionError: a setting is not valid.
+    """
+
+    def __init__(
+        self,
+        *,
+        people: People | None = None,
+        messages: Sequence[Message] = (),
+        stand_ins: Mapping[Callable[..., Any], Callable[..., Any]] | None = None,
+        max_crashes: int | None = None,
+        reset: Callable[[], object] | None = None,
+        probe: Callable[[], object] | None = None,
+    ) -> None:
+        _check_scripts(people, messages)
+        _check_functions(stand_ins or {}, reset, probe)
+        if max_crashes is not None and (type(max_crashes) is not int or max_crashes < 0):
+            raise InvalidOptionError("Verifier.max_crashes", f"must be a whole number from 0, not {max_crashes!r}")
+        self._people = people or People()
+        self._messages = tuple(messages)
+        self._stand_ins = dict(stand_ins or {})
+        self._max_crashes = max_crashes
+        self._reset = reset
+        self._probe = probe
+
+    async def verify(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+        """Like `testing.verify`, with these settings."""
+        __tracebackhide__ = True
+        from osprotocol.testing.verification import Verification  # loads the engine
+
+        if not isinstance(workflow, Workflow):
+            raise InvalidOptionError("verify", f"needs a function with @workflow, not {workflow!r:.60}")
+        run = workflow.create_run(*args, **kwargs)
+        with tempfile.TemporaryDirectory(prefix="osprotocol-test-") as folder:
+            straight = await Verification(self, run, Path(folder)).check()
+        for copy in straight.script.persons:
+            self._people[copy.name].shown += copy.shown
+            self._people[copy.name].given += copy.given
+        if straight.error is not None:
+            raise straight.error
+        result: R = straight.result
+        return result
+
+
+async def verify(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+    """Check that a workflow survives replays and crashes, and return its result.
+
+    Runs it in virtual time: straight, parked at every wait, and then with a crash at each commit in turn. Its steps
+    really run, many times. For people, messages, stand-ins and your own effects, use `Verifier`.
+
+    Raises:
+        AssertionError: the result or the steps called differ, workflow code breaks a rule, or the run waits for an
+            answer that nobody gives. The message names the line.
+        RunFailedError, RunCancelledError: the run ends so, and in the same way every time.
+    """
+    __tracebackhide__ = True
+    return await Verifier().verify(workflow, *args, **kwargs)
+
+
+def _check_scripts(people: object, messages: object) -> None:
+    if not isinstance(people, People | None):
+        raise InvalidOptionError("Verifier.people", f"must be testing.People(...), not {people!r:.60}")
+    if not isinstance(messages, Sequence) or not all(isinstance(one, Message) for one in messages):
+        raise InvalidOptionError("Verifier.messages", f"must be a list of testing.Message(...), not {messages!r:.60}")
+
+
+def _check_functions(stand_ins: object, reset: object, probe: object) -> None:
+    if not isinstance(stand_ins, Mapping):
+        raise InvalidOptionError(
+            "Verifier.stand_ins", f"must be a dict such as {{step: function}}, not {stand_ins!r:.60}"
+        )
+    for one in (*stand_ins, *stand_ins.values()):
+        if not callable(one) or isinstance(one, Workflow):
+            raise InvalidOptionError("Verifier.stand_ins", f"must map steps to functions; {one!r:.60} is neither")
+    for name, function in (("reset", reset), ("probe", probe)):
+        if function is not None and not callable(function):
+            raise InvalidOptionError(f"Verifier.{name}", f"must be a function without arguments, not {function!r:.60}")
+    if probe is not None and reset is None:
+        raise InvalidOptionError(
+            "Verifier.probe", "needs reset=, so that each run begins without the effects of the others"
+        )
