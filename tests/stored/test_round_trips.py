@@ -10,7 +10,7 @@ import pandas as pd
 import pytest
 from pydantic import BaseModel
 
-from osprotocol._values.annex import annex_for, annexes_in
+from osprotocol._values.annex import annex_for, annex_of_field, annexes_in
 from osprotocol._values.codec import Codec
 from osprotocol._values.given import given_text
 from osprotocol.errors import InvalidValueError
@@ -135,3 +135,9 @@ def test_a_frame_comes_back_writable() -> None:
 def test_a_text_that_looks_like_an_array_stays_a_text() -> None:
     text = json.loads(dumped(Any, np.zeros(2)))
     assert Codec[Any](Any, "value").dump({"a": text})[1] == {"a": text}
+
+
+def test_the_value_in_the_answer_to_skip_a_step_keeps_its_unset_fields() -> None:
+    answer = given_text({"action": "skip", "value": Change(name="a")}, "answer", "VALUE_BYTES")
+    value = json.dumps(json.loads(answer)["value"]) + annex_of_field(answer, "value")
+    assert Codec[Change](Change, "value").load(value).model_fields_set == {"name"}

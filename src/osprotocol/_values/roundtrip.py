@@ -43,7 +43,8 @@ class RoundTrip:
 
     Args:
         excluded: the fields that the type keeps out of JSON, as (class, name); the class of a TypedDict is `dict`.
-        undeclared: paths of the parts that have no declared type, in which a tuple comes back as a list.
+        undeclared: paths of the parts that have no declared type, in which a tuple comes back as a list, and
+            keys must be text.
 
     Attributes:
         losses: what is lost.
@@ -110,7 +111,7 @@ class RoundTrip:
             return notes
         if read is str and arrays.name_of(cls) is not None:
             return {"array": True}
-        if cls is tuple and any(tuple(self._path[: len(path)]) == path for path in self._undeclared):
+        if cls in (tuple, int) and any(tuple(self._path[: len(path)]) == path for path in self._undeclared):
             return notes
         return notes | class_note(cls, read)
 
