@@ -41,11 +41,12 @@ class Parameters:
         positional: how many of the first can only be given by position.
 
     Attributes:
+        what: how errors name the input.
         strict: whether every loss of a part of an argument is an error.
     """
 
     def __init__(self, owner: str, types: Mapping[str, Any], defaults: Mapping[str, Any], positional: int = 0) -> None:
-        self._what = f"input of workflow {owner!r}"
+        self.what = f"input of workflow {owner!r}"
         self._names = tuple(types)
         self._defaults = defaults
         self._is_remote = self.strict = False
@@ -59,7 +60,7 @@ class Parameters:
         )
         self._codec: Codec[dict[str, Any]] = Codec(
             fields,
-            self._what,
+            self.what,
             is_exact=all(kind in EXACT for kind in types.values()),
             undeclared=[name for name, kind in types.items() if kind is Any],
         )
@@ -69,7 +70,7 @@ class Parameters:
         """Those of a workflow that only a server has, which checks them and knows their defaults."""
         found = cls(owner, dict.fromkeys((schema or {}).get("properties", ()), Any), {})
         found.schema = None if schema is None else dict(schema)
-        found._codec = Codec(dict[str, Any], found._what)
+        found._codec = Codec(dict[str, Any], found.what)
         found._is_remote = True
         return found
 
@@ -91,13 +92,18 @@ class Parameters:
         if len(args) > len(self._names):
             takes = "no arguments" if not self._names else f"only {', '.join(self._names)}"
             raise InvalidValueError(
-                self._what, (("$", f"the workflow takes {takes}, but {len(args)} values were given"),)
+                self.what, (("$", f"the workflow takes {takes}, but {len(args)} values were given"),)
             )
         given = dict(zip(self._names, args, strict=False))
         twice = given.keys() & kwargs.keys()
         if twice:
-            raise InvalidValueError(self._what, tuple((f"$.{name}", "is given twice") for name in sorted(twice)))
+            raise InvalidValueError(self.what, tuple((f"$.{name}", "is given twice") for name in sorted(twice)))
         return self._codec.dump({**self._defaults, **given, **kwargs}, report or self._warn)[0]
+
+    def dump_with_losses(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[bytes, tuple[Loss, ...]]:
+        """As `dump`, for a caller that learns only later whether the losses matter."""
+        lost: list[Loss] = []
+        return self.dump(args, kwargs, lambda what, losses: lost.extend(losses)), tuple(lost)
 
     def _warn(self, what: str, losses: list[Loss]) -> None:
         warn_of_losses(what, losses, is_input=True, strict=self.strict)

@@ -15,7 +15,6 @@ if TYPE_CHECKING:
     from osprotocol._runtime.attempt import Attempt
     from osprotocol._runtime.branches import Branch
     from osprotocol._runtime.replay import Recorded
-    from osprotocol._values.roundtrip import Loss
 
 _NAME = "continue_with"
 
@@ -27,12 +26,11 @@ async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], k
         InvalidValueError: the arguments do not fit the workflow's parameters.
         ChapterEnded: else.
     """
-    lost: list[tuple[str, list[Loss]]] = []
-    data = attempt.workflow.parameters.dump(args, kwargs, lambda what, losses: lost.append((what, losses)))
+    data, losses = attempt.workflow.parameters.dump_with_losses(args, kwargs)
     position = branch.next_position()
     if check_recorded(attempt, position, Asked("value", _NAME)) is None:
-        for what, losses in lost:  # not of what an earlier release has accepted
-            report_losses(attempt, what, losses, is_input=True)
+        if losses:  # not of what an earlier release has accepted
+            report_losses(attempt, attempt.workflow.parameters.what, list(losses), is_input=True)
         # A cancel that came first is told here. The record keeps a replay from waiting for one that came later.
         await attempt.pass_boundary(branch, durable=False)
         attempt.out.record(c.Entry("value.recorded", position, _NAME))
