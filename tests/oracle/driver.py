@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import warnings
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
@@ -17,7 +18,7 @@ from osprotocol.workflow import known_workflows
 from tests.crash.clock import START_US, ManualClock
 from tests.crash.life import live
 from tests.oracle.behaviour import describe
-from tests.oracle.cases import Case, Stop
+from tests.oracle.cases import Case, Program, Stop
 from tests.oracle.lives import Process
 from tests.oracle.world import HOST, TENANT, Answer, World
 from tests.patience import PATIENCE_S
@@ -58,6 +59,7 @@ class History:
         expected: the names of all answers that the code has waited for.
         failed: the runs that the outage has ended.
         is_retried: the outage is over, and runs have been retried.
+        warnings: those of Python and of the runs' logs, if the program may lose a field.
         endings: one for each caller, once the case is over.
     """
 
@@ -92,7 +94,7 @@ def work(case: Case, database: str, history: History) -> History:
     )
     with (
         mock.patch.dict(known_workflows(), clear=True),
-        _warnings(history),
+        _warnings(case.program, history),
         world.loaded(case.program.source) as module,
     ):
         asyncio.run(asyncio.wait_for(shift.work(module), PATIENCE_S))
@@ -108,10 +110,12 @@ def history_of(case: Case, database: str, work: Work = work) -> History:
 
 
 @contextmanager
-def _warnings(history: History) -> Iterator[None]:
-    handler, log = logging.Handler(logging.WARNING), logging.getLogger("osprotocol")
-    handler.emit = lambda record: history.warnings.append(record.getMessage())  # type: ignore[method-assign]
-    with mock.patch.multiple(log, handlers=[handler], propagate=False):
+def _warnings(program: Program, history: History) -> Iterator[None]:
+    """Keep the engine's log quiet, and note Python's warnings of lost fields. Others stay what they are."""
+    with mock.patch.object(logging.getLogger("osprotocol"), "disabled", True), warnings.catch_warnings():
+        for name in program.lossy:
+            warnings.filterwarnings("always", f".*{name}", RuntimeWarning)
+            warnings.showwarning = lambda message, *place: history.warnings.append(str(message))
         yield
 
 
@@ -183,6 +187,10 @@ class _Shift:
                 return
             if not self._jump():
                 break
+        if self._case.program.lossy:
+            async for listed in worker.client.runs():
+                lines = await (await worker.client.get(listed.id)).read_logs()
+                history.warnings += [line.message for line in lines if line.level == "warning"]
         history.endings = [await _ending(worker, run) for run in runs]
 
     async def _start(self, name: str) -> Any:

@@ -7,10 +7,12 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass, field, replace
+from unittest import mock
 
 from hypothesis import HealthCheck, Phase, Verbosity, given, seed, settings
 from hypothesis import strategies as st
 from hypothesis.errors import Flaky
+from hypothesis.internal.conjecture.providers import HypothesisProvider
 
 from tests.lab.memory_disk import folder_in_memory
 from tests.oracle.cases import Case, Program, Stop
@@ -140,6 +142,10 @@ class _Enough(BaseException):
     """Ends a search. Hypothesis would go on shrinking for minutes."""
 
 
+def _no_constant(*args: object, **kwargs: object) -> None:
+    return None
+
+
 def search(check: Callable[[Trial], None], focus: str, examples: int, *, number: int = 0, shrinks: int = 400) -> None:
     """Check generated programs. The same `number` gives the same ones.
 
@@ -170,7 +176,9 @@ def search(check: Callable[[Trial], None], focus: str, examples: int, *, number:
             departures.append(str(departure))
             raise
 
-    with suppress(Departure, Flaky, _Enough):
+    # Hypothesis also draws the constants of all imported modules, so any change of the code would change the programs.
+    without_constants = mock.patch.object(HypothesisProvider, "_maybe_draw_constant", _no_constant)
+    with without_constants, suppress(Departure, Flaky, _Enough):
         for batch in itertools.count():
             seed(f"{focus} {number} {batch}")(_BATCH(given(trials(focus))(holds)))()
     if departures:

@@ -124,7 +124,7 @@ CONNECTION, LOCK = Connection(), threading.Lock()
 
 
 class Parcel(BaseModel, Generic[T]):
-    model_config = ConfigDict(arbitrary_types_allowed=True)
+    model_config = ConfigDict(arbitrary_types_allowed=True, ser_json_bytes="base64", val_json_bytes="base64")
     content: T
 
 

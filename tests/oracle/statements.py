@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from tests.oracle.callables import FUNCTION
 from tests.oracle.calls import NOTHING, CallWriter, Scope, Step
-from tests.oracle.values import Kind
+from tests.oracle.values import Kind, Storage, is_sendable, kinds
 
 Lines = list[str]
 
@@ -35,8 +35,9 @@ _DECLARED = (
     ("ValueError", "UnicodeDecodeError('utf-8', b'\\xff', 0, 1, 'invalid start byte')"),
     ("subprocess.CalledProcessError", "subprocess.CalledProcessError(3, ['ls', '-l'])"),
 )
+_SENDABLE = kinds(Storage.KEPT).filter(is_sendable)
 _DELAYS = (1, 2, 3, 5, 8)
-_EARLY = 20
+_BETWEEN, _EARLY = 4, 20
 
 
 def indented(lines: Lines) -> Lines:
@@ -218,40 +219,54 @@ class StatementWriter(CallWriter):
         deadline = f", timeout={timeout}" * self.chance(2)
         if self.chance(2):
             return [f"seen.append((await {self._approval(scope, after, deadline)}).outcome)"]
-        lines = [f"seen.append(describe(await {self._message(scope, after, deadline)}))"]
+        lines = [f"seen.append(describe(await {self._message(scope, after, self.draw(_SENDABLE), deadline)}))"]
         return _caught(lines, "InputExpiredError", "seen.append('expired')")
 
     def race(self, scope: Scope) -> Lines:
         """`ctx.first` of operations that each take another time. One of them may be over from the start."""
-        lines, operations = [], []
-        for seconds in self.draw(st.permutations(_DELAYS))[: self.pick((2, 3))]:
-            way = self.pick(("sleep", "message", "message", "approval", "sleep", "deadline", "child"))
-            if way == "sleep":
-                operations.append(f"ctx.sleep({seconds})")
-            elif way == "message":
-                operations.append(self._message(scope, seconds))
-            elif way == "approval":
-                operations.append(self._approval(scope, seconds))
-            elif way == "deadline":
-                operations.append(self._approval(scope, None, f", timeout={seconds}"))
-            else:
-                name = self.name("child")
-                self.workflow(name, "", "str", ["seen = []", f"await ctx.sleep({seconds})", self.report(), "return at"])
-                operations.append(f"ctx.run({name}, {self._label(scope)})")
-                self.program.needs_worker = True
-        extra = self.pick((None, None, None, None, "early", "step"))
-        if extra == "early":
-            key = self.name("key")
-            lines += [f"{key} = message({self._label(scope)}, 1, 7)", f"await ctx.sleep({_EARLY})"]
-            operations.insert(self.pick((0, 1, 2)), f"ctx.wait_for_message('note', int, key={key})")
-        elif extra == "step":
-            step = self.define(self.name("step"), scope, NOTHING, form=(FUNCTION, NOTHING))
-            operations.insert(self.pick((0, 1, 2)), self.call(step, "None"))
+        lines: Lines = []
+        delays = self.draw(st.permutations(_DELAYS))[: self.pick((2, 3))]
+        operations = [self._runner(scope, seconds, lines) for seconds in delays]
+        extra, key = self.pick((None, None, None, "early", "step", "kept")), self.name("key")
+        awaited, place = f"ctx.wait_for_message('note', int, key={key})", self.pick((0, 1, 2))
+        if extra == "step":
+            operations.insert(place, self._plain_call(scope))
+        elif extra is not None:
+            lines.append(f"{key} = message({self._label(scope)}, {_BETWEEN}, '7')")
+            lines += [f"await ctx.sleep({_EARLY})"] * (extra == "early")
+            operations.insert(place, awaited)
         lines += ["index, outcome = await ctx.first(", *indented([f"{one}," for one in operations]), ")"]
-        return [*lines, "seen.append(describe((index, getattr(outcome, 'outcome', outcome))))"]
+        lines.append("seen.append(describe((index, getattr(outcome, 'outcome', outcome))))")
+        if extra == "kept":  # a message that has lost is there for the next wait
+            lines += [f"if index != {place}:", f"    seen.append(await {awaited})"]
+        return lines
 
-    def _message(self, scope: Scope, after: int, deadline: str = "") -> str:
-        return f"ctx.wait_for_message('note', int, key=message({self._label(scope)}, {after}, {after}){deadline})"
+    def _runner(self, scope: Scope, seconds: int, lines: Lines) -> str:
+        """An operation that takes that long. Adds to `lines` what has to be defined for it."""
+        way = self.pick(("sleep", "message", "message", "approval", "sleep", "deadline", "child", "branch"))
+        if way == "sleep" or (way == "child" and self.rejects):  # after a rejection nearby, nobody would cancel it
+            return f"ctx.sleep({seconds})"
+        if way == "message":
+            return self._message(scope, seconds, Kind("int", (str(seconds),)))
+        if way == "approval":
+            return self._approval(scope, seconds)
+        if way == "deadline":
+            return self._approval(scope, None, f", timeout={seconds}")
+        name = self.name(way)
+        if way == "branch":
+            body = [f"await ctx.sleep({seconds - 0.5})", "await ctx.sleep(0.5)", f"await {self._plain_call(scope)}"]
+            lines += [f"async def {name}():", *indented(body)]
+            return f"{name}()"
+        self.workflow(name, "", "str", ["seen = []", f"await ctx.sleep({seconds})", self.report(), "return at"])
+        self.program.needs_worker = True
+        return f"ctx.run({name}, {self._label(scope)})"
+
+    def _plain_call(self, scope: Scope) -> str:
+        return self.call(self.define(self.name("step"), scope, NOTHING, form=(FUNCTION, NOTHING)), "None")
+
+    def _message(self, scope: Scope, after: int, kind: Kind, deadline: str = "") -> str:
+        key = f"message({self._label(scope)}, {after}, {self.pick(kind.variants)!r})"
+        return f"ctx.wait_for_message('note', {kind.annotation}, key={key}{deadline})"
 
     def _approval(self, scope: Scope, after: int | None, deadline: str = "") -> str:
         approves = scope.is_behind or not self.chance(3)  # a retry asks again for one that was rejected

@@ -6,7 +6,7 @@ import itertools
 from collections.abc import Callable, Iterator
 
 from tests.oracle.cases import Program
-from tests.oracle.values import Kind, Storage
+from tests.oracle.values import Kind, Storage, is_sendable
 
 _STEPS = """\
 @step
@@ -81,5 +81,12 @@ def as_input(kind: Kind) -> Iterator[Program]:
         )
 
 
+def as_message(kind: Kind) -> Iterator[Program]:
+    """The value is sent to a run that waits for its type."""
+    for variant in kind.variants if is_sendable(kind) else ():
+        wait = f"ctx.wait_for_message('note', {kind.annotation}, key=message(at, 1, {variant!r}))"
+        yield _program([f"await ctx.step(use, await {wait}, at)"])
+
+
 Use = Callable[[Kind], Iterator[Program]]
-USES: tuple[Use, ...] = (as_argument, in_a_retry, as_result, as_input)
+USES: tuple[Use, ...] = (as_argument, in_a_retry, as_result, as_input, as_message)

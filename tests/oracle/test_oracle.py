@@ -45,7 +45,7 @@ async def pay(name):
 @workflow
 async def main(ctx, at, given):
     await ctx.map(pay, ['ann', 'bob', 'ann'], finish=True)
-    return (await ctx.first(ctx.sleep(5), ctx.wait_for_message('note', int, key=message('paid', 3, 7))))[1]
+    return (await ctx.first(ctx.sleep(5), ctx.wait_for_message('note', int, key=message('paid', 3, '7'))))[1]
 """
 
 

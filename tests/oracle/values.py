@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, replace
 from enum import IntEnum
 
@@ -113,6 +114,8 @@ RECORDS = _kinds(
         "Point": "Point(#, 0)",
         "Row": "Row(id=#, tags=['a'])",
         "Tag": "Tag('#')",
+        "Coin": "Coin(#)",
+        "SimpleNamespace": "SimpleNamespace(a=[#])",
         "Change": ("Change(name='a')", "Change(name='a', phone=None)", "Change(name='a').noted('b')", "Change()"),
         "Aliased": "Aliased(userId=#)",
         "Camel": ("Camel(firstName='a')", "Camel(firstName='a', lastName='')"),
@@ -147,6 +150,8 @@ ARRAYS = _kinds(
         "np.float32": ("np.float32(0.1)", "np.float32('nan')"),
         "np.float64": ("np.float64(0.1)", "np.float64('inf')"),
         "np.bool_": ("np.True_", "np.False_"),
+        "pd.Timestamp": "pd.Timestamp('2026-03-01 00:00:00.00000000#')",
+        "pd.Index": "pd.Index([#, 0], name='a')",
         "pd.DataFrame": (
             "pd.DataFrame({'a': [1, 2], 'b': ['x', None]})",
             "pd.DataFrame({'a': [1, 3], 'b': ['x', None]})",
@@ -199,11 +204,7 @@ AWKWARD = [
             "UserDict": "UserDict(a=[#])",
             "ChainMap": "ChainMap({'a': [#]}, {'b': 0})",
             "MappingProxyType": "MappingProxyType({'a': [#]})",
-            "SimpleNamespace": "SimpleNamespace(a=[#])",
             "argparse.Namespace": "argparse.Namespace(a=[#])",
-            "Coin": "Coin(#)",
-            "pd.Index": "pd.Index([#, 0], name='a')",
-            "pd.Timestamp": "pd.Timestamp('2026-03-01 00:00:00.00000000#')",
         },
         Storage.REJECTED_TYPE,
     ),
@@ -215,7 +216,6 @@ AWKWARD = [
             "Any": ("{1: 'a'}", "{'a': {1, 2}}", "{'a': Decimal(1)}"),
             "str | UUID": ("UUID(int=1)", "str(UUID(int=1))"),
             "dict[tuple[int, int], int]": "{(#, 0): 1}",
-            "re.Pattern": ("re.compile('a', re.IGNORECASE)", "re.compile('a', re.DOTALL)"),
             "np.ndarray": "np.array([[#], 'a'], dtype=object)",
             "pd.DataFrame": "pd.DataFrame({'a': [#, 'x']})",
         },
@@ -232,6 +232,7 @@ LOOKALIKES = [
         ("[1, 2]", "(1, 2)", "{1, 2}", "deque([1, 2])", "Point(1, 2)", "range(1, 3)", "np.array([1, 2])"),
         ("{'content': 1}", "Box(1)", "Crate(1)", "Parcel(content=1)", "SimpleNamespace(content=1)"),
         ("{1: 'a'}", "{'1': 'a'}"),
+        ("re.compile('a')", "re.compile('a', re.IGNORECASE)"),
         ("'a'", "b'a'", "Path('a')", "bytearray(b'a')"),
         ("{'a': [1]}.values()", "{'a': [2]}.values()", "{'a': [1]}.items()", "{'a': [1]}.keys()"),
     )
@@ -251,6 +252,15 @@ WRAPPERS = (
     Kind("Plain", ("Plain(#)",), Storage.REJECTED_TYPE, is_object=True),
 )
 """Containers with a place for any value. `#` is its expression or its annotation, and `@` its annotation."""
+
+
+NOT_SENT = re.compile(r"\b(bytes|PurePosixPath|Access|np\.float\d+)\b")
+"""A sender declares no type, and without one some values of these kinds are rejected, or skipped by the receiver."""
+
+
+def is_sendable(kind: Kind) -> bool:
+    """Whether its values must arrive as messages."""
+    return kind.storage == Storage.KEPT and kind.loses is None and not NOT_SENT.search(kind.annotation)
 
 
 def wrapped(kind: Kind, wrapper: Kind) -> Kind:

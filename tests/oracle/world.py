@@ -29,12 +29,16 @@ class Answer:
 
     Attributes:
         after: seconds from the moment at which the code names it. None means never.
-        value: of the message; whether the vote approves.
+        code: an expression for the value of the message, or for whether the vote approves.
     """
 
     is_vote: bool
     after: int | None
-    value: Any
+    code: str
+
+    @property
+    def value(self) -> Any:
+        return eval(self.code, dict(vars(specimens)))
 
 
 @dataclass
@@ -83,14 +87,14 @@ class World:
         elif self.isolates:
             spoil(value)
 
-    def message(self, name: str, after: int | None, value: Any) -> str:
+    def message(self, name: str, after: int | None, code: str) -> str:
         """Have a message sent under this key."""
-        self.expect(name, Answer(False, after, value))
+        self.expect(name, Answer(False, after, code))
         return name
 
     def question(self, name: str, after: int | None, approves: bool) -> str:
         """Have a person answer the approval with this prompt."""
-        self.expect(name, Answer(True, after, approves))
+        self.expect(name, Answer(True, after, str(approves)))
         return name
 
     @contextmanager
