@@ -5,11 +5,12 @@ from __future__ import annotations
 import functools
 import inspect
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from contextlib import suppress
 from contextvars import ContextVar
 from copy import copy
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from types import MethodType
+from types import FunctionType, MethodType
 from typing import (
     TYPE_CHECKING,
     Any,
@@ -22,11 +23,13 @@ from typing import (
     Protocol,
     TypeVar,
     cast,
-    get_type_hints,
     overload,
 )
+from zlib import crc32
 
 from osprotocol import _compat
+from osprotocol._annotations import Annotations, parameters_of
+from osprotocol._callables import StepMethod, is_async, is_in_class, is_unique, origin_of
 from osprotocol._ids import check_name
 from osprotocol._options import StepOptions, run_options, step_options, workflow_settings
 from osprotocol._source import digest_of_source
@@ -74,7 +77,7 @@ class Step(Protocol[P, R_co]):
     @overload
     def __get__(self, instance: None, owner: Any = None, /) -> Step[P, R_co]: ...
     @overload
-    def __get__(self: Step[Concatenate[Any, Q], R], instance: object, owner: Any = None, /) -> Callable[Q, R]: ...
+    def __get__(self: Step[Concatenate[Any, Q], R], instance: object, owner: Any = None, /) -> Step[Q, R]: ...
 
     def with_options(
         self,
@@ -90,22 +93,54 @@ class Step(Protocol[P, R_co]):
         """Return the same step with other options. Options that you leave out do not change."""
 
 
-@dataclass(frozen=True, slots=True)
+class StepTypes:
+    """What a step's annotations say. They are resolved at first use, when all that they name exists."""
+
+    def __init__(self, function: Callable[..., Any], options: StepOptions) -> None:
+        self._annotations, self._options = Annotations(function), options
+        self.title = None if options.title is None else _Title("step.title", options.title, function, self._annotations)
+
+    @functools.cached_property
+    def result(self) -> Codec[Any]:
+        """Stores and restores its result.
+
+        Raises:
+            WorkflowDefinitionError: the return annotation cannot be resolved.
+        """
+        own, what = self._options.codec, f"result of step {self._options.name!r}"
+        return _codec(self._annotations.resolve("return", what), what) if own is None else _own_codec(own, what)
+
+
+@dataclass(frozen=True)
 class StepDefinition:
     """A step function, ready to be executed.
 
     Attributes:
         function: what is executed.
         marked: what `@step` gave for it; None if there was no `@step`.
-        title: makes the titles of its calls; None without `@step(title=...)`.
     """
 
     function: Callable[..., Any]
     options: StepOptions
     is_async: bool
-    result: Codec[Any]
+    types: StepTypes
     marked: Callable[..., Any] | None = None
-    title: Title | None = None
+
+    @functools.cached_property
+    def result(self) -> Codec[Any]:
+        """See `StepTypes.result`."""
+        return self.types.result
+
+    @functools.cached_property
+    def title(self) -> Title | None:
+        """Makes the titles of its calls; None without `@step(title=...)`."""
+        return None if self.types.title is None else self.types.title.template
+
+    @functools.cached_property
+    def origin(self) -> str:
+        """Digests of the function's name and package; empty if they do not tell it from others, as for a closure."""
+        name, package = origin_of(self.function)
+        return f"{crc32(name.encode()):08x}/{crc32(package.encode()):08x}" if is_unique(self.function) else ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,7 +216,7 @@ def _mark(function: Callable[..., Any], options: StepOptions) -> Any:
     marked = cast(Any, _plain(function))
     marked.__osp_step__ = replace(define_step(function, options), marked=marked)
     marked.with_options = functools.partial(_with_options, function, options)
-    return marked
+    return StepMethod(marked) if is_in_class(function) else marked
 
 
 def _with_options(function: Callable[..., Any], options: StepOptions, /, **changes: Any) -> Any:
@@ -214,28 +249,47 @@ def _plain(function: Callable[..., Any]) -> Callable[..., Any]:
 
 def define_step(function: Callable[..., Any], options: StepOptions) -> StepDefinition:
     """The definition of a function as a step with these options."""
-    returns, what = _hints(function).get("return", Any), f"result of step {options.name!r}"
-    result = _codec(returns, what) if options.codec is None else _own_codec(options.codec, what)
-    title = None if options.title is None else _title("step.title", options.title, function)
-    return StepDefinition(function, options, _is_async(function), result, title=title)
+    return StepDefinition(function, options, is_async(function), StepTypes(function, options))
 
 
-def _title(option: str, text: str, function: Callable[..., Any], *, first: int = 0) -> Title:
-    """The template that a decorator was given; `first` is the first parameter that it may name."""
-    from osprotocol._titles import Title
+class _Title:
+    """The template that a decorator was given; `first` is the first parameter that it may name.
 
-    try:
-        parameters = list(inspect.signature(function).parameters.values())[first:]
-    except ValueError:  # some functions of Python itself have no signature
-        parameters = []
-    return Title(option, text, parameters, _hints(function))
+    It is checked at once against the annotations at hand, and at first use against all: they say what is secret.
+    """
+
+    def __init__(
+        self, option: str, text: str, function: Callable[..., Any], annotations: Annotations, *, first: int = 0
+    ) -> None:
+        from osprotocol._titles import Title
+
+        parameters = parameters_of(function)[first:]
+        self._make = functools.partial(Title, option, text, parameters)
+        self._annotations = annotations
+        types = annotations.at_hand(*(one.name for one in parameters))
+        checked = self._make(types)
+        self._names = checked.names
+        if self._names.isdisjoint(one.name for one in parameters if one.name not in types):
+            self.template = checked
+
+    @functools.cached_property
+    def template(self) -> Title:
+        types = {}
+        for name in self._names:
+            with suppress(WorkflowDefinitionError):  # as for a parameter without an annotation
+                types[name] = self._annotations.resolve(name, name)
+        return self._make(types)
 
 
 def _codec(annotation: Any, what: str) -> Codec[Any]:
-    from osprotocol._values.codec import Codec  # loads pydantic, which takes longer to import than all our code
+    from osprotocol._values.codec import Codec, codec  # loads pydantic, which takes longer to import than all our code
 
     # A workflow that only ends chapters never returns, and so says.
-    return Codec(None if annotation in (NoReturn, Never) else annotation, what)
+    annotation = None if annotation in (NoReturn, Never) else annotation
+    try:
+        return codec(annotation, what)
+    except TypeError:  # the annotation has no hash
+        return Codec(annotation, what)
 
 
 def _own_codec(codec: StepCodec[Any], what: str) -> Codec[Any]:
@@ -244,16 +298,11 @@ def _own_codec(codec: StepCodec[Any], what: str) -> Codec[Any]:
     return OwnCodec(codec, what)
 
 
-def _parameters(owner: str, found: list[inspect.Parameter], hints: dict[str, Any]) -> Parameters:
+def _parameters(owner: str, found: list[inspect.Parameter], types: dict[str, Any]) -> Parameters:
     from osprotocol._parameters import Parameters
 
-    types = {one.name: hints.get(one.name, Any) for one in found}
     defaults = {one.name: one.default for one in found if one.default is not inspect.Parameter.empty}
     return Parameters(owner, types, defaults, sum(one.kind is inspect.Parameter.POSITIONAL_ONLY for one in found))
-
-
-def _is_async(function: Callable[..., Any]) -> bool:
-    return inspect.iscoroutinefunction(inspect.unwrap(function)) or inspect.iscoroutinefunction(function)
 
 
 def step_definition(function: Callable[..., Any]) -> StepDefinition:
@@ -262,10 +311,12 @@ def step_definition(function: Callable[..., Any]) -> StepDefinition:
     if found is not None:
         if found.marked is function:
             return found
-        if isinstance(function, MethodType) and found.marked is function.__func__:
+        if isinstance(function, MethodType) and found.marked == function.__func__:
             # A method's step belongs to the class; the call is one of the object.
             return replace(found, function=MethodType(found.function, function.__self__))
-        return replace(found, function=function, is_async=_is_async(function))  # below another decorator
+        if found.marked == function:  # a static method
+            return found
+        return replace(found, function=function, is_async=is_async(function))  # below another decorator
     if isinstance(function, Workflow):
         raise WorkflowDefinitionError(function.name, "is a workflow, not a step; use ctx.run(...)")
     if not callable(function):
@@ -273,20 +324,19 @@ def step_definition(function: Callable[..., Any]) -> StepDefinition:
             repr(function)[:60],
             "is not a function; write ctx.step(function, argument), not ctx.step(function(argument))",
         )
-    return _undecorated(function)
+    if isinstance(function, MethodType):
+        return replace(step_definition(function.__func__), function=function)
+    # The cache would keep alive what a closure or a callable object holds.
+    is_global = type(function) is FunctionType and "<locals>" not in function.__code__.co_qualname
+    return _of_global(function) if is_global else _undecorated(function)
 
 
-@functools.lru_cache(maxsize=1_024)
 def _undecorated(function: Callable[..., Any]) -> StepDefinition:
     name = getattr(function, "__name__", type(function).__name__)
     return define_step(function, StepOptions(check_name(name, "step name")))
 
 
-def _hints(function: Callable[..., Any]) -> dict[str, Any]:
-    try:
-        return get_type_hints(inspect.unwrap(function), include_extras=True)
-    except (NameError, TypeError, AttributeError):
-        return dict(getattr(function, "__annotations__", {}))
+_of_global = functools.lru_cache(maxsize=1_024)(_undecorated)
 
 
 @_compat.with_members(_compat.OldWorkflow)
@@ -324,18 +374,18 @@ class Workflow(Generic[P, R]):
         self.strict = strict
         functools.update_wrapper(self, function)
         self._check(function)
-        self._title = None if title is None else _title("workflow.title", title, function, first=1)
+        self._titled = None if title is None else _Title("workflow.title", title, function, self._annotations, first=1)
 
     def _check(self, function: Callable[..., Any]) -> None:
         if not inspect.iscoroutinefunction(function):
             raise WorkflowDefinitionError(self.name, "a workflow must be an 'async def' function")
-        parameters = list(inspect.signature(function).parameters.values())
+        parameters = parameters_of(function)
         advice = "write 'async def NAME(ctx: Context, ...) -> Type'"
         if not parameters or parameters[0].kind not in _POSITIONAL:
             raise WorkflowDefinitionError(self.name, f"it has no context parameter; {advice}")
-        hints = _hints(function)
+        self._annotations = Annotations(function)
         first, *others = parameters
-        kind = hints.get(first.name)
+        kind = self._annotations.at_hand(first.name).get(first.name)
         if kind is not None and getattr(kind, "__name__", "") != "Context" and kind is not Any:
             raise WorkflowDefinitionError(self.name, f"its first parameter is {kind!r}, not a Context; {advice}")
         for one in others:
@@ -343,9 +393,26 @@ class Workflow(Generic[P, R]):
                 raise WorkflowDefinitionError(
                     self.name, f"a workflow cannot have {one}, because its arguments are stored by name"
                 )
-        self.parameters = _parameters(self.name, others, hints)
-        self.parameters.strict = self.strict
-        self.output = _codec(hints.get("return", Any), f"result of workflow {self.name!r}")
+
+    @functools.cached_property
+    def parameters(self) -> Parameters:
+        """Stores and restores the arguments. Annotations are resolved at first use, when all that they name exists."""
+        found, resolve = parameters_of(self.function)[1:], self._annotations.resolve
+        types = {one.name: resolve(one.name, f"parameter {one.name!r} of workflow {self.name!r}") for one in found}
+        self.output  # noqa: B018 - a result that cannot be stored is known before the first effect
+        parameters = _parameters(self.name, found, types)
+        parameters.strict = self.strict
+        return parameters
+
+    @functools.cached_property
+    def output(self) -> Codec[Any]:
+        """Stores and restores the result."""
+        what = f"result of workflow {self.name!r}"
+        return _codec(self._annotations.resolve("return", what), what)
+
+    @functools.cached_property
+    def _title(self) -> Title | None:
+        return None if self._titled is None else self._titled.template
 
     @property
     def info(self) -> WorkflowInfo:
@@ -423,6 +490,7 @@ class Workflow(Generic[P, R]):
         given |= {"start_at": start_at, "limit": limit, "head_start": head_start, "budget": budget}
         given |= {"connection": connection, "on_status_change": on_status_change}
         given |= {"on_complete": on_complete, "on_failed": on_failed}
+        self.parameters  # noqa: B018 - the copy shares them
         changed = copy(self)
         changed.run_options = run_options("with_options", options or self.run_options, given)
         return changed

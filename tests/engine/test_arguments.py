@@ -8,8 +8,7 @@ from typing import Any
 import pytest
 from pydantic import BaseModel, SecretStr
 
-from osprotocol._json import arguments_digest
-from osprotocol._runtime.arguments import differing, named, parts_of, shown
+from osprotocol._runtime.arguments import Arguments, named, shown
 
 
 class Item(BaseModel):
@@ -46,8 +45,8 @@ _CART = Cart(items=[Item(price=1), Item(price=2)], owner="ann")
 
 
 def _differing(before: tuple[Any, ...], now: tuple[Any, ...]) -> dict[str, Any] | None:
-    recorded = arguments_digest(before, {}) + parts_of(before, {})
-    return differing(recorded, arguments_digest(now, {}), now, {})
+    recorded = Arguments(before, {})
+    return Arguments(now, {}).differing(recorded.digest + recorded.parts())
 
 
 @pytest.mark.parametrize(

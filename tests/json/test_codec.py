@@ -17,8 +17,9 @@ from hypothesis import strategies as st
 from pydantic import BaseModel, Field, PlainSerializer, SecretBytes, SecretStr, TypeAdapter
 
 from osprotocol import _limits
-from osprotocol._json import arguments_digest, canonical
+from osprotocol._runtime.arguments import arguments_digest
 from osprotocol._values.codec import Codec, codec
+from osprotocol._values.content import canonical
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import find_problem, path_of
 from osprotocol.errors import InvalidValueError, LimitExceededError, WorkflowDefinitionError

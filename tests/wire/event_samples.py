@@ -183,7 +183,8 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             "A step failed, and is not retried.",
             _ERROR
             | {"attempts": "number of tries", "terminal": "true if a retry cannot help"}
-            | {"raises, args, attributes": "of an exception declared with `raises=`"}
+            | {"raises, args, attributes, fields, text": "of an exception declared with `raises=`"}
+            | {"failedIn": "the run in which it failed, if this run took the failure over"}
             | _ARGUMENTS
             | _TITLE
             | _KEY
@@ -384,7 +385,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
         "run.forked": Sample("A new run was forked from this one.", _NEW, {"data": {"runId": NEXT}}),
         "run.offered": Sample(
             "This run begins with the journal of another run.",
-            _SET_ASIDE,
+            _SET_ASIDE | {"code": "identifies the code that made their records, if that is known"},
             {"data": {"forgotten": ["2"], "offered": []}},
         ),
         "run.successor-deleted": Sample(

@@ -12,7 +12,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import with_starters
 from osprotocol._lifecycle.spending import continued
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.replay import ACCEPTED, CANCEL, KEY, LATE, PATCH, Recorded, Replay, read_journal
+from osprotocol._runtime.replay import ACCEPTED, CANCEL, KEY, LATE, PATCH, RUN, Recorded, Replay, read_journal
 from osprotocol.engine import Acting
 from osprotocol.errors import AlreadyRetriedError, InvalidOptionError, InvalidTransitionError
 from osprotocol.protocol.run import RunStatus
@@ -88,7 +88,7 @@ def take_over(transaction: Transaction, key: int, new: NewRun) -> Change:
     detail = {"as": new.id, "afterStep": new.after_step}
     transaction.note(f"run.{new.kind}", new.who, state.id, detail, by=new.by, made=new.id)
     chapters.go_on_in(transaction, start.key, events)
-    _hand_over(transaction, start.key, kept)
+    _hand_over(transaction, start.key, kept, state.id)
     messages.hand_over(transaction, key, start.key, {one.position for one in (*kept.recorded.values(), *kept.offers)})
     decisions.put_gates(transaction, state, start.key, last, judge)
     return Change(transaction.state(start.key), begun.events)
@@ -170,7 +170,7 @@ def start_child(transaction: Transaction, start: c.Start, before: str | None) ->
     policy = continued(start.policy, earlier.policy)
     transaction.apply(None, start._replace(origin=encode(origin), seed=earlier.seed, policy=policy))
     chapters.go_on_in(transaction, start.key, events)
-    _hand_over(transaction, start.key, kept)
+    _hand_over(transaction, start.key, kept, earlier.id)
     messages.hand_over(
         transaction, earlier.key, start.key, {one.position for one in (*kept.recorded.values(), *kept.offers)}
     )
@@ -246,27 +246,30 @@ def _kept_for_fork(events: list[Event]) -> Replay:
     return replay
 
 
-def _hand_over(transaction: Transaction, key: int, kept: Replay) -> None:
-    """Write into the journal of a new run what it keeps, and what it is offered."""
+def _hand_over(transaction: Transaction, key: int, kept: Replay, source: str) -> None:
+    """Write into the journal of a new run what it keeps of the run `source`, and what it is offered."""
+    for one in (*kept.recorded.values(), *kept.offers):
+        if one.completed is not None and one.kind != "child" and (failure := one.failure) is not None:
+            one.completed = one.completed._replace(value=encode({RUN: source, **failure}))
     offered = {id(one) for one in kept.offers}
     # First what is not done: by it the new run knows whether it asks for the same, and under which key.
     undone = {id(one): one for one in (*kept.displaced.values(), *kept.undone) if id(one) not in offered}
-    for layer in _layers(undone.values()):
-        transaction.apply(key, c.TakeOver(_entries(layer.values()), forgotten=tuple(layer)))
-    for layer in _layers(kept.offers):
-        transaction.apply(key, c.TakeOver(_entries(layer.values()), offered=tuple(layer)))
+    for code, layer in _layers(undone.values()):
+        transaction.apply(key, c.TakeOver(_entries(layer.values()), forgotten=tuple(layer), code=code))
+    for code, layer in _layers(kept.offers):
+        transaction.apply(key, c.TakeOver(_entries(layer.values()), offered=tuple(layer), code=code))
     patches = tuple(c.Entry(PATCH, position, name) for position, name in sorted(kept.patches, key=str))
     if kept.recorded or patches:
         transaction.apply(key, c.TakeOver((*_entries(kept.recorded.values()), *patches)))
 
 
-def _layers(known: Iterable[Recorded]) -> list[dict[str, Recorded]]:
-    """The same by position, in as many parts as there are for one position."""
-    layers: list[dict[str, Recorded]] = []
+def _layers(known: Iterable[Recorded]) -> list[tuple[str | None, dict[str, Recorded]]]:
+    """The same by the code that made them and by position, in as many parts as there are for one position."""
+    layers: list[tuple[str | None, dict[str, Recorded]]] = []
     for one in known:
-        layer = next((layer for layer in layers if one.position not in layer), None)
+        layer = next((layer for code, layer in layers if code == one.code and one.position not in layer), None)
         if layer is None:
-            layers.append(layer := {})
+            layers.append((one.code, layer := {}))
         layer[one.position] = one
     return layers
 

@@ -341,12 +341,13 @@ class TakeOver(NamedTuple):
     """A new run takes over part of another's journal (retry, fork).
 
     Those at the positions in `offered` have no place in it: their outcomes are given to code that asks for the same.
-    Those in `forgotten` are done again.
+    Those in `forgotten` are done again. `code` made the records of both, if that is known.
     """
 
     entries: tuple[Entry, ...] = ()
     offered: tuple[str, ...] = ()
     forgotten: tuple[str, ...] = ()
+    code: str | None = None
 
 
 class Continue(NamedTuple):

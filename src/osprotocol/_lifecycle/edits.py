@@ -6,12 +6,13 @@ from collections.abc import Mapping
 from typing import Any
 
 from osprotocol import _limits
-from osprotocol._json import canonical, decode
+from osprotocol._json import decode
 from osprotocol._json import digest as digest_of
 from osprotocol._lifecycle.commands import Vote
 from osprotocol._lifecycle.schema import problems_in, problems_of
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._values.codec import Codec
+from osprotocol._values.content import canonical
 from osprotocol._values.problems import find_problem
 from osprotocol.errors import InvalidAnswerError, InvalidOptionError, InvalidValueError, LimitExceededError
 

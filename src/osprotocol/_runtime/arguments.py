@@ -7,26 +7,33 @@ that only one side knows is no difference: types gain and lose fields while runs
 
 from __future__ import annotations
 
-import inspect
-from collections.abc import Callable, Sequence
-from dataclasses import MISSING, fields, is_dataclass
-from functools import lru_cache
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from functools import partial
+from hashlib import sha256
 from itertools import islice
 from math import isfinite
-from types import MethodType
 from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
-from pydantic import BaseModel
+from pydantic_core import to_json
 
 from osprotocol import _limits
-from osprotocol._json import SCALARS, encode, plain
+from osprotocol._annotations import parameters_of
+from osprotocol._json import SCALARS, encode
 from osprotocol._redaction import redact
+from osprotocol._runtime import old_digests
+from osprotocol._values.content import Content, as_json, plain
+from osprotocol._values.streams import is_single_use
+from osprotocol._values.kinds import LIVE, fields_at_default, kind_of, parts_of
+from osprotocol.errors import InvalidValueError
 
 if TYPE_CHECKING:
     from osprotocol._titles import Title
 
-_WHOLE = 16
+WHOLE = 16
+"""So many characters of a digest are of all arguments."""
+MARK = "~"
+"""Ends the digests of a step's arguments, and begins those of its `Identity`. No release up to 62416b8 wrote it."""
 _NAME, _PART = 5, 11
 _PARTS = 40
 """Arguments with more parts are compared as a whole only."""
@@ -36,37 +43,123 @@ _SHORTER = (512, 128, 32, 8, 0)
 _NAME_CHARACTERS = 64
 
 
-def parts_of(args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:
-    """The digests of each part, to stand behind that of the whole; nothing where the whole is one part."""
-    if not kwargs and (not args or (len(args) == 1 and type(args[0]) in SCALARS)):
-        return ""
-    parts = _digests(args, kwargs)
-    if parts.keys() <= {"0", _COUNT} or len(parts) > _PARTS:
-        return ""
-    return "".join(name + value for name, value in sorted(parts.values()))
+class Arguments:
+    """The arguments of a call, read once.
 
+    Attributes:
+        digest: of their content. What is not data has no part in it.
+        content: what was found beside their JSON; None if all are numbers and texts.
 
-def differing(recorded: str | None, whole: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any] | None:
-    """Those parts of a call, with their values, that are not as they were recorded; None if it is the same call.
-
-    A part that only the record has belongs to a field that is gone. One that only the code has is a new field, if it
-    stands at its default. Where only the whole was recorded, all parts may differ.
+    Raises:
+        InvalidValueError: one is a coroutine that somebody forgot to await.
     """
-    if recorded is None or recorded[:_WHOLE] == whole[:_WHOLE]:
-        return None
-    chunks = [recorded[at : at + _PART] for at in range(_WHOLE, len(recorded), _PART)]
-    known = {chunk[:_NAME]: chunk[_NAME:] for chunk in chunks}
-    now = _digests(args, kwargs)
-    if not known or len(now) > _PARTS:
-        return shown(args, kwargs)
-    defaults = _defaults(_by_name(args, kwargs), "")
-    found = [
-        path
-        for path, (name, value) in now.items()
-        if (known[name] != value if name in known else not _is_below(path, defaults))
-    ]
-    values = {**shown(args, kwargs), _COUNT: len(args) + len(kwargs)}
-    return {path: _at(path, values) for path in found} or None
+
+    __slots__ = ("_old", "_plain", "args", "content", "digest", "kwargs")
+
+    def __init__(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        self.args, self.kwargs = args, kwargs
+        self.content: Content | None = None
+        self._old: tuple[str, str] | None = None
+        self._plain: dict[Any, Any] | None = None
+        if kwargs or not SCALARS.issuperset(map(type, args)):
+            data = self._read()
+        elif len(args) == 1:
+            data = as_json(args[0])
+        else:
+            odd = args and any(type(arg) is str and not arg.isascii() for arg in args)
+            data = b"*" + (as_json(args) if odd else to_json(args))
+        self.digest = sha256(data).hexdigest()[:WHOLE]
+
+    def _read(self) -> bytes:
+        content = self.content = Content()
+        args = [content.read(value, (None, index)) for index, value in enumerate(self.args)]
+        kwargs = {name: content.read(value, (None, name)) for name, value in self.kwargs.items()}
+        for _, live in content.live:
+            if isinstance(live, Coroutine):
+                raise InvalidValueError("an argument", (("$", f"{live!r} was not awaited"),))
+        self._plain = _by_name(args, kwargs)
+        return as_json(args[0] if len(args) == 1 and not kwargs else [args, kwargs])
+
+    def parts(self) -> str:
+        """The digests of each part, to stand behind that of the whole; nothing where the whole is one part."""
+        if self.content is None and len(self.args) < 2:
+            return ""
+        parts = _digests(self._plain or _by_name(self.args, {}))
+        if parts.keys() <= {"0", _COUNT} or len(parts) > _PARTS:
+            return ""
+        return "".join(name + value for name, value in sorted(parts.values()))
+
+    @property
+    def old_digests(self) -> tuple[str, str]:
+        """The digests that the two releases before `MARK` gave them."""
+        if self._old is None:
+            digest = partial(old_digests.arguments_digest, self.args, self.kwargs)
+            self._old = (self.digest, self.digest) if self.content is None else (digest(), digest(first=True))
+        return self._old
+
+    @property
+    def has_iterator(self) -> bool:
+        """Whether one of them is an iterator, or has one."""
+        return self.content is not None and any(is_single_use(live) for _, live in self.content.live)
+
+    @property
+    def has_data_without_json(self) -> bool:
+        """Whether they have data that the releases before `MARK` knew by its class alone, such as an array."""
+        if self.content is None:
+            return False
+        hidden: list[Any] = []
+        old_digests.plain([self.args, self.kwargs], hidden=hidden)
+        return any(kind_of(one) not in LIVE for one in hidden)
+
+    def differing(self, recorded: str | None) -> dict[str, Any] | None:
+        """Those parts, with their values, that are not as they were recorded; None if it is the same call.
+
+        A part that only the record has belongs to a field that is gone. One that only the code has is a new field, if
+        it stands at its default. Where only the whole was recorded, all parts may differ.
+        """
+        if recorded is None or recorded[:WHOLE] == self.digest:
+            return None
+        recorded, mark, _ = recorded.partition(MARK)
+        given = _by_name(self.args, self.kwargs)
+        found = self._differing_parts(recorded, self._plain or given)
+        if found is None or mark or self.content is None:
+            return found
+        # The items of an iterator were part of such a digest.
+        if any(isinstance(live, Iterator) for _, live in self.content.live) or recorded[:WHOLE] in self.old_digests:
+            return None
+        return self._differing_parts(recorded, {name: old_digests.plain(one) for name, one in given.items()})
+
+    def _differing_parts(self, recorded: str, content: dict[Any, Any]) -> dict[str, Any] | None:
+        chunks = [recorded[at : at + _PART] for at in range(WHOLE, len(recorded), _PART)]
+        known = {chunk[:_NAME]: chunk[_NAME:] for chunk in chunks}
+        now = _digests(content) if known else {}
+        if not known or len(now) > _PARTS:
+            return shown(self.args, self.kwargs)
+        defaults = _defaults(_by_name(self.args, self.kwargs), "")
+        found = [
+            path
+            for path, (name, value) in now.items()
+            if (known[name] != value if name in known else not _is_below(path, defaults))
+        ]
+        if not found:
+            return None
+        values = {**shown(self.args, self.kwargs), _COUNT: len(content)}
+        return {path: _at(path, values) for path in found}
+
+
+def arguments_digest(args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:
+    """A short digest of the content of a call's arguments."""
+    return Arguments(args, kwargs).digest
+
+
+def unpacked(
+    function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]:
+    """The same call without `functools.partial`: what that holds are arguments as well."""
+    while isinstance(function, partial):
+        args, kwargs = (*function.args, *args), {**function.keywords, **kwargs}
+        function = function.func
+    return function, args, kwargs
 
 
 def shown(args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
@@ -74,7 +167,7 @@ def shown(args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
     return {str(name): plain(value) for name, value in _by_name(args, kwargs).items()}
 
 
-def _by_name(args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[Any, Any]:
+def _by_name(args: Sequence[Any], kwargs: dict[str, Any]) -> dict[Any, Any]:
     return {**dict(enumerate(args)), **kwargs}
 
 
@@ -86,21 +179,8 @@ def _at(path: str, value: Any) -> Any:
     return value
 
 
-@lru_cache(maxsize=1_024)
-def _parameters(function: Callable[..., Any]) -> tuple[str, ...]:
-    try:
-        return tuple(inspect.signature(function).parameters)
-    except (TypeError, ValueError):
-        return ()
-
-
 def _names_of(function: Callable[..., Any]) -> tuple[str, ...]:
-    if isinstance(function, MethodType):  # which would keep its object in the cache
-        return _names_of(function.__func__)[1:]
-    try:
-        return _parameters(function)
-    except TypeError:  # an object that has no hash
-        return ()
+    return tuple(parameter.name for parameter in parameters_of(function))
 
 
 def named(function: Callable[..., Any], parts: dict[str, Any]) -> dict[str, Any]:
@@ -154,11 +234,11 @@ def _is_below(path: str, defaults: Sequence[str]) -> bool:
     return any(path == one or path.startswith((f"{one}.", f"{one}[")) for one in defaults)
 
 
-def _digests(args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, tuple[str, str]]:
-    """Digests of the name and the value of each part, by where it is."""
-    sums: dict[str, int] = {_COUNT: len(args) + len(kwargs)}
-    for name, value in _by_name(args, kwargs).items():
-        _sum_up(plain(value), str(name), sums)
+def _digests(content: dict[Any, Any]) -> dict[str, tuple[str, str]]:
+    """Digests of the name and the value of each part of the arguments' content, by where it is."""
+    sums: dict[str, int] = {_COUNT: len(content)}
+    for name, value in content.items():
+        _sum_up(value, str(name), sums)
     return {
         path: (f"{crc32(path.encode('utf-8', 'surrogatepass')) >> 12:05x}", f"{value & 0xFFFFFF:06x}")
         for path, value in sums.items()
@@ -166,38 +246,24 @@ def _digests(args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, tuple[s
 
 
 def _sum_up(value: Any, path: str, sums: dict[str, int]) -> None:
-    if isinstance(value, dict) and value:
+    if len(sums) > _PARTS:
+        return
+    if type(value) is dict and value:
         for name, child in value.items():
             _sum_up(child, f"{path}.{name}", sums)
-    elif isinstance(value, list) and any(isinstance(child, dict) for child in value):
+    elif type(value) is list and dict in map(type, value):
         for child in value:
             _sum_up(child, f"{path}[]", sums)
     else:
         sums[path] = crc32(repr(value).encode("utf-8", "surrogatepass"), sums.get(path, 0))
 
 
-def _defaults(value: Any, path: str) -> list[str]:
+def _defaults(value: Any, path: str, depth: int = 0) -> list[str]:
     """Where the fields stand that have what their type gives them by itself."""
-    if isinstance(value, BaseModel):
-        names = type(value).model_fields
-        unset = [name for name in names if name not in value.model_fields_set]
-        children = {name: getattr(value, name) for name in names}
-    elif is_dataclass(value) and not isinstance(value, type):
-        children = {field.name: getattr(value, field.name) for field in fields(value)}
-        unset = [name for name, default in _defaults_of(value) if repr(default) == repr(children[name])]
-    elif isinstance(value, dict):
-        children, unset = value, []
-    elif isinstance(value, list | tuple):
-        return [one for child in value for one in _defaults(child, f"{path}[]")]
-    else:
+    kind, before = kind_of(value), f"{path}." if path else ""
+    if depth > _limits.JSON_DEPTH or kind == "set":
         return []
-    before = f"{path}." if path else ""
-    found = [f"{before}{name}" for name in unset]
-    return found + [one for name, child in children.items() for one in _defaults(child, f"{before}{name}")]
-
-
-def _defaults_of(value: Any) -> list[tuple[str, Any]]:
-    return [
-        (field.name, field.default if field.default_factory is MISSING else field.default_factory())
-        for field in fields(value)
-    ]
+    found = [f"{before}{name}" for name in fields_at_default(value)] if kind == "record" else []
+    for name, child in parts_of(value):
+        found += _defaults(child, f"{path}[]" if kind == "sequence" else f"{before}{name}", depth + 1)
+    return found

@@ -120,12 +120,13 @@ class Branch:
             branch = branch.parent
 
 
-def causes_of(error: BaseException) -> list[str]:
+def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:
     """Where the steps, child runs or inputs failed that led to an error.
 
-    The last one in the chain of causes, and of a group those of all of its members.
+    The last one in the chain of causes, and of a group those of all of its members. A member that was raised again
+    leads back to its group, so what was `seen` is skipped.
     """
-    seen: set[int] = set()
+    seen = set() if seen is None else seen
     current: BaseException | None = error
     while current is not None and id(current) not in seen:
         seen.add(id(current))
@@ -133,7 +134,7 @@ def causes_of(error: BaseException) -> list[str]:
         if position is not None:
             return [position]
         if isinstance(current, BaseExceptionGroup):
-            found = [position for member in current.exceptions for position in causes_of(member)]
+            found = [position for member in current.exceptions for position in causes_of(member, seen)]
             if found:
                 return list(dict.fromkeys(found))
         current = current.__cause__ or (None if current.__suppress_context__ else current.__context__)

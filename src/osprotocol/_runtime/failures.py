@@ -81,9 +81,9 @@ def traceback_of(error: BaseException, *, whole: bool = True) -> str | None:
     return f"{text[:half]}\n[... {len(text) - 2 * half} characters ...]\n{text[-half:]}"
 
 
-def is_terminal(error: BaseException) -> bool:
+def is_terminal(error: BaseException, around: frozenset[int] = frozenset()) -> bool:
     """Whether trying again cannot help; for several failures, whether it can help none of them."""
-    seen: set[int] = set()
+    seen = set(around)  # a member that was raised again leads back to its group
     current: BaseException | None = error
     while current is not None and id(current) not in seen:
         seen.add(id(current))
@@ -91,6 +91,6 @@ def is_terminal(error: BaseException) -> bool:
         if told is not None or isinstance(current, TerminalError):
             return told is not False
         if isinstance(current, BaseExceptionGroup):
-            return all(map(is_terminal, current.exceptions))
+            return all(is_terminal(member, frozenset(seen)) for member in current.exceptions)
         current = current.__cause__ or current.__context__
     return False

@@ -14,8 +14,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._clock import monotonic_s
-from osprotocol._json import arguments_digest
 from osprotocol._lifecycle.positions import HOSTED
+from osprotocol._runtime.arguments import Arguments
 from osprotocol._runtime.branches import Branch, Withdrawn
 from osprotocol._runtime.calls import Call, place_of
 from osprotocol._runtime.driver import Wait
@@ -242,7 +242,15 @@ class Hosted:
             raise asyncio.CancelledError("the run no longer runs here")
 
     def _prefix(self, name: str, arguments: Any) -> str:
-        asked = f"{name} {arguments_digest(_telling(name, arguments), {})}"
+        told = Arguments(_telling(name, arguments), {})
+        prefix, replay = self._numbered(f"{name} {told.digest}"), self.attempt.replay
+        is_settled = not (replay.recorded or replay.offers or replay.undone) or replay.knows_branch(prefix)
+        if not is_settled and told.old_digests[0] != told.digest:  # 62416b8 may have given it another number
+            old = self._numbered(f"{name} {told.old_digests[0]}")
+            return old if replay.knows_branch(old) else prefix
+        return prefix
+
+    def _numbered(self, asked: str) -> str:
         self._asked[asked] = count = self._asked.get(asked, 0) + 1
         digest = hashlib.sha256(f"{asked} {count}".encode()).digest()
         return f"{self._position}.{HOSTED + int.from_bytes(digest[:_NUMBER_BYTES])}."

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 D = TypeVar("D")
 
-_SHOWN_CHARACTERS = 2_000
+SHOWN_CHARACTERS = 2_000
 _PROBLEMS = 5
 
 
@@ -84,11 +84,6 @@ class Asked:
         self.digest = digest
 
     @property
-    def is_exact(self) -> bool:
-        """Whether its digest tells it from every other call of the same name."""
-        return True
-
-    @property
     def words(self) -> str:
         """The operation as a person reads of it."""
         return describe(self.kind, self.name)
@@ -100,6 +95,10 @@ class Asked:
     def takes(self, offered: Recorded) -> bool:
         """Whether an outcome that lost its place may be given for it."""
         return self.differing(offered) is None
+
+    def is_accepted(self, recorded: Recorded) -> bool:
+        """Whether a person has let a record stand for it."""
+        return (self.name, self.digest) in recorded.accepted
 
     def show(self) -> dict[str, Any]:
         """Its arguments, for a person to decide by."""
@@ -128,7 +127,7 @@ def check_recorded(attempt: Attempt, position: str, asked: Asked) -> Recorded | 
         parts = asked.differing(recorded)
         if parts is None:
             return recorded
-    if (asked.name, asked.digest) in recorded.accepted and recorded.kind == asked.kind:
+    if recorded.kind == asked.kind and asked.is_accepted(recorded):
         return recorded
     gives_way = recorded.is_tentative and (recorded.kind != "request" or asked.kind == "request")
     gives_way = gives_way and recorded.code != attempt.workflow.code
@@ -176,7 +175,7 @@ def _can_stand(attempt: Attempt, recorded: Recorded, asked: Asked) -> bool:
 
 
 def _shown(values: dict[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in values.items() if value and len(encode(value)) <= _SHOWN_CHARACTERS}
+    return {name: value for name, value in values.items() if value and len(encode(value)) <= SHOWN_CHARACTERS}
 
 
 def unasked(position: str, recorded: Recorded, how: str) -> Difference:

@@ -6,10 +6,11 @@ has no place any more; but whatever of it the code asks for again was done, and 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Hashable, Iterable, Iterator
+from typing import TYPE_CHECKING
 
 from osprotocol._lifecycle import commands as c
+from osprotocol._runtime.arguments import MARK, WHOLE
 from osprotocol._runtime.large import fetched_event
 
 if TYPE_CHECKING:
@@ -20,34 +21,63 @@ if TYPE_CHECKING:
 
 _MOVING = ("step", "child")
 """What counts wherever it is asked for again. An answer, an instant and a sleep only count in their place."""
-_WHOLE = 16
-"""So many characters of a digest are of the whole call."""
-_Key = tuple[str, str | None, str]
+_OLD = -1
+"""The size of a digest without a `MARK`."""
 
 
 class Offers:
     """Each is taken once: first the one from the same place, then the oldest of the same call."""
 
     def __init__(self) -> None:
-        self._by_place: dict[str, dict[int, Recorded]] = {}
-        self._by_call: dict[_Key, dict[int, Recorded]] = {}
+        self._all: dict[int, Recorded] = {}
+        self._index: dict[Hashable, dict[int, Recorded]] = {}
+        self._sizes: set[int] = set()
 
     def __bool__(self) -> bool:
-        return bool(self._by_call)
+        return bool(self._all)
 
     def __iter__(self) -> Iterator[Recorded]:
         """Oldest first."""
-        known = [one for alike in self._by_call.values() for one in alike.values()]
-        return iter(sorted(known, key=lambda one: one.last.number))
+        return iter(sorted(self._all.values(), key=lambda one: one.last.number))
 
     def add(self, recorded: Recorded) -> None:
         """Offer what is known of an operation."""
-        self._by_place.setdefault(recorded.position, {})[id(recorded)] = recorded
-        self._by_call.setdefault(_key_of(recorded), {})[id(recorded)] = recorded
+        self._all[id(recorded)] = recorded
+        if recorded.kind == "step":
+            self._sizes.add(_size_of(recorded.digest))
+        for key in _keys_of(recorded):
+            self._index.setdefault(key, {})[id(recorded)] = recorded
+
+    def remove(self, recorded: Recorded) -> None:
+        """Offer it no more."""
+        del self._all[id(recorded)]
+        for key in _keys_of(recorded):
+            del self._index[key][id(recorded)]
+
+    @property
+    def has_old_steps(self) -> bool:
+        """Whether a step among them may have the digest of an earlier release."""
+        return _OLD in self._sizes
+
+    def _under(self, *key: Hashable) -> Iterable[Recorded]:
+        return self._index.get(key, {}).values()
 
     def at(self, position: str) -> list[Recorded]:
         """The offers that were recorded at a position."""
-        return list(self._by_place.get(position, {}).values())
+        return list(self._under(position))
+
+    def with_digest(self, name: str, digest: str) -> Iterable[Recorded]:
+        """The steps whose digest is exactly this one."""
+        return self._under("step", name, digest)
+
+    def with_arguments(self, name: str, whole: str) -> Iterable[Recorded]:
+        """The steps whose arguments have this digest, whatever else differs."""
+        return self._under("step", name, whole, WHOLE)
+
+    def with_other_parts(self, name: str, digest: str) -> Iterator[Recorded]:
+        """The steps whose arguments have more or fewer parts, or whose digest is of an earlier release."""
+        for size in sorted(self._sizes - {_size_of(digest)}):
+            yield from self._under("step", name, size)
 
     def take(
         self,
@@ -56,8 +86,6 @@ class Offers:
         name: str | None,
         digest: str | None,
         is_same: Callable[[Recorded], bool] | None = None,
-        *,
-        moves: bool = True,
     ) -> Recorded | None:
         """What is offered to code that asks for this, which is then offered no more.
 
@@ -65,29 +93,30 @@ class Offers:
             position: where it asks.
             kind: of the operation.
             name: of the operation.
-            digest: of its arguments.
+            digest: of the call.
             is_same: whether something of that kind and name in the same place is the same call; by default, by digest.
-            moves: whether the same call of another place will do.
         """
-        alike = self._by_call.get((kind, name, (digest or "")[:_WHOLE]), {})
+        alike = self._index.get((kind, name, digest)) or {}
+        if not alike and kind == "step":  # a record of an earlier release has the digest of the arguments alone
+            same = self.with_arguments(name or "", (digest or "")[:WHOLE])
+            alike = {id(one): one for one in same if MARK not in (one.digest or "")}
         here = [one for one in self.at(position) if (one.kind, one.name) == (kind, name)]
         found = next((one for one in here if (id(one) in alike if is_same is None else is_same(one))), None)
-        if found is None and moves and kind in _MOVING:
+        if found is None and kind in _MOVING:
             found = next(iter(alike.values()), None)
         if found is not None:
-            _drop(self._by_place, found.position, found)
-            _drop(self._by_call, _key_of(found), found)
+            self.remove(found)
         return found
 
 
-def _key_of(recorded: Recorded) -> _Key:
-    return recorded.kind, recorded.name, (recorded.digest or "")[:_WHOLE]
+def _size_of(digest: str | None) -> int:
+    return (digest or "").find(MARK)
 
 
-def _drop(index: dict[Any, dict[int, Recorded]], key: Any, recorded: Recorded) -> None:
-    del index[key][id(recorded)]
-    if not index[key]:
-        del index[key]
+def _keys_of(recorded: Recorded) -> set[Hashable]:
+    kind, name, digest = recorded.kind, recorded.name, recorded.digest
+    by_arguments = (kind, name, (digest or "")[:WHOLE], WHOLE), (kind, name, _size_of(digest))
+    return {(recorded.position,), (kind, name, digest), *(by_arguments if kind == "step" else ())}
 
 
 async def take_offered(attempt: Attempt, branch: Branch, position: str, asked: Asked) -> Recorded | None:
@@ -95,14 +124,19 @@ async def take_offered(attempt: Attempt, branch: Branch, position: str, asked: A
     if not attempt.replay.offers:
         return None
     await attempt.pass_boundary(branch, durable=False)
-    found = attempt.replay.offers.take(
-        position, asked.kind, asked.name, asked.digest, asked.takes, moves=asked.is_exact
-    )
-    if found is not None and found.completed is not None:
-        if found.completed.value is not None and found.completed.value[:1] == " ":
-            found.completed = await fetched_event(attempt, branch, found.completed)
-        # Without an instant at which it began: so whoever reads the journal knows that nothing was done here.
-        last = found.completed
-        entry = c.Entry(last.type, position, found.name, found.digest, None, last.value, title=last.title)
-        await attempt.conclude(branch, entry)
+    found = attempt.replay.offers.take(position, asked.kind, asked.name, asked.digest, asked.takes)
+    if found is not None:
+        await record_anew(attempt, branch, position, found)
     return found
+
+
+async def record_anew(attempt: Attempt, branch: Branch, position: str, taken: Recorded) -> None:
+    """Record at a position the outcome of an offer that was taken, if it has one."""
+    if taken.completed is None:
+        return
+    if taken.completed.value is not None and taken.completed.value[:1] == " ":
+        taken.completed = await fetched_event(attempt, branch, taken.completed)
+    # Without an instant at which it began: so whoever reads the journal knows that nothing was done here.
+    last = taken.completed
+    entry = c.Entry(last.type, position, taken.name, taken.digest, None, last.value, title=last.title)
+    await attempt.conclude(branch, entry)

@@ -5,35 +5,39 @@ from __future__ import annotations
 import asyncio
 import contextvars
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from typing import Any, NoReturn
 
-from osprotocol import _limits
-from osprotocol._json import arguments_digest, decode, encode, has_json_form
+from osprotocol._json import decode, encode
 from osprotocol._json import digest as digest_of
 from osprotocol._large import LARGE_BYTES, opened, stand_in
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import step_backoff_us
 from osprotocol._lifecycle.spending import is_limited
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime import first_release
-from osprotocol._runtime.arguments import differing, excerpt, named, parts_of, shown, titled
+from osprotocol._runtime import declared, first_release
+from osprotocol._runtime.arguments import MARK, Arguments, excerpt, named, shown, titled, unpacked
 from osprotocol._runtime.attempt import Attempt
 from osprotocol._runtime.branches import Branch, Withdrawn
 from osprotocol._runtime.budgets import pass_budget
-from osprotocol._runtime.copies import copies
 from osprotocol._runtime.driver import Wait
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
+from osprotocol._runtime.foreign_awaits import warn_once
+from osprotocol._runtime.identity import Identity, Likeness, identify
 from osprotocol._runtime.interruption import is_ending, leave_to_next
 from osprotocol._runtime.large import fetched_event
 from osprotocol._runtime.losses import report_losses
 from osprotocol._runtime.mismatch import Asked, check_recorded, load
-from osprotocol._runtime.offers import take_offered
-from osprotocol._runtime.replay import KEY, Recorded
-from osprotocol._runtime.requests import ask_attention
+from osprotocol._runtime.offers import record_anew
+from osprotocol._runtime.replay import KEY, RUN, Recorded
+from osprotocol._runtime.requests import ACCEPT, ask_attention
+from osprotocol._runtime.reuse import Match, find_offer, find_undone, question_about
 from osprotocol._runtime.running import RunningStep
 from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.single_use import Bookmarks, hand_over, note_replayed
 from osprotocol._tasks import within
+from osprotocol._values.copies import Copier
 from osprotocol.errors import (
     BudgetExceededError,
     InvalidValueError,
@@ -51,7 +55,6 @@ from osprotocol.workflow import StepDefinition, running, step_definition
 _US_PER_MS = 1_000
 _NOT_BEGUN = object()
 _NEVER_RETRIED = (TerminalError, InvalidValueError, WorkflowDefinitionError, Withdrawn)
-_PLAIN = str | int | float | bool | None
 
 
 class _Call(Asked):
@@ -60,9 +63,16 @@ class _Call(Asked):
     Attributes:
         key: by which receivers know it, if it is not named after its place.
         title: what people read of it, if its function says so.
+        given: its arguments as they were when it was called, whatever other branches do to them later.
+        bookmarks: of its iterators, if it may be tried again.
+        identity: None for a plain function of numbers and texts, unless a retry compares it.
+        remark: for the message of its failure.
     """
 
-    __slots__ = ("args", "attempt", "branch", "definition", "key", "kwargs", "position", "title")
+    __slots__ = (
+        *("arguments", "attempt", "bookmarks", "branch", "definition", "given"),
+        *("identity", "key", "position", "remark", "title"),
+    )
 
     def __init__(
         self,
@@ -72,18 +82,27 @@ class _Call(Asked):
         args: tuple[Any, ...],
         kwargs: dict[str, Any],
     ) -> None:
-        super().__init__("step", definition.options.name, arguments_digest(args, kwargs))
+        self.arguments = Arguments(args, kwargs)
+        self.kind, self.name, self.digest = "step", definition.options.name, self.arguments.digest
         self.attempt = attempt
         self.branch = branch
         self.definition = definition
-        self.args = args
-        self.kwargs = kwargs
+        self.given = args, kwargs
         self.position = branch.next_position()
         self.key: str | None = None
         self.title: str | None = None
+        self.remark: str | None = None
+        self.bookmarks: Bookmarks | None = None
+        self.identity: Identity | None = None
 
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
         return c.Entry(type, self.position, self.name, self.digest, started_at, value, None, self.title)
+
+    def identify(self) -> Identity:
+        """Look at its function and at its live arguments."""
+        if self.identity is None:
+            self.identity = identify(self.attempt, self.definition, self.arguments)
+        return self.identity
 
     def find_key(self, recorded: Recorded | None) -> None:
         """Know by which key receivers know it: the one that it had, wherever it was asked for before.
@@ -91,55 +110,58 @@ class _Call(Asked):
         Where something else was asked for at this place, that must not pass for it.
         """
         replay, root = self.attempt.replay, self.attempt.state.root_of_steps
-        if recorded is None and replay.undone:
-            recorded = replay.undone.take(
-                self.position, "step", self.name, self.digest, self.takes, moves=self.is_exact
-            )
+        if (
+            recorded is None
+            and replay.undone
+            and (undone := find_undone(replay, self.position, self.name, self.identify()))
+        ):
+            recorded = undone.recorded
+            replay.undone.remove(recorded)
         if recorded is not None:
             self.key = recorded.key or f"{root}:{recorded.position}"
         elif self.position in replay.displaced:
-            self.key = f"{root}:{self.position}~{digest_of(f'{self.name} {self.digest}'.encode())[:8]}"
+            call = f"{self.name} {self.arguments.digest}{self.identify().stable}"
+            self.key = f"{root}:{self.position}~{digest_of(call.encode())[:8]}"
         if self.key == f"{root}:{self.position}":
             self.key = None
 
     def match_first_release(self, fn: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
-        """Identify the call as the first release did, if the journal has it in that form.
-
-        That release did not look into a `functools.partial` or into binary arguments.
-        """
+        """Identify a call of a `functools.partial` as the first release did, if the journal has it in that form."""
         replay, position = self.attempt.replay, self.position
         records = (replay.recorded.get(position), *replay.offers.at(position), *replay.undone.at(position))
         known = {(one.name, one.digest) for one in records if one is not None and one.kind == "step"}
-        if known and (self.name, self.digest) not in known:
-            definition, digest = step_definition(fn), first_release.arguments_digest(args, kwargs)
-            if (definition.options.name, digest) in known:
-                self.name, self.digest = definition.options.name, digest
-                self.definition, self.args, self.kwargs = definition, args, kwargs
+        if not any(MARK not in (digest or "") for _, digest in known):
+            return
+        definition, arguments = step_definition(fn), Arguments(args, kwargs)
+        if (definition.options.name, arguments.old_digests[1]) in known:
+            self.definition = replace(definition, types=step_definition(_untyped).types)
+            self.name, self.digest = definition.options.name, arguments.digest
+            self.arguments, self.given = arguments, (args, kwargs)
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
-        parts = differing(recorded.digest, self.digest or "", self.args, self.kwargs)
+        parts = self.arguments.differing(recorded.digest)
         return None if parts is None else named(self.definition.function, parts)
 
-    @property
-    def is_exact(self) -> bool:
-        return has_json_form([self.args, self.kwargs])
+    def is_accepted(self, recorded: Recorded) -> bool:
+        digests = (self.digest, *self.arguments.old_digests) if recorded.accepted else ()
+        return any((self.name, digest) in recorded.accepted for digest in digests)
 
     def show(self) -> dict[str, Any]:
-        return named(self.definition.function, shown(self.args, self.kwargs))
+        return named(self.definition.function, shown(*self.given))
 
-    def given(self, failures: int) -> dict[str, Any]:
+    def excerpt(self, failures: int) -> dict[str, Any]:
         """What only the record of its first failure tells: the arguments. All others have digests of them."""
-        if failures > 1 or not (self.args or self.kwargs):
+        args, kwargs = self.arguments.args, self.arguments.kwargs
+        if failures > 1 or not (args or kwargs):
             return {}
-        return {"arguments": excerpt(self.definition.function, self.args, self.kwargs)}
+        return {"arguments": excerpt(self.definition.function, args, kwargs)}
 
     def load(self, outcome: str) -> object:
         return self.definition.result.load(opened(outcome))
 
-    def result(self, outcome: str | None) -> Any:
-        """The step's result, from the journal."""
-        what = f"result of step {self.name}"
-        return load(self.attempt, self.position, what, self.definition.result.load, opened(outcome or "null"))
+
+def _untyped() -> Any:
+    """The first release did not read the annotations of a partial's function."""
 
 
 async def execute_step(
@@ -147,41 +169,64 @@ async def execute_step(
 ) -> Any:
     """The result of a step: from the journal, or by executing it until it succeeds or is given up."""
     given = fn, args, kwargs
-    while isinstance(fn, partial):  # what it holds are arguments as well
-        held: partial[Any] = fn
-        fn, args, kwargs = held.func, (*held.args, *args), {**held.keywords, **kwargs}
-    definition = step_definition(fn)
-    call = _Call(attempt, branch, definition, args, kwargs)
-    if attempt.state.is_from_first_release:
+    if isinstance(fn, partial):
+        fn, args, kwargs = unpacked(fn, args, kwargs)
+    call, replay = _Call(attempt, branch, step_definition(fn), args, kwargs), attempt.replay
+    if fn is not given[0]:
         call.match_first_release(*given)
-    recorded = None
-    if attempt.replay.recorded:
-        recorded = check_recorded(attempt, call.position, call)
-        if recorded is not None and recorded.completed is not None:
-            event = recorded.completed
-            if event.value is not None and event.value[:1] == " ":
-                event = await fetched_event(attempt, branch, event)
-            if not attempt.replayed(branch, call.position):
-                await attempt.outcome(branch, call.position)
-            return _given(call, event)
-    if recorded is None and attempt.replay.offers:
-        recorded = await take_offered(attempt, branch, call.position, call)
-        if recorded is not None and recorded.completed is not None:
-            return _given(call, recorded.completed)
-    if recorded is not None or attempt.replay.undone or attempt.replay.displaced:
+    arguments, definition = call.arguments, call.definition
+    recorded = check_recorded(attempt, call.position, call) if replay.recorded else None
+    if recorded is not None and recorded.completed is not None:
+        event = recorded.completed
+        if event.value is not None and event.value[:1] == " ":
+            event = await fetched_event(attempt, branch, event)
+        if not attempt.replayed(branch, call.position):
+            await attempt.outcome(branch, call.position)
+        return _replayed(call, event)
+    if arguments.content is None and definition.origin:
+        call.digest = f"{arguments.digest}{arguments.parts() if len(args) > 1 else ''}{MARK}{definition.origin}"
+    else:
+        call.digest = call.identify().digest
+    if arguments.content is not None:
+        call.given = _copied(*call.given)
+    doubt = None
+    if recorded is None and replay.offers:
+        await attempt.pass_boundary(branch, durable=False)
+        doubt = find_offer(replay, call.position, call.name, call.identify())
+        if doubt is not None and doubt.likeness is Likeness.SAME:
+            recorded, doubt = doubt.recorded, None
+            replay.offers.remove(recorded)
+            await record_anew(attempt, branch, call.position, recorded)
+            if recorded.completed is not None:
+                return _replayed(call, recorded.completed)
+    if recorded is not None or replay.undone or replay.displaced:
         call.find_key(recorded)
     if definition.title is not None:
         known = None if recorded is None else recorded.last.title
-        call.title = known or titled(definition.title, definition.function, args, kwargs)
-    if recorded is None:
-        call.digest = f"{call.digest}{parts_of(args, kwargs)}"
-    else:
+        call.title = known or titled(definition.title, definition.function, *call.given)
+    if recorded is not None:
         call.digest = recorded.digest
-        answer = await _take_up(call, recorded)
-        if answer is not None:
-            await attempt.conclude(branch, call.entry("step.completed", _text_of(attempt, answer.encode())))
-            return definition.result.load(answer)
+    if recorded is not None or doubt is not None:
+        outcome = await _settled(call, recorded, doubt)
+        if outcome is not None:
+            return _replayed(call, outcome)
+    if arguments.content is not None and arguments.content.live:
+        hand_over(attempt, call.name, call.position, arguments.content)
+        call.bookmarks = None if definition.options.retry is None else Bookmarks(arguments.content)
     return await _execute(call, recorded.retries if recorded is not None else 0)
+
+
+def _copied(args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    """Arguments whose data a step may change: its workflow would not see the change after a replay.
+
+    Raises:
+        InvalidValueError: they are nested too deeply.
+    """
+    try:
+        copies: tuple[tuple[Any, ...], dict[str, Any]] = Copier().copy((args, kwargs))
+    except RecursionError:
+        raise InvalidValueError("an argument", (("$", "is nested too deeply to be copied"),)) from None
+    return copies
 
 
 def _text_of(attempt: Attempt, data: bytes) -> str:
@@ -192,31 +237,53 @@ def _text_of(attempt: Attempt, data: bytes) -> str:
     return stand_in(data)
 
 
-def _given(call: _Call, outcome: Event) -> Any:
-    """What the code gets of a recorded outcome: the result, or the failure raised."""
+def _replayed(call: _Call, outcome: Event | c.Entry) -> Any:
+    """What the code gets of a step that was not executed now: the result, or the failure raised."""
+    content = call.arguments.content
+    if content is not None and content.live:
+        note_replayed(call.attempt, call.name, content)
     if outcome.type == "step.completed":
-        return call.result(outcome.value)
+        return load(call.attempt, call.position, f"result of step {call.name}", call.load, outcome.value or "null")
     raise _failure(call, decode(outcome.value))
 
 
-async def _take_up(call: _Call, recorded: Recorded) -> str | None:
-    """Go on with a step that had begun: its retry delay, or the question what became of it. JSON of a skip's value."""
-    attempt, begun = call.attempt, recorded.begun
-    if begun is None:
+async def _settled(call: _Call, recorded: Recorded | None, doubt: Match | None) -> Event | c.Entry | None:
+    """Go on with a step that had begun, or may have been done: its retry delay, or the question what became of it.
+
+    Returns the outcome that a person gave it, or None if it is to be executed.
+    """
+    attempt, branch, position = call.attempt, call.branch, call.position
+    begun = None if recorded is None else recorded.begun
+    if begun is None and doubt is None:
         return None
-    await attempt.pass_boundary(call.branch, durable=False)
-    if begun.type == "step.retrying":
+    await attempt.pass_boundary(branch, durable=False)
+    if begun is not None and begun.type == "step.retrying":
         told = decode(begun.value)
         await _delay(call, told["until"], told["paused"], begun.number)
         return None
-    prompt = (
-        f"Step {call.name!r} was interrupted while it was running, so it may or may not have had its effect. "
-        f"Answer 'retry' to run it again, or 'skip' with the value that it should return."
-    )
-    payload = {"reason": "interrupted", "step": call.name, "key": call.position}
-    return await ask_attention(
-        attempt, call.branch, call.position, prompt, payload, call.definition.result, begun.type == "request.opened"
-    )
+    if doubt is not None:
+        attempt.out.record(call.entry("step.started", None if call.key is None else encode({KEY: call.key})))
+        prompt, payload = question_about(doubt, position, call.name)
+    else:
+        prompt = (
+            f"Step {call.name!r} was interrupted while it was running, so it may or may not have had its effect. "
+            f"Answer 'retry' to run it again, or 'skip' with the value that it should return."
+        )
+        payload = {"reason": "interrupted", "step": call.name, "key": position}
+    is_asked = begun is not None and begun.type == "request.opened"
+    answer = await ask_attention(attempt, branch, position, prompt, payload, call.definition.result, is_asked)
+    if answer is None:
+        return None
+    if not answer.startswith(ACCEPT):
+        entry = call.entry("step.completed", _text_of(attempt, answer.encode()))
+        await attempt.conclude(branch, entry)
+        return entry
+    accepted = attempt.replay.offers.take(position, "step", call.name, answer.removeprefix(ACCEPT))
+    if accepted is None or accepted.completed is None:
+        what = f"the outcome that was accepted for step {call.name!r}"
+        raise InvalidValueError(what, (("$", "was given to another call meanwhile; retry the run"),))
+    await record_anew(attempt, branch, position, accepted)
+    return accepted.completed
 
 
 async def _execute(call: _Call, failures: int) -> Any:
@@ -282,7 +349,9 @@ async def _try(call: _Call, number: int, started_at: int) -> tuple[bytes, Any]:
     attempt, branch, definition = call.attempt, call.branch, call.definition
     if not definition.result.is_checked:
         definition.result.check()  # a type that cannot be stored fails before the effect
-    args, kwargs = copies(call.args, call.kwargs)
+    args, kwargs = call.given
+    if definition.options.retry is not None and call.arguments.content is not None:
+        args, kwargs = _copied(args, kwargs)
     current = RunningStep(attempt, call.name, call.position, call.key, number, started_at, call.title)
     timeout, task = definition.options.timeout, branch.task
     timer, timed_out = None, False
@@ -395,11 +464,17 @@ async def _tries_again(call: _Call, error: Exception, failures: int, trace: str 
         delay = backoff_us(retry, failures, attempt.worker.ids.fraction())
     else:
         return False
+    if call.bookmarks is not None:
+        is_abandoned = isinstance(error, StepTimedOutError) and not call.definition.is_async
+        call.remark = call.bookmarks.rewind(is_still_reading=is_abandoned)
+        if call.remark is not None:
+            attempt.worker.log(attempt, "warning", f"step {call.name} is {call.remark}", (call.name, call.position), {})
+            return False
     until = attempt.worker.clock.now() + delay
     told = {"attempt": failures, "error": error_info(error), "until": until, "paused": attempt.state.paused_us}
     if call.key is not None:
         told[KEY] = call.key
-    attempt.out.record(call.entry("step.retrying", encode(told | call.given(failures))))
+    attempt.out.record(call.entry("step.retrying", encode(told | call.excerpt(failures))))
     paused_us, event = attempt.state.paused_us, attempt.seen + 1
     await _on_retry(call, retry, error, failures)
     await _delay(call, until, paused_us, event)
@@ -422,74 +497,51 @@ async def _delay(call: _Call, until: int, paused_us: int, event: int) -> None:
 
 def _info(call: _Call, error: Exception, attempts: int) -> dict[str, Any]:
     info = {**error_info(error), "attempts": attempts}
+    if call.remark is not None:
+        info["message"] = f"{info['message']} ({call.remark})"
     if call.key is not None:
         info[KEY] = call.key
     if isinstance(error, TerminalError | BudgetExceededError) or call.definition.options.at_most_once:
         info["terminal"] = True
     if isinstance(error, Withdrawn):
         return info  # no code gets it: `ctx.host` knows it by its name
-    info |= call.given(attempts)
+    info |= call.excerpt(attempts)
     codec = None if isinstance(error, BudgetExceededError) else call.definition.options.codec
     if codec is not None and (own := codec.dump_error(error)) is not None:
         info["own"] = own
         return info
-    for declared in (*call.definition.options.raises, BudgetExceededError):
-        if isinstance(error, declared):
-            info["raises"] = [_name_of(type(error)), _name_of(declared)]
-            info["args"] = [arg for arg in error.args if isinstance(arg, _PLAIN)]
-            info["attributes"] = {name: value for name, value in vars(error).items() if _is_told(name, value)}
-            break
-    return info
-
-
-def _name_of(kind: type) -> str:
-    return f"{kind.__module__}.{kind.__qualname__}"
-
-
-def _raised(declared: tuple[type[Exception], ...], names: list[str]) -> type[Exception] | None:
-    """The type of a recorded exception; the declared one of which it is a kind, where it is no longer known itself.
-
-    Args:
-        declared: what the step may raise.
-        names: of both types.
-    """
-    kinds = {_name_of(kind): kind for kind in declared}
-    pending = list(declared)
-    while pending and names[0] not in kinds:
-        below = type.__subclasses__(pending.pop())
-        kinds.update({_name_of(kind): kind for kind in below})
-        pending += below
-    return kinds.get(names[0]) or kinds.get(names[1])
-
-
-def _is_told(name: str, value: object) -> bool:
-    is_short = not isinstance(value, str) or len(value) <= _limits.TEXT_CHARACTERS
-    return isinstance(value, _PLAIN) and is_short and not name.startswith("__")
+    lost: list[str] = []
+    kept = declared.record_of(error, (*call.definition.options.raises, BudgetExceededError), lost)
+    if lost:
+        what = f"{type(error).__name__} of step {call.name!r}"
+        problem = "cannot be stored, so the workflow gets the exception without it; see codec= for other ways"
+        loss = InvalidValueError(what, tuple((name, problem) for name in dict.fromkeys(lost)))
+        if call.attempt.workflow.strict and codec is None:
+            return {**info, **error_info(loss), "terminal": True}
+        warn_once(call.attempt, str(loss), (call.name, call.position))
+    return info | kept
 
 
 def _failure(call: _Call, info: dict[str, Any]) -> Exception:
     """The exception that a failed step raises, the same on the first pass and on replay."""
     failure: Exception | None = None
-    options = call.definition.options
+    options, run_id = call.definition.options, info.get(RUN, call.attempt.id)
     is_old = first_release.recorded_failure(info)  # by the record: a new child run may have inherited it
     if is_old:
         failure = first_release.declared_error(options.raises, info)
-    elif "raises" in info and (kind := _raised((*options.raises, BudgetExceededError), info["raises"])):
-        # Not by its constructor, which may want more than it passes on.
-        failure = kind.__new__(kind, *info["args"])
-        failure.__dict__.update(info.get("attributes", {}))
+    elif "raises" in info:
+        rebuilt = partial(declared.error_of, (*options.raises, BudgetExceededError))
+        failure = load(call.attempt, call.position, f"error of step {call.name}", rebuilt, info)
     if options.codec is not None and "own" in info:
         what = f"error of step {call.name}"
         failure = load(call.attempt, call.position, what, options.codec.load_error, info["own"])
     if failure is None and info.get("code") == StepTimedOutError.code and options.timeout is not None:
-        failure = StepTimedOutError(call.attempt.id, call.name, options.timeout.ms)
+        failure = StepTimedOutError(run_id, call.name, options.timeout.ms)
     if failure is None:
-        failure = StepFailedError(
-            call.attempt.id, call.name, info["type"], info["message"], info["attempts"], call.position
-        )
+        failure = StepFailedError(run_id, call.name, info["type"], info["message"], info["attempts"], call.position)
         if is_old:
             first_release.restore_text(failure)
-    failure.__cause__ = RecordedTraceback(info["traceback"]) if info.get("traceback") else None
-    failure.__osp_position__ = call.position  # type: ignore[attr-defined]
-    failure.__osp_terminal__ = bool(info.get("terminal"))  # type: ignore[attr-defined]
+    cause = RecordedTraceback(info["traceback"]) if info.get("traceback") else None
+    BaseException.__setattr__(failure, "__cause__", cause)  # also for a frozen dataclass
+    vars(failure).update(__osp_position__=call.position, __osp_terminal__=bool(info.get("terminal")))
     return failure

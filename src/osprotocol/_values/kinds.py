@@ -11,7 +11,7 @@ import sys
 from array import array
 from collections import ChainMap, UserDict, UserList, UserString, deque
 from collections.abc import AsyncIterator, Callable, Iterator
-from dataclasses import fields, is_dataclass
+from dataclasses import MISSING, fields, is_dataclass
 from datetime import date, time, timedelta, tzinfo
 from decimal import Decimal
 from enum import Enum
@@ -55,7 +55,7 @@ _ATOMS: Final = (
     *(str, int, float, complex, bytes, NoneType, EllipsisType, range, slice, Enum),
     *(date, time, timedelta, tzinfo, Decimal, Fraction, PurePath, UUID, UserString, re.Pattern),
 )
-_VIEWS: Final = (type({}.keys()), type({}.values()), type({}.items()))
+_VIEWS: Final[tuple[type, ...]] = (type({}.keys()), type({}.values()), type({}.items()))
 _BY_BASE: Final[tuple[tuple[Kind, tuple[type, ...]], ...]] = (
     ("atom", _ATOMS),
     ("record", (BaseModel, SimpleNamespace)),
@@ -68,7 +68,8 @@ _BY_BASE: Final[tuple[tuple[Kind, tuple[type, ...]], ...]] = (
 )
 _BY_LIBRARY: Final[tuple[tuple[Kind, str, str], ...]] = (
     ("atom", "numpy", "number bool_ datetime64 dtype"),
-    ("atom", "pandas", "Period Interval DateOffset"),
+    ("atom", "pandas", "Period Interval"),
+    ("atom", "pandas.tseries.offsets", "BaseOffset"),
     ("atom", "pandas.api.typing", "NAType"),
     ("atom", "ipaddress", "IPv4Address IPv6Address IPv4Network IPv6Network"),
     ("atom", "pydantic.networks", "AnyUrl _BaseMultiHostUrl NameEmail"),
@@ -81,11 +82,15 @@ _BY_LIBRARY: Final[tuple[tuple[Kind, str, str], ...]] = (
     ("array", "polars", "DataFrame Series"),
     ("array", "pyarrow", "Table RecordBatch Array ChunkedArray"),
 )
+_NO_DATA: Final = {"unittest.mock": ("NonCallableMock",), "numpy": ("memmap",)}
+"""Classes that look like iterators or data and are not: a mock has every method, and a memory map is a file."""
 
 
 @lru_cache(maxsize=1_024)
 def kind_of_class(cls: type) -> Kind:
     """The kind of the instances of a class."""
+    if any(base.__name__ in _NO_DATA.get(base.__module__, ()) for base in cls.__mro__):
+        return "object"
     for kind, bases in _BY_BASE:
         if issubclass(cls, bases):
             return kind
@@ -99,6 +104,20 @@ def kind_of_class(cls: type) -> Kind:
 def kind_of(value: Any) -> Kind:
     """The kind of a value."""
     return kind_of_class(type(value))  # type: ignore[arg-type]
+
+
+def library_of(cls: type) -> str:
+    """The library of an array's class, also if the class is a subclass from elsewhere."""
+    libraries = (base.__module__.partition(".")[0] for base in cls.__mro__)
+    return next(name for name in libraries if name in ("numpy", "pandas", "polars", "pyarrow"))
+
+
+def attributes_of(instance: Any) -> dict[str, Any]:
+    """What an instance stores in its dictionary and its slots. No property or `__getattr__` is called."""
+    state: Any = object.__getstate__(instance)
+    if isinstance(state, tuple):
+        return {**(state[0] or {}), **state[1]}
+    return dict(state or {})
 
 
 def fields_of(record: Any) -> dict[str, Any]:
@@ -117,6 +136,26 @@ def fields_of(record: Any) -> dict[str, Any]:
 def _field_names(cls: type) -> list[str] | None:
     declared = fields(cls) if is_dataclass(cls) else getattr(cls, "__attrs_attrs__", None)
     return None if declared is None else [field.name for field in declared]
+
+
+def fields_at_default(record: Any) -> list[str]:
+    """The fields of a record that nobody gave a value other than the one that its class gives them."""
+    cls, values = type(record), fields_of(record)
+    if isinstance(record, BaseModel):
+        return [name for name in values if name not in record.model_fields_set]
+    if is_dataclass(cls):
+        defaults = {
+            one.name: one.default if one.default_factory is MISSING else one.default_factory() for one in fields(cls)
+        }
+    else:
+        defaults = {one.name: _attrs_default(one.default, record) for one in getattr(cls, "__attrs_attrs__", ())}
+    return [name for name, default in defaults.items() if name in values and repr(default) == repr(values[name])]
+
+
+def _attrs_default(default: Any, record: Any) -> Any:
+    if type(default).__name__ != "Factory":
+        return default
+    return default.factory(record) if default.takes_self else default.factory()
 
 
 _PARTS: Final[dict[Kind, Callable[[Any], Any]]] = {

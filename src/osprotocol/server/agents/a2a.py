@@ -14,8 +14,8 @@ from starlette.types import Receive, Scope, Send
 from osprotocol import _limits
 from osprotocol import errors as e
 from osprotocol._attending import open_requests
-from osprotocol._json import canonical
 from osprotocol._redaction import redact_text
+from osprotocol._values.content import canonical
 from osprotocol._values.parsing import parse
 from osprotocol.engine import Filter, Update
 from osprotocol.protocol.events import WorkflowInfo

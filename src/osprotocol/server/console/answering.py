@@ -8,8 +8,8 @@ from typing import Any
 
 from markupsafe import Markup
 
-from osprotocol._json import canonical
 from osprotocol._lifecycle.seats import free_seats, identity
+from osprotocol._values.content import canonical
 from osprotocol.errors import InvalidAnswerError, NotPermittedError, OSProtocolError, RunNotFoundError
 from osprotocol.protocol.http import ApproveBody, DelegateBody, RespondBody, VoteBody
 from osprotocol.protocol.request import Request

@@ -1,0 +1,288 @@
+"""What a step gets besides the data in its arguments: its object, its closure, and live objects."""
+
+from __future__ import annotations
+
+import gc
+import sys
+import sysconfig
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from functools import cached_property, lru_cache, partial
+from types import BuiltinFunctionType, CellType, CodeType, FunctionType, MethodType, ModuleType
+from typing import Any
+
+from osprotocol._callables import StepMethod, is_unique, origin_of
+from osprotocol._runtime.failures import is_users
+from osprotocol._values.content import Content, Path, TooLargeError, as_json
+from osprotocol._values.streams import is_single_use, unread_content
+from osprotocol._values.kinds import LIVE, attributes_of, kind_of
+from osprotocol.workflow import Workflow
+
+_PARTS = 2_000
+"""Parts of an object or a closure that are read for one call."""
+_DEPTH = 16
+_REACHABLE = 200_000
+_LIBRARIES = tuple({sysconfig.get_path(name) for name in ("stdlib", "purelib", "platlib")})
+
+
+class Scope:
+    """What exists outside the runs of a workflow: its module's variables, and those that its function closes over.
+
+    A value that has a name there is the same one in every run, whatever steps have done to it since.
+    """
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        self._globals: list[dict[str, Any]] = []
+        self._cells: dict[int, tuple[str, CellType]] = {}
+        self.package = str(getattr(function, "__module__", "")).partition(".")[0]
+        self._add(function, "")
+
+    def _add(self, function: Any, prefix: str) -> None:
+        if not isinstance(function, FunctionType) or prefix.count(".") > _DEPTH:
+            return
+        if is_users(function.__code__.co_filename) and all(one is not function.__globals__ for one in self._globals):
+            self._globals.append(function.__globals__)
+        cells = {id(cell): (prefix + name, cell) for name, cell in _cells_of(function) if id(cell) not in self._cells}
+        self._cells |= cells
+        for name, cell in cells.values():
+            held = cell.cell_contents
+            self._add(held.function if isinstance(held, Workflow) else held, f"{name}.")
+
+    def has_cell(self, cell: CellType) -> bool:
+        """Whether a variable of a closure is one of these."""
+        return id(cell) in self._cells
+
+    def name_of(self, value: Any) -> str | None:
+        """The name of the variable that holds this very object."""
+        for name, cell in self._cells.values():
+            with suppress(ValueError):  # deleted since
+                if cell.cell_contents is value:
+                    return name
+        for known in self._globals:
+            for name, one in tuple(known.items()):
+                if one is value or (type(one) is FunctionType and one.__dict__.get("__wrapped__") is value):
+                    return name
+        return None
+
+    def reaches(self, value: Any) -> bool:
+        """Whether a value is inside what the variables hold, so that it may have changed since a run saw it."""
+        return id(value) in self._reachable
+
+    @cached_property
+    def _reachable(self) -> dict[int, Any]:
+        found: dict[int, Any] = {}
+        level = [*(cell for _, cell in self._cells.values()), *self._globals]
+        while level and len(found) < _REACHABLE:
+            fresh = {id(one): one for one in level if id(one) not in found}
+            found |= fresh
+            level = [part for one in fresh.values() for part in self._inside(one)]
+        return found
+
+    def _inside(self, value: Any) -> Any:
+        kind = kind_of(value)
+        if isinstance(value, FunctionType):
+            return value.__closure__ or ()
+        if isinstance(value, ModuleType | type):
+            module = value.__name__ if isinstance(value, ModuleType) else value.__module__
+            return () if self.is_library(module) else vars(value).values()
+        is_ours = str(type(value).__module__).startswith(("osprotocol.", "asyncio", "_asyncio"))
+        return () if kind in ("atom", "iterator") or is_ours else gc.get_referents(value)
+
+    def is_library(self, module: str) -> bool:
+        """Whether a module belongs to Python or to an installed package other than the workflow's."""
+        return str(module).partition(".")[0] != self.package and _is_installed(module)
+
+
+@lru_cache(maxsize=1_024)
+def _is_installed(module: str) -> bool:
+    file = getattr(sys.modules.get(module), "__file__", None)
+    if file is None:
+        return module in sys.builtin_module_names
+    return not is_users(file) or file.startswith(_LIBRARIES) or "-packages" in file
+
+
+def _cells_of(function: FunctionType) -> Iterator[tuple[str, CellType]]:
+    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
+        with suppress(ValueError):  # not assigned yet
+            cell.cell_contents  # noqa: B018
+            yield name, cell
+
+
+class Surroundings:
+    """What can be seen of a step's function and of the live objects that it gets, by what a difference would prove.
+
+    Attributes:
+        text: what a lambda says. It has no name, so another text is another step.
+        kinds: the names of functions, and the types of data. A deploy may have renamed them.
+        names: of the variables outside the run that hold an object. Another process may have other variables.
+        held: the data in a closure, or in a record whose method it is.
+        attributes: those of other objects, and their classes, which may be their identity or their state.
+        state: what may change although the call is the same: attributes of named objects, and where code is defined.
+        mutable: the objects without a name whose content was read.
+        is_opaque: a part cannot be seen, such as a lock or the inside of a library's client.
+        is_unknown: a part that decides the result cannot be seen, such as the items of an iterator.
+    """
+
+    def __init__(self, scope: Scope) -> None:
+        self.text: list[Any] = []
+        self.kinds: list[Any] = []
+        self.names: list[Any] = []
+        self.held: list[Any] = []
+        self.attributes: list[Any] = []
+        self.state: list[Any] = []
+        self.mutable: list[Any] = []
+        self.is_opaque = self.is_unknown = False
+        self._scope = scope
+        self._seen: set[int] = set()
+        self._left: float = _PARTS
+
+    def add(self, function: Callable[..., Any] | None, arguments: Content | None) -> None:
+        """Look at a function, and at what is not data in its arguments."""
+        try:
+            if function is not None:
+                self._value(function, None, self.held, 0)
+            if arguments is not None:
+                self._rest_of(arguments, self.held, 0)
+        except (TooLargeError, RuntimeError):  # or a thread changes it right now
+            self.is_unknown = True
+
+    def _value(self, value: Any, path: Path, into: list[Any], depth: int) -> None:
+        kind = kind_of(value)
+        name = None if kind == "atom" or type(value) is tuple else self._scope.name_of(value)
+        if name is not None and kind != "callable":
+            self.names.append((path, name))
+            if kind in ("record", "object"):
+                self._state_of(value, path, depth)
+        elif kind not in LIVE:
+            self._data(value, path, into, depth)
+        elif id(value) in self._seen or depth > _DEPTH:
+            self.is_unknown |= depth > _DEPTH
+        elif kind == "callable":
+            self._callable(value, path, name, into, depth + 1)
+        elif kind == "iterator":
+            self._iterator(value, path, into)
+        else:
+            self._object(value, path, self.state if into is self.state else self.attributes, depth + 1)
+
+    def _state_of(self, named: Any, path: Path, depth: int) -> None:
+        """It is certainly the same object, so what cannot be seen of it does not matter."""
+        if id(named) in self._seen:
+            return
+        inner = Surroundings(self._scope)
+        inner._seen = {*self._seen, id(named)}
+        try:
+            (inner._object if kind_of(named) == "object" else inner._data)(named, path, inner.state, depth + 1)
+        except (TooLargeError, RuntimeError):
+            self.is_opaque = True
+        else:
+            self.state += [*inner.state, *inner.kinds, *inner.names, *inner.text]
+
+    def _data(self, value: Any, path: Path, into: list[Any], depth: int) -> None:
+        content = Content(self._left - 1)
+        into.append((path, as_json(content.read(value, path))))
+        self._left = content.left
+        if self._left < 0:
+            raise TooLargeError
+        (self.kinds if into is self.held else into).extend(content.types)
+        if kind_of(value) != "atom":
+            self.mutable += value if type(value) is tuple else (value,)
+        self._rest_of(content, into, depth + 1)
+
+    def _rest_of(self, content: Content, into: list[Any], depth: int) -> None:
+        self.is_opaque |= content.has_secret
+        self.is_unknown |= content.is_cut
+        for where, private in content.private:
+            self._data(private, (where, "private"), self.state if into is self.state else self.attributes, depth)
+        for where, live in content.live:
+            self._value(live, where, into, depth)
+
+    def _iterator(self, iterator: Any, path: Path, into: list[Any]) -> None:
+        content = unread_content(iterator)
+        if content is not None:
+            self._data(content, path, into, 0)
+            self.mutable.append(iterator)
+        elif into is self.held and is_single_use(iterator):
+            self.is_unknown = True
+        else:
+            self.is_opaque = True
+
+    def _callable(self, function: Any, path: Path, name: str | None, into: list[Any], depth: int) -> None:
+        if isinstance(function, partial):
+            parts: dict[Any, Any] = {"function": function.func, **dict(enumerate(function.args)), **function.keywords}
+            for key, part in parts.items():
+                self._value(part, (path, str(key)), into, depth)
+            return
+        owner = getattr(function, "__self__", None) if isinstance(function, MethodType | BuiltinFunctionType) else None
+        if owner is not None and not isinstance(owner, ModuleType):
+            if not str(type(owner).__module__).startswith("osprotocol.agents."):  # adapters name their calls
+                self._value(owner, (path, "self"), into, depth)
+            function = getattr(function, "__func__", function)
+        if type(function) is StepMethod:
+            function = function.__wrapped__
+        origin, package = origin_of(function)
+        (self.kinds if into is self.held else into).append((path, origin))
+        self.state.append((path, package))
+        if isinstance(function, FunctionType):
+            self._function(function, path, name, into, depth)
+
+    def _function(self, function: FunctionType, path: Path, name: str | None, into: list[Any], depth: int) -> None:
+        code = function.__code__
+        if code.co_name == "<lambda>":
+            (self.text if into is self.held else into).append((path, _text_of(code)))
+            self.state.append((path, code.co_code))
+        if not is_users(code.co_filename):  # a wrapper of `@step`, or a call that an adapter names
+            if hasattr(function, "__wrapped__"):
+                self._value(function.__wrapped__, path, into, depth)
+            return
+        if is_unique(function):
+            return
+        name = name or self._scope.name_of(function)
+        if name is not None:
+            self.names.append((path, name))
+            return
+        self._seen.add(id(function))
+        self.mutable.append(function)
+        parts = {name: cell.cell_contents for name, cell in _cells_of(function) if not self._scope.has_cell(cell)}
+        parts |= {str(index): one for index, one in enumerate(function.__defaults__ or ())}
+        parts |= function.__kwdefaults__ or {}
+        if parts:
+            (self.kinds if into is self.held else into).append((path, sorted(parts)))
+        for key, part in parts.items():
+            self._value(part, (path, key), into, depth)
+
+    def _object(self, instance: Any, path: Path, into: list[Any], depth: int) -> None:
+        cls = type(instance)
+        self._seen.add(id(instance))
+        if str(cls.__module__).startswith("osprotocol._runtime."):  # the context
+            return
+        if isinstance(instance, ModuleType | Workflow):
+            into.append((path, getattr(instance, "__name__", "")))
+            return
+        into.append((path, cls.__name__))
+        found = attributes_of(instance)
+        is_value = cls.__eq__ is not object.__eq__  # type: ignore[comparison-overlap]
+        if isinstance(instance, BaseException):
+            found["args"] = instance.args
+        elif _is_native(cls, instance):
+            self.is_opaque = True
+            self.is_unknown |= is_value and into is not self.state
+        if self._scope.is_library(cls.__module__) and not is_value:
+            # Its private attributes are connections, caches and counters.
+            self.is_opaque = True
+            found = {name: one for name, one in found.items() if name[0] != "_" and kind_of(one) not in LIVE}
+        if found:
+            self.mutable.append(instance)
+        for name, attribute in found.items():
+            self._value(attribute, (path, name), into, depth)
+
+
+def _text_of(code: CodeType) -> list[Any]:
+    constants = [_text_of(one) if isinstance(one, CodeType) else Content().read(one) for one in code.co_consts]
+    return [code.co_names, [one for one in constants if one is not None]]
+
+
+def _is_native(cls: type, instance: Any) -> bool:
+    """Whether an object has state outside of its attributes."""
+    if any(isinstance(vars(base).get("__new__"), BuiltinFunctionType) for base in cls.__mro__[:-1]):
+        return True
+    return not hasattr(instance, "__dict__") and not hasattr(cls, "__slots__")

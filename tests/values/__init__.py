@@ -1,0 +1,1 @@
+"""What steps get and give, compared with plain Python."""

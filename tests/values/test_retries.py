@@ -1,0 +1,332 @@
+"""Which stored result a retry gives to which call."""
+
+import threading
+from dataclasses import dataclass
+from decimal import Decimal
+from functools import partial
+from types import SimpleNamespace
+
+import pandas as pd
+import pytest
+
+from osprotocol import current_step, step, testing, workflow
+from osprotocol.errors import StepFailedError
+
+WORLD = SimpleNamespace()
+
+
+@pytest.fixture(autouse=True)
+def _fresh_world():
+    WORLD.paid, WORLD.down, WORLD.keys = [], {"a"}, []
+    BANK.calls = 0
+
+
+def transfer(name):
+    WORLD.keys.append((name, current_step().idempotency_key))
+    if name in WORLD.down:
+        raise ConnectionError(name)
+    WORLD.paid.append(name)
+    return name
+
+
+class Account:
+    def __init__(self, name):
+        self._name = name
+
+    def pay(self):
+        return transfer(self._name)
+
+    __call__ = pay
+
+
+class Guarded(Account):
+    def __init__(self, name):
+        super().__init__(name)
+        self.lock = threading.Lock()
+
+
+class Holder:
+    __slots__ = ("account",)
+
+    def __init__(self, name):
+        self.account = Account(name)
+
+    @step
+    def pay(self):
+        return self.account.pay()
+
+
+@dataclass
+class Record:
+    name: str
+
+    def pay(self):
+        return transfer(self.name)
+
+
+class Bank:
+    calls = 0
+
+    def pay(self, name):
+        self.calls += 1
+        return transfer(name)
+
+
+BANK = Bank()
+
+
+def closure(name):
+    def pay():
+        return transfer(name)
+
+    return pay
+
+
+def pay_account(account):
+    return account.pay()
+
+
+CALLS = {
+    "method": lambda name: Account(name).pay,
+    "nested object": lambda name: Holder(name).pay,
+    "with options": lambda name: Holder(name).pay.with_options(timeout=60),
+    "dataclass": lambda name: Record(name).pay,
+    "callable object": Account,
+    "closure": closure,
+    "decorated closure": lambda name: step(closure(name)),
+    "lambda": lambda name: lambda: transfer(name),
+    "default": lambda name: lambda own=name: transfer(own),
+    "text of a lambda": {"a": lambda: transfer("a"), "b": lambda: transfer("b"), "c": lambda: transfer("c")}.get,
+    "partial": lambda name: partial(transfer, name),
+    "object as argument": lambda name: partial(pay_account, Account(name)),
+    "function as argument": lambda name: partial(lambda call: call(), closure(name)),
+}
+of_each_call = pytest.mark.parametrize("call", CALLS.values(), ids=CALLS)
+
+
+async def retried(client, body):
+    """A run of the code that has failed, and is retried when all is well."""
+
+    async def flow(ctx):
+        return await body(ctx)
+
+    run = await workflow(name="values.retries")(flow).start()
+    assert await run.wait() == "failed"
+    WORLD.down.clear()
+    again = await run.retry()
+    await client.clock.settle()
+    return again
+
+
+async def outcome(body):
+    async with testing.connect() as client:
+        run = await retried(client, body)
+        return await run.result
+
+
+def payroll(call, *, after_failure=None, after_success=None):
+    async def body(ctx):
+        errors, results = [], []
+        for name in "abc":
+            try:
+                results.append(await ctx.step(call(name)))
+                if after_success:
+                    await ctx.step(after_success(name))
+            except StepFailedError as error:
+                errors.append(error)
+                if after_failure:
+                    await ctx.step(after_failure)
+        if errors:
+            raise ExceptionGroup("not paid", errors)
+        return results
+
+    return body
+
+
+def nothing(): ...
+
+
+def behind_a_failure(call):
+    """Code that calls something with 1 after a failure, and with 2 after a success."""
+
+    async def body(ctx):
+        try:
+            await ctx.step(transfer, "a")
+        except StepFailedError as error:
+            await ctx.step(*call(1))
+            raise RuntimeError("provisional") from error
+        return await ctx.step(*call(2))
+
+    return body
+
+
+async def question(client, body):
+    run = await retried(client, body)
+    for _ in range(1_000):
+        if (await run.refresh()).requests or run.status.is_final:
+            break
+        await client.clock.settle()
+    return run, run.requests[0]
+
+
+@of_each_call
+async def test_each_object_is_paid_once(call):
+    assert (await outcome(payroll(call)), WORLD.paid) == (["a", "b", "c"], ["b", "c", "a"])
+
+
+@of_each_call
+async def test_a_result_moves_with_its_object(call):
+    assert (await outcome(payroll(call, after_failure=nothing)), WORLD.paid) == (["a", "b", "c"], ["b", "c", "a"])
+
+
+async def test_a_new_call_of_another_object_is_executed():
+    await outcome(payroll(CALLS["method"], after_success=lambda name: Account(f"fee {name}").pay))
+    assert WORLD.paid == ["b", "fee b", "c", "fee c", "a", "fee a"]
+
+
+@of_each_call
+async def test_a_failed_call_keeps_its_idempotency_key(call):
+    await outcome(payroll(call, after_failure=nothing))
+    assert len(set(WORLD.keys)) == len({key for _, key in WORLD.keys}) == 3
+
+
+async def test_an_object_with_a_lock_keeps_its_result_in_its_place():
+    assert (await outcome(payroll(Guarded)), WORLD.paid) == (["a", "b", "c"], ["b", "c", "a"])
+
+
+@dataclass
+class Charge:
+    amount: int
+
+
+@dataclass
+class Refund:
+    amount: int
+
+
+def closure_of(rows):
+    return lambda: repr(rows)
+
+
+DIFFERENT = {
+    "frame": lambda n: (repr, pd.DataFrame({"x": [n]})),
+    "a key less": lambda n: (repr, {"a": 1, "b": 2} if n == 1 else {"a": 1}),
+    "kind of key": lambda n: (repr, {1: "a"} if n == 1 else {"1": "a"}),
+    "container": lambda n: (repr, [1] if n == 1 else (1,)),
+    "text or decimal": lambda n: (repr, "1" if n == 1 else Decimal(1)),
+    "class": lambda n: (repr, Charge(5) if n == 1 else Refund(5)),
+    "closure": lambda n: (closure_of([n]),),
+    "record as object": lambda n: (Charge(n).__repr__,),
+}
+
+
+@pytest.mark.parametrize("call", DIFFERENT.values(), ids=DIFFERENT)
+async def test_a_different_call_in_the_same_place_is_executed(call):
+    function, *args = call(2)
+    assert await outcome(behind_a_failure(call)) == function(*args)
+
+
+DOUBTFUL = {
+    "iterator": lambda n: (sum, (number for number in [n])),
+    "iterator in a closure": lambda n: (closure_of(iter([n])),),
+    "attributes": lambda n: (Account(str(n)).pay,),
+    "state of a global object": lambda n: (BANK.pay, "b"),
+    "shared list": lambda n: (partial(lambda call: call(), paying_into(WORLD.paid)),),
+    "too large": lambda n: (closure_of([*([index] for index in range(5_000)), n]),),
+}
+
+
+def paying_into(ledger):
+    return lambda: ledger.append("x")
+
+
+@pytest.mark.parametrize("call", DOUBTFUL.values(), ids=DOUBTFUL)
+async def test_a_person_is_asked_about_a_call_that_may_have_been_made(call):
+    async with testing.connect() as client:
+        _, request = await question(client, behind_a_failure(call))
+    assert (request.kind, request.payload["reason"], request.payload["key"]) == ("attention", "uncertain", "2")
+
+
+async def test_a_person_is_asked_about_a_result_that_would_move_to_an_object_with_a_lock():
+    async with testing.connect() as client:
+        _, request = await question(client, payroll(Guarded, after_failure=nothing))
+    assert (request.payload["earlier"], request.payload["result"], WORLD.paid) == ("3", "b", ["b", "c", "a"])
+
+
+async def test_a_person_is_asked_where_two_objects_look_the_same():
+    class Twin:
+        def pay(self):
+            return transfer(names[id(self)])
+
+    names = {}
+
+    def twin(name):
+        names[id(made := Twin())] = name
+        return made.pay
+
+    async with testing.connect() as client:
+        _, request = await question(client, payroll(twin))
+    assert (request.payload["key"], WORLD.paid) == ("1", ["b", "c"])
+
+
+@pytest.mark.parametrize("parks", [False, True])
+@pytest.mark.parametrize(
+    ("answer", "result", "paid"),
+    [("retry", "2", ["1", "a", "2"]), ("accept", "1", ["1", "a"]), ({"action": "skip", "value": "x"}, "x", ["1", "a"])],
+    ids=["retry", "accept", "skip"],
+)
+async def test_the_answer_decides(answer, result, paid, parks):
+    async def body(ctx):
+        found = await behind_a_failure(DOUBTFUL["attributes"])(ctx)
+        await ctx.sleep(1)
+        return found
+
+    async with testing.connect(always_park=parks) as client:
+        _run, request = await question(client, body)
+        await request.respond(answer)
+        assert (await _run.result, WORLD.paid) == (result, paid)
+
+
+async def test_steps_that_share_a_list_with_their_test_are_not_repeated():
+    paid, down = [], {"a"}
+
+    def pay(name):
+        if name in down:
+            raise ConnectionError
+        paid.append(name)
+
+    @workflow(name="values.retries.local")
+    async def flow(ctx):
+        return await payroll(lambda name: lambda: pay(name))(ctx)
+
+    async with testing.connect():
+        run = await flow.start()
+        await run.wait()
+        down.clear()
+        await (await run.retry()).result
+    assert paid == ["b", "c", "a"]
+
+
+async def test_a_retry_replays_a_step_that_took_the_text_of_an_error():
+    async def body(ctx):
+        try:
+            await ctx.step(int, "x")
+        except StepFailedError as error:
+            await ctx.step(len, str(error))
+        return await ctx.step(transfer, "a")
+
+    assert await outcome(body) == "a"
+
+
+async def test_a_member_of_a_group_that_is_raised_again_fails_the_run():
+    async def body(ctx):
+        try:
+            raise ExceptionGroup("all", [ValueError("one")])
+        except ExceptionGroup as group:
+            raise group.exceptions[0]  # noqa: B904
+
+    async def flow(ctx):
+        await body(ctx)
+
+    async with testing.connect():
+        assert await (await workflow(name="values.retries.group")(flow).start()).wait() == "failed"
