@@ -168,9 +168,9 @@ class Shop:
 
 
 def test_any_callable_tells_its_arguments() -> None:
-    """A method by the names behind `self`; an object, which Python cannot look up by its hash, by their numbers."""
+    """A method and a callable object, also one without a hash, by the names behind `self`."""
     assert excerpt(Shop("tea").sell, ("cup",), {}) == {"item": "cup"}
-    assert excerpt(Shop("tea"), ("cup",), {}) == {"0": "cup"}
+    assert excerpt(Shop("tea"), ("cup",), {}) == {"item": "cup"}
     assert titled(title("{item}", Shop.sell), Shop("tea").sell, ("cup",), {}) == "cup"
 
 

@@ -163,11 +163,17 @@ async def test_a_sync_decorator_may_pass_on_a_task():
     assert await value_of(shielded) == await running_loop()
 
 
-@pytest.mark.parametrize("call", [lambda held: lambda: held.factor, lambda held: held.__repr__], ids=["lambda", "method"])
+@pytest.mark.parametrize(
+    "call", [lambda held: lambda: held.factor, lambda held: held.__repr__], ids=["lambda", "method"]
+)
 async def test_what_a_step_holds_is_freed_with_its_run(call):
-    held = Scale(1)
-    reference = weakref.ref(held)
-    await value_of(call(held))
-    del held
-    gc.collect()
-    assert reference() is None
+    references = []
+
+    async def flow(ctx):
+        references.append(weakref.ref(held := Scale(1)))
+        await ctx.step(call(held))
+
+    async with testing.connect():
+        await (await workflow(name="values.functions.holds")(flow).start()).result
+        gc.collect()
+        assert references[0]() is None

@@ -18,6 +18,7 @@ WORLD = SimpleNamespace()
 @pytest.fixture(autouse=True)
 def _fresh_world():
     WORLD.paid, WORLD.down, WORLD.keys = [], {"a"}, []
+    WORLD.books = {"all": []}
     BANK.calls = 0
 
 
@@ -180,7 +181,7 @@ async def test_a_result_moves_with_its_object(call):
 
 
 async def test_a_new_call_of_another_object_is_executed():
-    await outcome(payroll(CALLS["method"], after_success=lambda name: Account(f"fee {name}").pay))
+    await outcome(payroll(CALLS["method"], after_success=lambda name: Account(f"fee {name}")))
     assert WORLD.paid == ["b", "fee b", "c", "fee c", "a", "fee a"]
 
 
@@ -231,7 +232,7 @@ DOUBTFUL = {
     "iterator in a closure": lambda n: (closure_of(iter([n])),),
     "attributes": lambda n: (Account(str(n)).pay,),
     "state of a global object": lambda n: (BANK.pay, "b"),
-    "shared list": lambda n: (partial(lambda call: call(), paying_into(WORLD.paid)),),
+    "shared list": lambda n: (partial(lambda call: call(), paying_into(WORLD.books["all"])),),
     "too large": lambda n: (closure_of([*([index] for index in range(5_000)), n]),),
 }
 
@@ -256,14 +257,13 @@ async def test_a_person_is_asked_about_a_result_that_would_move_to_an_object_wit
 async def test_a_person_is_asked_where_two_objects_look_the_same():
     class Twin:
         def pay(self):
-            return transfer(names[id(self)])
-
-    names = {}
+            return transfer(WORLD.names[id(self)])
 
     def twin(name):
-        names[id(made := Twin())] = name
+        WORLD.names[id(made := Twin())] = name
         return made.pay
 
+    WORLD.names = {}
     async with testing.connect() as client:
         _, request = await question(client, payroll(twin))
     assert (request.payload["key"], WORLD.paid) == ("1", ["b", "c"])

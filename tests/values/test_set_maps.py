@@ -50,6 +50,10 @@ def mapping(function, make):
     return workflow(name="values.set_maps")(flow)
 
 
+def in_order_of_names(attempt, position, function, items):
+    return sorted(range(len(items)), key=lambda index: upper(items[index]))
+
+
 KINDS = {"texts": (upper, str), "objects": (upper, Region), "children": (child, str)}
 
 
@@ -65,7 +69,7 @@ async def test_results_have_the_order_of_the_set_after_a_replay(function, make):
 async def test_a_journal_in_another_order_keeps_it(function, make, monkeypatch):
     async with testing.connect(always_park=True) as client:
         with monkeypatch.context() as as_the_releases:
-            as_the_releases.setattr(context, "journal_order", lambda *given: list(range(len(given[-1]))))
+            as_the_releases.setattr(context, "journal_order", in_order_of_names)
             run = await mapping(function, make).start()
             async for event in run.events():
                 if event.type == "request.opened":

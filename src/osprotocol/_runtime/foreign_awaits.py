@@ -12,7 +12,6 @@ from osprotocol.errors import ForeignAwaitError
 
 if TYPE_CHECKING:
     from osprotocol._runtime.attempt import Attempt
-    from osprotocol._runtime.host import Place
 
 
 def foreign_await(attempt: Attempt, coroutine: Any, awaited: Any) -> Exception | None:
@@ -28,13 +27,6 @@ def foreign_await(attempt: Attempt, coroutine: Any, awaited: Any) -> Exception |
         warnings.warn(str(error), RuntimeWarning, stacklevel=2)
         attempt.worker.log(attempt, "warning", str(error), None, {})
     return None
-
-
-def warn_once(attempt: Attempt, text: str, place: Place) -> None:
-    """Write a warning about a step to the run's log, unless this attempt has done so."""
-    if text not in attempt.foreign_told:
-        attempt.foreign_told |= {text}
-        attempt.worker.log(attempt, "warning", text, place, {})
 
 
 def name_of(awaited: Any) -> str:

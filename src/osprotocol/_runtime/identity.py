@@ -143,5 +143,7 @@ class Identity:
 def identify(attempt: Attempt, definition: StepDefinition, arguments: Arguments) -> Identity:
     """Look at the function and the live arguments of a call that an attempt makes."""
     replay, workflow = attempt.replay, attempt.workflow
-    replay.scope = replay.scope or Scope(workflow.function)
-    return Identity(replay.scope, None if workflow.version else workflow.code, definition, arguments)
+    scope = replay.scope or Scope(workflow.function)
+    if attempt.out.seen or replay.recorded or replay.offers:  # a run of one step has no use for it later
+        replay.scope = scope
+    return Identity(scope, None if workflow.version else workflow.code, definition, arguments)

@@ -31,7 +31,7 @@ class Offers:
     def __init__(self) -> None:
         self._all: dict[int, Recorded] = {}
         self._index: dict[Hashable, dict[int, Recorded]] = {}
-        self._sizes: set[int] = set()
+        self._sizes: dict[int, None] = {}
 
     def __bool__(self) -> bool:
         return bool(self._all)
@@ -44,7 +44,7 @@ class Offers:
         """Offer what is known of an operation."""
         self._all[id(recorded)] = recorded
         if recorded.kind == "step":
-            self._sizes.add(_size_of(recorded.digest))
+            self._sizes[_size_of(recorded.digest)] = None
         for key in _keys_of(recorded):
             self._index.setdefault(key, {})[id(recorded)] = recorded
 
@@ -76,7 +76,7 @@ class Offers:
 
     def with_other_parts(self, name: str, digest: str) -> Iterator[Recorded]:
         """The steps whose arguments have more or fewer parts, or whose digest is of an earlier release."""
-        for size in sorted(self._sizes - {_size_of(digest)}):
+        for size in sorted(self._sizes.keys() - {_size_of(digest)}):
             yield from self._under("step", name, size)
 
     def take(

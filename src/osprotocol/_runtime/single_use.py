@@ -6,7 +6,6 @@ import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from osprotocol._runtime.foreign_awaits import warn_once
 from osprotocol._runtime.mismatch import Difference
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.streams import bookmark, is_single_use, sources_of
@@ -66,7 +65,7 @@ def hand_over(attempt: Attempt, name: str, position: str, content: Content) -> N
         error = InvalidValueError(f"an argument of step {name!r}", (("$", problem),))
         if attempt.workflow.strict:
             raise error
-        warn_once(attempt, str(error), (name, position))
+        attempt.worker.warn_once(attempt, str(error))
     for source in sources:
         readers[id(source)] = Reader(_reference(source), name, False)
 

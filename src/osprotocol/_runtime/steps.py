@@ -7,7 +7,7 @@ import contextvars
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from typing import Any, NoReturn
+from typing import Any, NoReturn, TypeAlias
 
 from osprotocol._json import decode, encode
 from osprotocol._json import digest as digest_of
@@ -23,7 +23,6 @@ from osprotocol._runtime.branches import Branch, Withdrawn
 from osprotocol._runtime.budgets import pass_budget
 from osprotocol._runtime.driver import Wait
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
-from osprotocol._runtime.foreign_awaits import warn_once
 from osprotocol._runtime.identity import Identity, Likeness, identify
 from osprotocol._runtime.interruption import is_ending, leave_to_next
 from osprotocol._runtime.large import fetched_event
@@ -52,6 +51,8 @@ from osprotocol.errors import (
 from osprotocol.protocol.retry import Retry, RetryLater
 from osprotocol.workflow import StepDefinition, running, step_definition
 
+Given: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
+
 _US_PER_MS = 1_000
 _NOT_BEGUN = object()
 _NEVER_RETRIED = (TerminalError, InvalidValueError, WorkflowDefinitionError, Withdrawn)
@@ -63,14 +64,14 @@ class _Call(Asked):
     Attributes:
         key: by which receivers know it, if it is not named after its place.
         title: what people read of it, if its function says so.
-        given: its arguments as they were when it was called, whatever other branches do to them later.
+        copies: of its arguments, if they have more than numbers and texts.
         bookmarks: of its iterators, if it may be tried again.
         identity: None for a plain function of numbers and texts, unless a retry compares it.
         remark: for the message of its failure.
     """
 
     __slots__ = (
-        *("arguments", "attempt", "bookmarks", "branch", "definition", "given"),
+        *("arguments", "attempt", "bookmarks", "branch", "definition", "copies"),
         *("identity", "key", "position", "remark", "title"),
     )
 
@@ -87,13 +88,18 @@ class _Call(Asked):
         self.attempt = attempt
         self.branch = branch
         self.definition = definition
-        self.given = args, kwargs
+        self.copies: Given | None = None
         self.position = branch.next_position()
         self.key: str | None = None
         self.title: str | None = None
         self.remark: str | None = None
         self.bookmarks: Bookmarks | None = None
         self.identity: Identity | None = None
+
+    @property
+    def given(self) -> Given:
+        """Its arguments as they were when it was called, whatever other branches do to them later."""
+        return self.copies or (self.arguments.args, self.arguments.kwargs)
 
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
         return c.Entry(type, self.position, self.name, self.digest, started_at, value, None, self.title)
@@ -136,7 +142,7 @@ class _Call(Asked):
         if (definition.options.name, arguments.old_digests[1]) in known:
             self.definition = replace(definition, types=step_definition(_untyped).types)
             self.name, self.digest = definition.options.name, arguments.digest
-            self.arguments, self.given = arguments, (args, kwargs)
+            self.arguments = arguments
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         parts = self.arguments.differing(recorded.digest)
@@ -168,13 +174,13 @@ async def execute_step(
     attempt: Attempt, branch: Branch, fn: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> Any:
     """The result of a step: from the journal, or by executing it until it succeeds or is given up."""
-    given = fn, args, kwargs
     if isinstance(fn, partial):
-        fn, args, kwargs = unpacked(fn, args, kwargs)
-    call, replay = _Call(attempt, branch, step_definition(fn), args, kwargs), attempt.replay
-    if fn is not given[0]:
-        call.match_first_release(*given)
-    arguments, definition = call.arguments, call.definition
+        inner, all_args, all_kwargs = unpacked(fn, args, kwargs)
+        call = _Call(attempt, branch, step_definition(inner), all_args, all_kwargs)
+        call.match_first_release(fn, args, kwargs)
+    else:
+        call = _Call(attempt, branch, step_definition(fn), args, kwargs)
+    arguments, definition, replay = call.arguments, call.definition, attempt.replay
     recorded = check_recorded(attempt, call.position, call) if replay.recorded else None
     if recorded is not None and recorded.completed is not None:
         event = recorded.completed
@@ -184,11 +190,13 @@ async def execute_step(
             await attempt.outcome(branch, call.position)
         return _replayed(call, event)
     if arguments.content is None and definition.origin:
-        call.digest = f"{arguments.digest}{arguments.parts() if len(args) > 1 else ''}{MARK}{definition.origin}"
+        call.digest = (
+            f"{arguments.digest}{arguments.parts() if len(arguments.args) > 1 else ''}{MARK}{definition.origin}"
+        )
     else:
         call.digest = call.identify().digest
     if arguments.content is not None:
-        call.given = _copied(*call.given)
+        call.copies = _copied(*call.given)
     doubt = None
     if recorded is None and replay.offers:
         await attempt.pass_boundary(branch, durable=False)
@@ -210,20 +218,21 @@ async def execute_step(
         outcome = await _settled(call, recorded, doubt)
         if outcome is not None:
             return _replayed(call, outcome)
+    call.identity = None  # not needed while it executes
     if arguments.content is not None and arguments.content.live:
         hand_over(attempt, call.name, call.position, arguments.content)
         call.bookmarks = None if definition.options.retry is None else Bookmarks(arguments.content)
     return await _execute(call, recorded.retries if recorded is not None else 0)
 
 
-def _copied(args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[tuple[Any, ...], dict[str, Any]]:
+def _copied(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Given:
     """Arguments whose data a step may change: its workflow would not see the change after a replay.
 
     Raises:
         InvalidValueError: they are nested too deeply.
     """
     try:
-        copies: tuple[tuple[Any, ...], dict[str, Any]] = Copier().copy((args, kwargs))
+        copies: Given = Copier().copy((args, kwargs))
     except RecursionError:
         raise InvalidValueError("an argument", (("$", "is nested too deeply to be copied"),)) from None
     return copies
@@ -349,8 +358,8 @@ async def _try(call: _Call, number: int, started_at: int) -> tuple[bytes, Any]:
     attempt, branch, definition = call.attempt, call.branch, call.definition
     if not definition.result.is_checked:
         definition.result.check()  # a type that cannot be stored fails before the effect
-    args, kwargs = call.given
-    if definition.options.retry is not None and call.arguments.content is not None:
+    args, kwargs = call.copies or (call.arguments.args, call.arguments.kwargs)
+    if definition.options.retry is not None and call.copies is not None:
         args, kwargs = _copied(args, kwargs)
     current = RunningStep(attempt, call.name, call.position, call.key, number, started_at, call.title)
     timeout, task = definition.options.timeout, branch.task
@@ -518,7 +527,7 @@ def _info(call: _Call, error: Exception, attempts: int) -> dict[str, Any]:
         loss = InvalidValueError(what, tuple((name, problem) for name in dict.fromkeys(lost)))
         if call.attempt.workflow.strict and codec is None:
             return {**info, **error_info(loss), "terminal": True}
-        warn_once(call.attempt, str(loss), (call.name, call.position))
+        call.attempt.worker.warn_once(call.attempt, str(loss))
     return info | kept
 
 

@@ -5,8 +5,7 @@ from __future__ import annotations
 import gc
 import sys
 import sysconfig
-from collections.abc import Callable, Iterator
-from contextlib import suppress
+from collections.abc import Callable
 from functools import cached_property, lru_cache, partial
 from types import BuiltinFunctionType, CellType, CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
@@ -14,13 +13,14 @@ from typing import Any
 from osprotocol._callables import StepMethod, is_unique, origin_of
 from osprotocol._runtime.failures import is_users
 from osprotocol._values.content import Content, Path, TooLargeError, as_json
-from osprotocol._values.streams import is_single_use, unread_content
 from osprotocol._values.kinds import LIVE, attributes_of, kind_of
+from osprotocol._values.streams import is_single_use, unread_content
 from osprotocol.workflow import Workflow
 
 _PARTS = 2_000
 """Parts of an object or a closure that are read for one call."""
 _DEPTH = 16
+_MEMBERS = 200
 _REACHABLE = 200_000
 _LIBRARIES = tuple({sysconfig.get_path(name) for name in ("stdlib", "purelib", "platlib")})
 
@@ -53,16 +53,29 @@ class Scope:
         return id(cell) in self._cells
 
     def name_of(self, value: Any) -> str | None:
-        """The name of the variable that holds this very object."""
-        for name, cell in self._cells.values():
-            with suppress(ValueError):  # deleted since
-                if cell.cell_contents is value:
-                    return name
-        for known in self._globals:
-            for name, one in tuple(known.items()):
-                if one is value or (type(one) is FunctionType and one.__dict__.get("__wrapped__") is value):
-                    return name
-        return None
+        """The name under which this very object is known: that of a variable, or of one's attribute or item."""
+        return self._names.get(id(value))
+
+    @cached_property
+    def _names(self) -> dict[int, str]:
+        variables = [(name, cell.cell_contents) for name, cell in self._cells.values() if _is_set(cell)]
+        variables += [one for known in self._globals for one in tuple(known.items()) if one[0][:2] != "__"]
+        members = [(f"{name}.{key}", one) for name, value in variables for key, one in self._members(value)]
+        found: dict[int, str] = {}
+        self._named = [value for _, value in variables + members]  # keeps their ids from being used again
+        for name, value in variables + members:
+            found.setdefault(id(value), name)
+            if type(value) is FunctionType and (inner := value.__dict__.get("__wrapped__")) is not None:
+                found.setdefault(id(inner), name)
+        return found
+
+    def _members(self, value: Any) -> list[tuple[Any, Any]]:
+        kind = kind_of(value)
+        if kind == "record" or (kind == "object" and not self.is_library(type(value).__module__)):
+            value = attributes_of(value)
+        if type(value) is not dict or len(value) > _MEMBERS:
+            return []
+        return [(key, one) for key, one in tuple(value.items()) if type(key) in (str, int)]
 
     def reaches(self, value: Any) -> bool:
         """Whether a value is inside what the variables hold, so that it may have changed since a run saw it."""
@@ -101,11 +114,13 @@ def _is_installed(module: str) -> bool:
     return not is_users(file) or file.startswith(_LIBRARIES) or "-packages" in file
 
 
-def _cells_of(function: FunctionType) -> Iterator[tuple[str, CellType]]:
-    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
-        with suppress(ValueError):  # not assigned yet
-            cell.cell_contents  # noqa: B018
-            yield name, cell
+def _is_set(cell: CellType) -> bool:
+    return bool(gc.get_referents(cell))
+
+
+def _cells_of(function: FunctionType) -> list[tuple[str, CellType]]:
+    cells = zip(function.__code__.co_freevars, function.__closure__ or (), strict=True)
+    return [(name, cell) for name, cell in cells if _is_set(cell)]
 
 
 class Surroundings:
@@ -152,7 +167,7 @@ class Surroundings:
         if name is not None and kind != "callable":
             self.names.append((path, name))
             if kind in ("record", "object"):
-                self._state_of(value, path, depth)
+                self._state_of(value, path)
         elif kind not in LIVE:
             self._data(value, path, into, depth)
         elif id(value) in self._seen or depth > _DEPTH:
@@ -162,20 +177,22 @@ class Surroundings:
         elif kind == "iterator":
             self._iterator(value, path, into)
         else:
-            self._object(value, path, self.state if into is self.state else self.attributes, depth + 1)
+            self._object(value, path, depth + 1)
 
-    def _state_of(self, named: Any, path: Path, depth: int) -> None:
-        """It is certainly the same object, so what cannot be seen of it does not matter."""
-        if id(named) in self._seen:
-            return
-        inner = Surroundings(self._scope)
-        inner._seen = {*self._seen, id(named)}
-        try:
-            (inner._object if kind_of(named) == "object" else inner._data)(named, path, inner.state, depth + 1)
-        except (TooLargeError, RuntimeError):
-            self.is_opaque = True
-        else:
-            self.state += [*inner.state, *inner.kinds, *inner.names, *inner.text]
+    def _state_of(self, named: Any, path: Path) -> None:
+        """It is certainly the same object, so its caches, logs and connections do not matter. Its settings may."""
+        settings = {name: one for name, one in self._visible(named).items() if kind_of(one) == "atom"}
+        self.state.append((path, as_json(Content().read(settings))))
+
+    def _visible(self, instance: Any) -> dict[str, Any]:
+        """The attributes that count. The private ones of a library's object are connections, caches and counters."""
+        found = attributes_of(instance)
+        if not self._is_hidden(type(instance)):
+            return found
+        return {name: one for name, one in found.items() if name[0] != "_" and kind_of(one) not in LIVE}
+
+    def _is_hidden(self, cls: type) -> bool:
+        return self._scope.is_library(cls.__module__) and not _is_value(cls)
 
     def _data(self, value: Any, path: Path, into: list[Any], depth: int) -> None:
         content = Content(self._left - 1)
@@ -192,7 +209,7 @@ class Surroundings:
         self.is_opaque |= content.has_secret
         self.is_unknown |= content.is_cut
         for where, private in content.private:
-            self._data(private, (where, "private"), self.state if into is self.state else self.attributes, depth)
+            self._data(private, (where, "private"), self.attributes, depth)
         for where, live in content.live:
             self._value(live, where, into, depth)
 
@@ -250,8 +267,8 @@ class Surroundings:
         for key, part in parts.items():
             self._value(part, (path, key), into, depth)
 
-    def _object(self, instance: Any, path: Path, into: list[Any], depth: int) -> None:
-        cls = type(instance)
+    def _object(self, instance: Any, path: Path, depth: int) -> None:
+        cls, into = type(instance), self.attributes
         self._seen.add(id(instance))
         if str(cls.__module__).startswith("osprotocol._runtime."):  # the context
             return
@@ -259,17 +276,13 @@ class Surroundings:
             into.append((path, getattr(instance, "__name__", "")))
             return
         into.append((path, cls.__name__))
-        found = attributes_of(instance)
-        is_value = cls.__eq__ is not object.__eq__  # type: ignore[comparison-overlap]
+        found = self._visible(instance)
         if isinstance(instance, BaseException):
             found["args"] = instance.args
         elif _is_native(cls, instance):
             self.is_opaque = True
-            self.is_unknown |= is_value and into is not self.state
-        if self._scope.is_library(cls.__module__) and not is_value:
-            # Its private attributes are connections, caches and counters.
-            self.is_opaque = True
-            found = {name: one for name, one in found.items() if name[0] != "_" and kind_of(one) not in LIVE}
+            self.is_unknown |= _is_value(cls)
+        self.is_opaque |= self._is_hidden(cls)
         if found:
             self.mutable.append(instance)
         for name, attribute in found.items():
@@ -279,6 +292,10 @@ class Surroundings:
 def _text_of(code: CodeType) -> list[Any]:
     constants = [_text_of(one) if isinstance(one, CodeType) else Content().read(one) for one in code.co_consts]
     return [code.co_names, [one for one in constants if one is not None]]
+
+
+def _is_value(cls: type) -> bool:
+    return any("__eq__" in vars(base) for base in cls.__mro__[:-1]) and cls.__module__ != "unittest.mock"
 
 
 def _is_native(cls: type, instance: Any) -> bool:

@@ -216,7 +216,7 @@ def _load(data: Any) -> Any:
         return float(data["value"])
     if name in _CONTAINERS:
         return _CONTAINERS[name](_load(data["value"]))
-    cls = _class_named(name)
+    cls: Any = _class_named(name)
     if issubclass(cls, Exception):
         return load_exception(cls, data["value"])
     return codec(cls, "an exception").load(data.get("json") or encode(data["value"]))
