@@ -11,13 +11,15 @@ import linecache
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from functools import partial
+from functools import cache, partial
 from importlib import import_module
 from importlib.util import resolve_name
 from types import FunctionType, SimpleNamespace
-from typing import Any, ForwardRef, get_type_hints
+from typing import Any, ForwardRef, TypeVar, cast, get_type_hints
 
 from osprotocol.errors import WorkflowDefinitionError
+
+T = TypeVar("T")
 
 if sys.version_info >= (3, 14):
     from annotationlib import Format, get_annotations
@@ -147,6 +149,19 @@ class Annotations:
             case _:
                 pass
         return {}
+
+
+class _Deferred:
+    def __init__(self, make: Callable[[], Any]) -> None:
+        self._make = cache(make)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._make(), name)
+
+
+def deferred(make: Callable[[], T]) -> T:
+    """Stands for an object that needs an annotation which is not at hand. It is made when it is first used."""
+    return cast(T, _Deferred(make))
 
 
 def _can_be_in_a_type(value: Any) -> bool:

@@ -344,7 +344,7 @@ class OldWorkflow:
 
 def _input_codec(workflow: Any) -> Any:
     names = workflow.parameters._names
-    kind = _find("workflow._hints")(workflow.function).get(names[0], Any) if names else None
+    kind = workflow._annotations.resolve(names[0], workflow.name) if names else None
     return _find("_values.codec.Codec")(kind, f"input of workflow {workflow.name!r}")
 
 

@@ -28,7 +28,7 @@ from typing import (
 from zlib import crc32
 
 from osprotocol import _compat
-from osprotocol._annotations import Annotations, parameters_of
+from osprotocol._annotations import Annotations, deferred, parameters_of
 from osprotocol._callables import StepMethod, is_async, is_in_class, is_unique, origin_of
 from osprotocol._ids import check_name
 from osprotocol._options import StepOptions, run_options, step_options, workflow_settings
@@ -93,24 +93,6 @@ class Step(Protocol[P, R_co]):
         """Return the same step with other options. Options that you leave out do not change."""
 
 
-class StepTypes:
-    """What a step's annotations say. They are resolved at first use, when all that they name exists."""
-
-    def __init__(self, function: Callable[..., Any], options: StepOptions) -> None:
-        self._annotations, self._options = Annotations(function), options
-        self.title = None if options.title is None else _Title("step.title", options.title, function, self._annotations)
-
-    @functools.cached_property
-    def result(self) -> Codec[Any]:
-        """Stores and restores its result.
-
-        Raises:
-            WorkflowDefinitionError: the return annotation cannot be resolved.
-        """
-        own, what = self._options.codec, f"result of step {self._options.name!r}"
-        return _codec(self._annotations.resolve("return", what), what) if own is None else _own_codec(own, what)
-
-
 @dataclass(frozen=True)
 class StepDefinition:
     """A step function, ready to be executed.
@@ -118,23 +100,15 @@ class StepDefinition:
     Attributes:
         function: what is executed.
         marked: what `@step` gave for it; None if there was no `@step`.
+        title: makes the titles of its calls; None without `@step(title=...)`.
     """
 
     function: Callable[..., Any]
     options: StepOptions
     is_async: bool
-    types: StepTypes
+    result: Codec[Any]
     marked: Callable[..., Any] | None = None
-
-    @functools.cached_property
-    def result(self) -> Codec[Any]:
-        """See `StepTypes.result`."""
-        return self.types.result
-
-    @functools.cached_property
-    def title(self) -> Title | None:
-        """Makes the titles of its calls; None without `@step(title=...)`."""
-        return None if self.types.title is None else self.types.title.template
+    title: Title | None = None
 
     @functools.cached_property
     def origin(self) -> str:
@@ -249,36 +223,35 @@ def _plain(function: Callable[..., Any]) -> Callable[..., Any]:
 
 def define_step(function: Callable[..., Any], options: StepOptions) -> StepDefinition:
     """The definition of a function as a step with these options."""
-    return StepDefinition(function, options, is_async(function), StepTypes(function, options))
+    annotations, what = Annotations(function), f"result of step {options.name!r}"
+    result = _result(annotations, what) if options.codec is None else _own_codec(options.codec, what)
+    title = None if options.title is None else _title("step.title", options.title, function, annotations)
+    return StepDefinition(function, options, is_async(function), result, title=title)
 
 
-class _Title:
-    """The template that a decorator was given; `first` is the first parameter that it may name.
+def _result(annotations: Annotations, what: str) -> Codec[Any]:
+    found = annotations.at_hand("return")
+    return (
+        _codec(found["return"], what) if found else deferred(lambda: _codec(annotations.resolve("return", what), what))
+    )
 
-    It is checked at once against the annotations at hand, and at first use against all: they say what is secret.
-    """
 
-    def __init__(
-        self, option: str, text: str, function: Callable[..., Any], annotations: Annotations, *, first: int = 0
-    ) -> None:
-        from osprotocol._titles import Title
+def _title(option: str, text: str, function: Callable[..., Any], annotations: Annotations, *, first: int = 0) -> Title:
+    """The template that a decorator was given; `first` is the first parameter that it may name."""
+    from osprotocol._titles import Title
 
-        parameters = parameters_of(function)[first:]
-        self._make = functools.partial(Title, option, text, parameters)
-        self._annotations = annotations
-        types = annotations.at_hand(*(one.name for one in parameters))
-        checked = self._make(types)
-        self._names = checked.names
-        if self._names.isdisjoint(one.name for one in parameters if one.name not in types):
-            self.template = checked
+    parameters = parameters_of(function)[first:]
+    types = annotations.at_hand(*(one.name for one in parameters))
+    title = Title(option, text, parameters, types)
+    missing = [one.name for one in parameters if one.name in title.names - types.keys()]
 
-    @functools.cached_property
-    def template(self) -> Title:
-        types = {}
-        for name in self._names:
-            with suppress(WorkflowDefinitionError):  # as for a parameter without an annotation
-                types[name] = self._annotations.resolve(name, name)
-        return self._make(types)
+    def with_all_types() -> Title:  # they say what is secret
+        for name in missing:
+            with suppress(WorkflowDefinitionError):  # then it is as a parameter without an annotation
+                types[name] = annotations.resolve(name, name)
+        return Title(option, text, parameters, types)
+
+    return deferred(with_all_types) if missing else title
 
 
 def _codec(annotation: Any, what: str) -> Codec[Any]:
@@ -374,7 +347,7 @@ class Workflow(Generic[P, R]):
         self.strict = strict
         functools.update_wrapper(self, function)
         self._check(function)
-        self._titled = None if title is None else _Title("workflow.title", title, function, self._annotations, first=1)
+        self._title = None if title is None else _title("workflow.title", title, function, self._annotations, first=1)
 
     def _check(self, function: Callable[..., Any]) -> None:
         if not inspect.iscoroutinefunction(function):
@@ -409,10 +382,6 @@ class Workflow(Generic[P, R]):
         """Stores and restores the result."""
         what = f"result of workflow {self.name!r}"
         return _codec(self._annotations.resolve("return", what), what)
-
-    @functools.cached_property
-    def _title(self) -> Title | None:
-        return None if self._titled is None else self._titled.template
 
     @property
     def info(self) -> WorkflowInfo:

@@ -19,11 +19,11 @@ from pydantic_core import to_json
 
 from osprotocol import _limits
 from osprotocol._annotations import parameters_of
-from osprotocol._json import SCALARS, encode
+from osprotocol._json import encode
 from osprotocol._redaction import redact
 from osprotocol._runtime import old_digests
 from osprotocol._values.content import Content, as_json, plain
-from osprotocol._values.kinds import LIVE, fields_at_default, kind_of, parts_of
+from osprotocol._values.kinds import LIVE, SCALARS, fields_at_default, kind_of, parts_of
 from osprotocol._values.streams import is_single_use
 from osprotocol.errors import InvalidValueError
 

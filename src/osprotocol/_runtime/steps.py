@@ -140,7 +140,7 @@ class _Call(Asked):
             return
         definition, arguments = step_definition(fn), Arguments(args, kwargs)
         if (definition.options.name, arguments.old_digests[1]) in known:
-            self.definition = replace(definition, types=step_definition(_untyped).types)
+            self.definition = replace(definition, result=step_definition(_untyped).result)
             self.name, self.digest = definition.options.name, arguments.digest
             self.arguments = arguments
 

@@ -15,7 +15,7 @@ from zoneinfo import ZoneInfo
 
 from osprotocol import _limits
 from osprotocol._values import scalars
-from osprotocol._values.survey import SCALARS
+from osprotocol._values.kinds import SCALARS
 
 _AS_TEXT: Final[dict[type, tuple[Callable[[Any], str], Callable[[str], Any]]]] = {
     Decimal: (str, Decimal),

@@ -23,14 +23,14 @@ from osprotocol._values import scalars
 from osprotocol._values.annex import LAST, Notes, annex_for, notes_in
 from osprotocol._values.forms import Forms, to_data
 from osprotocol._values.iterators import Allowance, Drained, Restored, is_lazy
-from osprotocol._values.kinds import kind_of, parts_of
+from osprotocol._values.kinds import SCALARS, kind_of, parts_of
 from osprotocol._values.nodes import UnsupportedTypeError, allowance
 from osprotocol._values.notes import restore
 from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem, path_to, problems_of
 from osprotocol._values.replacing import DICTS, replace_parts, with_dict_classes, with_plain_times
 from osprotocol._values.roundtrip import Loss, RoundTrip, is_equal
 from osprotocol._values.schemas import json_schema
-from osprotocol._values.survey import PLAIN, SCALARS, classes_in, is_too_deep
+from osprotocol._values.survey import PLAIN, classes_in, is_too_deep
 from osprotocol.errors import InvalidValueError, LimitExceededError, WorkflowDefinitionError
 
 if TYPE_CHECKING:

@@ -12,9 +12,9 @@ from pydantic import BaseModel
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
 from osprotocol import _limits
-from osprotocol._json import SCALARS, digest
+from osprotocol._json import digest
 from osprotocol._values import array_content
-from osprotocol._values.kinds import LIVE, fields_of, kind_of, kind_of_class
+from osprotocol._values.kinds import LIVE, SCALARS, fields_of, kind_of, kind_of_class
 
 Path: TypeAlias = "tuple[Path, str | int] | None"
 """Where a part is: the path of its container, and its key there."""

@@ -10,9 +10,8 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from osprotocol._json import SCALARS
 from osprotocol._values import array_content
-from osprotocol._values.kinds import LIVE, attributes_of, kind_of_class
+from osprotocol._values.kinds import LIVE, SCALARS, attributes_of, kind_of_class
 
 
 class Copier:

@@ -16,13 +16,13 @@ from osprotocol._values.annex import Annexed, Notes, annex_for
 from osprotocol._values.codec import WRITE_ERRORS, codec, unwritable
 from osprotocol._values.forms import Forms, to_data
 from osprotocol._values.iterators import Allowance, is_lazy
-from osprotocol._values.kinds import fields_of, kind_of, parts_of
+from osprotocol._values.kinds import SCALARS, fields_of, kind_of, parts_of
 from osprotocol._values.losses import warn_of_losses
 from osprotocol._values.notes import details_of, label_of
 from osprotocol._values.problems import find_problem
 from osprotocol._values.replacing import replace_parts, with_plain_times
 from osprotocol._values.roundtrip import Loss
-from osprotocol._values.survey import PLAIN, SCALARS, classes_in
+from osprotocol._values.survey import PLAIN, classes_in
 from osprotocol.errors import InvalidValueError, LimitExceededError, OSProtocolError, WorkflowDefinitionError
 
 

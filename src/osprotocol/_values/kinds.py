@@ -48,6 +48,8 @@ callable: a function, a method, a partial or a class.
 object: an instance of any other class, such as a client or a lock.
 """
 
+SCALARS: Final = frozenset((str, int, float, bool, type(None)))
+"""The classes of JSON's own scalars."""
 LIVE: Final = frozenset(("iterator", "callable", "object"))
 """The kinds that are not data: they are never copied, and their content is not known for certain."""
 

@@ -11,10 +11,10 @@ from typing import Any, Final
 from osprotocol import _limits
 from osprotocol._values import scalars
 from osprotocol._values.iterators import Drained
-from osprotocol._values.kinds import kind_of, parts_of, set_field
+from osprotocol._values.kinds import SCALARS, kind_of, parts_of, set_field
 from osprotocol._values.notes import class_note, details_of, restore_itself
 from osprotocol._values.problems import TOO_DEEP, path_to
-from osprotocol._values.survey import SCALARS, classes_in
+from osprotocol._values.survey import classes_in
 from osprotocol.errors import InvalidValueError
 
 DICTS: Final[frozenset[type]] = frozenset((OrderedDict, Counter, defaultdict))

@@ -15,10 +15,10 @@ from osprotocol import _limits
 from osprotocol._values import arrays, scalars
 from osprotocol._values.annex import Notes
 from osprotocol._values.iterators import Drained
-from osprotocol._values.kinds import LIVE, fields_of, kind_of, kind_of_class
+from osprotocol._values.kinds import LIVE, SCALARS, fields_of, kind_of, kind_of_class
 from osprotocol._values.notes import class_note, details_of, label_of, restore_itself
 from osprotocol._values.problems import find_problem, path_of
-from osprotocol._values.survey import SCALARS, classes_in
+from osprotocol._values.survey import classes_in
 
 _MISSING: Any = object()
 _FLAT = SCALARS | {bytes, date, timedelta, UUID}

@@ -10,9 +10,8 @@ from typing import Any, Final
 from pydantic import BaseModel
 
 from osprotocol import _limits
-from osprotocol._values.kinds import fields_of, kind_of_class
+from osprotocol._values.kinds import SCALARS, fields_of, kind_of_class
 
-SCALARS: Final = frozenset((str, int, float, bool, type(None)))
 PLAIN: Final = SCALARS | {list, dict}
 """The classes of JSON's own values."""
 _HOLDERS: Final = ("sequence", "set", "mapping", "record")
