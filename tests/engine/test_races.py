@@ -135,3 +135,20 @@ async def test_a_message_that_loses_reaches_a_wait_that_is_open_already() -> Non
             await teller.send("payment", "late", key=execution.id)
         async with testing.connect(beside=client) as worker:
             assert await (await worker.get(execution.id)).result == [[1, None], [None, "late"]]
+
+
+async def test_a_child_run_that_loses_is_cancelled_wherever_the_process_crashes() -> None:
+    effects: list[str] = []
+
+    @workflow(name="races.loser")
+    async def loser(ctx: Context) -> None:
+        await ctx.sleep(5)
+        await ctx.step(effects.append, "late")
+
+    @workflow(name="races.with-loser")
+    async def flow(ctx: Context) -> None:
+        await ctx.first(ctx.sleep(1), ctx.run(loser))
+        await ctx.sleep(20)
+
+    await testing.Verifier(reset=effects.clear, probe=lambda: effects).verify(flow)
+    assert effects == []

@@ -254,9 +254,9 @@ async def test_an_answer_in_the_commit_of_a_pause_is_not_handed_out_in_it(tmp_pa
         await execution.approve(by="ann")
         await asyncio.gather(execution.pause(), execution.approve(by="bob"))
         async for event in execution.events():
-            if event.type == "request.completed":
+            if event.type == "request.closed":
                 break
-        await execution.refresh()
+        await execution.wait(0.05)
         assert execution.status == "awaiting"
         await execution.resume()
         assert await execution.result == "approved"

@@ -78,10 +78,10 @@ def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> Non
     transaction.apply(key, command)
     transaction.keep()
     if transaction.change("return_messages", key, command.position):
-        for request in transaction.state(key).requests:  # it may be for one that waits already
-            if request.is_open and request.topic is not None:
-                transaction.lock(request.topic)
-                _give_next(transaction, transaction.state(key), request)
+        for other in transaction.state(key).requests:  # it may be for one that waits already
+            if other.is_open and other.topic is not None:
+                transaction.lock(other.topic)
+                _give_next(transaction, transaction.state(key), other)
 
 
 def pass_over(transaction: Transaction, key: int, request: RequestState, command: c.RefuseAnswer) -> None:

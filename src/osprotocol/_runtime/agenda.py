@@ -17,6 +17,7 @@ from osprotocol._runtime.signals import BranchStopped, Unwind
 
 if TYPE_CHECKING:
     from osprotocol._clock import Timer
+    from osprotocol._lifecycle.state import Event
     from osprotocol._runtime.attempt import Attempt
     from osprotocol._runtime.branches import Branch
     from osprotocol._runtime.commits import Operation
@@ -112,17 +113,27 @@ class Agenda:
         attempt = self._attempt
         if not (attempt.answers or attempt.looking or self._next()):
             return
-        wait = Wait(loop=attempt.loop)
         event = race.event if race.lag else attempt.seen + 1
-        self.add(Moment(self._clock.now() - race.lag, event), branch, wait, None, None)
+        try:
+            await self._await(Moment(self._clock.now() - race.lag, event), branch)
+        except BaseException:
+            attempt.out.late(outcome)
+            raise
+
+    async def await_old_turn(self, branch: Branch, outcome: Event) -> None:
+        """A new try is offered an outcome in a `ctx.first`: wait for those that came before it then."""
+        if branch.race is not None:
+            await self._await(Moment(outcome.at, outcome.number, is_early=True), branch)
+
+    async def _await(self, moment: Moment, branch: Branch) -> None:
+        attempt = self._attempt
+        wait = Wait(loop=attempt.loop)
+        self.add(moment, branch, wait, None, None)
         self._steps.add(wait)
         attempt.busy += 1
         try:
             with contextlib.suppress(BranchStopped):  # it has lost, and is recorded all the same
                 await attempt.wait_on(branch, wait)
-        except BaseException:
-            attempt.out.late(outcome)
-            raise
         finally:
             attempt.busy -= 1
             self._steps.discard(wait)

@@ -91,6 +91,11 @@ class Branch:
         return self.group is not None and any(group.is_stopped for group in self._groups())
 
     @property
+    def has_lost(self) -> bool:
+        """Another branch was first in a race: what this one waits for is withdrawn."""
+        return any(group.is_stopped and group.is_race for group in self._groups())
+
+    @property
     def may_be_stopped(self) -> bool:
         """A failure beside it is recorded, and what the code makes of it is yet to be seen."""
         return self.group is not None and any(group.failing for group in self._groups())

@@ -11,7 +11,7 @@ from osprotocol.execution import Execution
 from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunStatus
 from osprotocol.workflow import step
-from tests.conformance.scenarios.harness import CLOCK, CRASH, Harness, Shaky
+from tests.conformance.scenarios.harness import CLOCK, CRASH, Harness, Latch, Shaky
 from tests.conformance.scenarios.scenario import scenario
 
 
@@ -251,3 +251,28 @@ async def an_inner_race_counts_when_it_was_won(h: Harness) -> None:
     async with _downtime(h, execution) as teller:
         await teller.send("stop")
     assert await h.result(await h.again(execution)) == 1
+
+
+@scenario(2, CLOCK)
+async def a_retry_keeps_who_was_first(h: Harness) -> None:
+    """A race behind a failure has the same winner in the retry, although the losers have outcomes too."""
+    shaky, latch = Shaky(h, 1), Latch()
+
+    @h.workflow
+    async def child(ctx: Context) -> None:
+        await ctx.wait_for_approval("slow?")
+
+    @h.workflow
+    async def flow(ctx: Context) -> int:
+        (outcome,) = await ctx.gather(ctx.step(shaky.step), return_exceptions=True)
+        number, _ = await ctx.first(ctx.run(child), ctx.step(latch.step), ctx.wait_for_message("stop"))
+        if isinstance(outcome, Exception):
+            raise outcome
+        return number
+
+    execution = await h.start(flow)
+    await execution.send("stop")
+    await h.settle()
+    latch.opened.set()
+    await h.error(execution, RunFailedError)
+    assert await h.result(await execution.retry()) == 2
