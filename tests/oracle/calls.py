@@ -151,7 +151,7 @@ class CallWriter:
         body += ["change(TENANT)"] * self.chance(12) + [f"return {returns[1]}"]
         is_marked = shape.is_marked or (shape.takes_options and self.chance(2))
         decorator = f"@step({options})" if options else "@step" * is_marked
-        is_async = not self.chance(3)
+        is_async = not (shape.shown or self.chance(3))  # a lambda cannot await it
         self.definitions.append(
             shape.define(name, decorator, "value, at: Label = ''", returns[0], body, is_async=is_async)
         )

@@ -102,6 +102,8 @@ class StatementWriter(CallWriter):
     def flaky(self, scope: Scope) -> Lines:
         """A step whose first try fails, after it has changed its argument."""
         kind, name = self.argument(scope, iterators=not self._is_retried), self.name("step")
+        if kind.is_iterator and kind.is_object:  # what a try does to a live object is there for the next
+            kind = NOTHING
         after = ["if attempt() == 1:", "    raise TimeoutError('busy')"]
         step = self.define(name, scope, kind, options="retry=2", after=after, effect=", flaky=True")
         if kind.is_iterator:

@@ -30,7 +30,7 @@ class Kind:
         annotation: their type.
         variants: expressions for them. No two behave the same.
         is_iterator: it is or contains something that can be read only once.
-        is_object: it is or contains an instance of a class that the engine cannot know.
+        is_object: it is or contains an instance of a class that the engine cannot know, or private attributes.
         is_changing: it is or contains an object whose attributes change when a step uses it.
         loses: a field that cannot be stored, so that a warning must name it.
     """
@@ -222,7 +222,7 @@ AWKWARD = [
         Storage.REJECTED_VALUE,
     ),
     Kind("Job", ("Job(name='a', dry_run=True)",), Storage.REJECTED_VALUE, loses="dry_run"),
-    Kind("Session", _counted("Session(user='a').with_token('t#')"), loses="_token"),
+    Kind("Session", _counted("Session(user='a').with_token('t#')"), is_object=True, loses="_token"),
 ]
 
 LOOKALIKES = [

@@ -63,7 +63,7 @@ def _is_allowed(program: Program, ending: Ending, history: History) -> bool:
 
     if ending.status == "attention":
         return history.is_retried and bool(named(program.doubtful))
-    if ending.status == "failed" and named(program.spent) and "iterator" in ending.text:
+    if ending.status == "failed" and named(program.spent) and "not tried again" in ending.text:
         return True
     if ending.status == "stuck" or not _REJECTION.search(ending.text):
         return False

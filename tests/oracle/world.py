@@ -53,6 +53,7 @@ class World:
         recover: ends it. The code of a workflow that retries by itself calls this; else the person who retries does.
         isolates: whether what a step or a child changes stays there. This is where an engine departs from plain Python,
             so in the reference they change nothing.
+        names: `step`, `workflow` and `Context`.
     """
 
     record: Callable[[str], None]
@@ -61,7 +62,8 @@ class World:
     is_down: Callable[[], bool]
     recover: Callable[[], None]
     isolates: bool
-    names: dict[str, Any] = field(default_factory=dict)
+    names: dict[str, Any]
+    _first_try: list[str] = field(default_factory=list)
 
     def effect(self, name: str, *values: Any, down: list[Any] | None = None, flaky: bool = False) -> str:
         """What a step does. Returns its entry in the ledger.
@@ -73,6 +75,8 @@ class World:
             flaky: the entry tells which try it was.
         """
         described = list(map(describe, values))
+        if flaky and not self.isolates:  # what the first try has read from a stream stays in that try
+            described = self._first_try = described if self.attempt() == 1 else self._first_try
         if down and self.is_down() and not set(described).isdisjoint(map(describe, down)):
             raise ConnectionError("outage")
         specimens.CONNECTION.uses += 1
