@@ -20,6 +20,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
+import pandas as pd
 import pytest
 
 from osprotocol import Context, Retry, current_step, step, testing, workflow
@@ -525,3 +526,20 @@ async def test_twenty_steps_take_one_run_for_each_commit_although_each_result_is
 
     await testing.Verifier(reset=lambda: begun.append(None)).verify(flow)
     assert len(begun) == 23
+
+
+async def test_frames_with_nan_are_compared_by_content() -> None:
+    @step
+    def load() -> pd.DataFrame:
+        return pd.DataFrame({"a": [1.0, math.nan]})
+
+    @workflow
+    async def same(ctx: Context) -> pd.DataFrame:
+        return await ctx.step(load)
+
+    @workflow
+    async def varying(ctx: Context) -> pd.DataFrame:
+        return await ctx.step(load) * time.perf_counter()
+
+    assert (await testing.verify(same)).shape == (2, 1)
+    assert "the result of varying is a DataFrame" in await problem_of(varying)
