@@ -233,7 +233,7 @@ DOUBTFUL = {
     "attributes": lambda n: (Account(str(n)).pay,),
     "state of a global object": lambda n: (BANK.pay, "b"),
     "shared list": lambda n: (partial(lambda call: call(), paying_into(WORLD.books["all"])),),
-    "too large": lambda n: (closure_of([*([index] for index in range(5_000)), n]),),
+    "too large": lambda n: (closure_of([*([index] for index in range(60_000)), n]),),
 }
 
 

@@ -75,7 +75,7 @@ class Arguments:
         args = [content.read(value, (None, index)) for index, value in enumerate(self.args)]
         kwargs = {name: content.read(value, (None, name)) for name, value in self.kwargs.items()}
         for _, live in content.live:
-            if isinstance(live, Coroutine):
+            if issubclass(type(live), Coroutine):
                 raise InvalidValueError("an argument", (("$", f"{live!r} was not awaited"),))
         self._plain = _by_name(args, kwargs)
         return as_json(args[0] if len(args) == 1 and not kwargs else [args, kwargs])
@@ -125,7 +125,10 @@ class Arguments:
         if found is None or mark or self.content is None:
             return found
         # The items of an iterator were part of such a digest.
-        if any(isinstance(live, Iterator) for _, live in self.content.live) or recorded[:WHOLE] in self.old_digests:
+        if (
+            any(issubclass(type(live), Iterator) for _, live in self.content.live)
+            or recorded[:WHOLE] in self.old_digests
+        ):
             return None
         return self._differing_parts(recorded, {name: old_digests.plain(one) for name, one in given.items()})
 

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from osprotocol.workflow import StepDefinition
 
 _CHARACTERS = 12
-_OPAQUE, _UNKNOWN = "o", "u"
+_OPAQUE, _UNKNOWN, _CUT = "o", "u", "c"
 
 
 class Likeness(IntEnum):
@@ -48,8 +48,9 @@ class _Digests(NamedTuple):
 
 
 def _digest(facts: list[Any]) -> str:
-    text = "\n".join(sorted(map(repr, facts)))
-    return sha256(text.encode("utf-8", "surrogatepass")).hexdigest()[:_CHARACTERS] if facts else ""
+    if not facts:
+        return ""
+    return sha256("\n".join(sorted(map(repr, facts))).encode("utf-8", "surrogatepass")).hexdigest()[:_CHARACTERS]
 
 
 class Identity:
@@ -71,7 +72,7 @@ class Identity:
         seen, content = Surroundings(scope), arguments.content
         seen.add(None if definition.origin else definition.function, content)
         self.arguments, self._code, self._scope, self._mutable = arguments, code, scope, seen.mutable
-        flags = _UNKNOWN if seen.is_unknown else _OPAQUE * seen.is_opaque
+        flags = _OPAQUE * seen.is_opaque + _UNKNOWN * seen.is_unknown + _CUT * seen.is_cut
         self._has_surroundings = bool(flags or seen.text or seen.names or seen.held or seen.attributes or seen.kinds)
         name, _, module = definition.origin.partition("/")
         self._digests = _Digests(
@@ -99,7 +100,7 @@ class Identity:
     def stable(self) -> str:
         """What tells it from other calls with the same data, and is the same whenever a run comes to it."""
         own = self._digests
-        return "" if self._is_shared else own.held + own.attributes
+        return "" if _CUT in own.flags or self._is_shared else own.held + own.attributes
 
     @property
     def _is_shared(self) -> bool:
@@ -115,6 +116,9 @@ class Identity:
         known = _Digests(*recorded.partition(MARK)[2].split("/")[: len(own)])
         if known.text != own.text:
             return Likeness.OTHER
+        flags = known.flags + own.flags
+        if _CUT in flags:
+            return Likeness.ALIKE if known == own else Likeness.CHANGED
         if known.names != own.names:
             return Likeness.CHANGED
         if known.kinds != own.kinds:  # or a deploy has renamed something
@@ -126,7 +130,6 @@ class Identity:
             return Likeness.CHANGED if in_place or self._is_shared else Likeness.OTHER
         if known.state != own.state:
             return Likeness.CHANGED
-        flags = known.flags + own.flags
         is_certain = in_place or (not flags and recorded[:WHOLE] == arguments.digest)
         return Likeness.SAME if is_certain and _UNKNOWN not in flags else Likeness.ALIKE
 

@@ -17,8 +17,8 @@ from osprotocol._values.kinds import LIVE, attributes_of, kind_of
 from osprotocol._values.streams import is_single_use, unread_content
 from osprotocol.workflow import Workflow
 
-_PARTS = 2_000
-"""Parts of an object or a closure that are read for one call."""
+_PARTS, _FEW_PARTS, _PARTS_PER_PASS = 50_000, 2_000, 200_000
+"""Parts of objects and closures that are read for one call; fewer once a pass has read many, as a loop would."""
 _DEPTH = 16
 _MEMBERS = 200
 _REACHABLE = 200_000
@@ -34,11 +34,12 @@ class Scope:
     def __init__(self, function: Callable[..., Any]) -> None:
         self._globals: list[dict[str, Any]] = []
         self._cells: dict[int, tuple[str, CellType]] = {}
+        self.parts_read = 0.0
         self.package = str(getattr(function, "__module__", "")).partition(".")[0]
         self._add(function, "")
 
     def _add(self, function: Any, prefix: str) -> None:
-        if not isinstance(function, FunctionType) or prefix.count(".") > _DEPTH:
+        if type(function) is not FunctionType or prefix.count(".") > _DEPTH:
             return
         if is_users(function.__code__.co_filename) and all(one is not function.__globals__ for one in self._globals):
             self._globals.append(function.__globals__)
@@ -46,7 +47,7 @@ class Scope:
         self._cells |= cells
         for name, cell in cells.values():
             held = cell.cell_contents
-            self._add(held.function if isinstance(held, Workflow) else held, f"{name}.")
+            self._add(held.function if issubclass(type(held), Workflow) else held, f"{name}.")
 
     def has_cell(self, cell: CellType) -> bool:
         """Whether a variable of a closure is one of these."""
@@ -92,13 +93,13 @@ class Scope:
         return found
 
     def _inside(self, value: Any) -> Any:
-        kind = kind_of(value)
-        if isinstance(value, FunctionType):
+        cls, kind = type(value), kind_of(value)  # `isinstance` would evaluate a lazy object
+        if cls is FunctionType:
             return value.__closure__ or ()
-        if isinstance(value, ModuleType | type):
-            module = value.__name__ if isinstance(value, ModuleType) else value.__module__
+        if issubclass(cls, ModuleType | type):
+            module = value.__name__ if issubclass(cls, ModuleType) else value.__module__
             return () if self.is_library(module) else vars(value).values()
-        is_ours = str(type(value).__module__).startswith(("osprotocol.", "asyncio", "_asyncio"))
+        is_ours = str(cls.__module__).startswith(("osprotocol.", "asyncio", "_asyncio"))
         return () if kind in ("atom", "iterator") or is_ours else gc.get_referents(value)
 
     def is_library(self, module: str) -> bool:
@@ -136,6 +137,7 @@ class Surroundings:
         mutable: the objects without a name whose content was read.
         is_opaque: a part cannot be seen, such as a lock or the inside of a library's client.
         is_unknown: a part that decides the result cannot be seen, such as the items of an iterator.
+        is_cut: it was not read to the end, so what was seen depends on where that stopped.
     """
 
     def __init__(self, scope: Scope) -> None:
@@ -146,20 +148,22 @@ class Surroundings:
         self.attributes: list[Any] = []
         self.state: list[Any] = []
         self.mutable: list[Any] = []
-        self.is_opaque = self.is_unknown = False
+        self.is_opaque = self.is_unknown = self.is_cut = False
         self._scope = scope
         self._seen: set[int] = set()
-        self._left: float = _PARTS
+        self._left: float = _PARTS if scope.parts_read < _PARTS_PER_PASS else _FEW_PARTS
 
     def add(self, function: Callable[..., Any] | None, arguments: Content | None) -> None:
         """Look at a function, and at what is not data in its arguments."""
+        allowed = self._left
         try:
             if function is not None:
                 self._value(function, None, self.held, 0)
             if arguments is not None:
                 self._rest_of(arguments, self.held, 0)
-        except (TooLargeError, RuntimeError):  # or a thread changes it right now
-            self.is_unknown = True
+        except Exception:  # noqa: BLE001 - it is too large, a thread changes it right now, or its code raises
+            self.is_cut, self._left = True, 0
+        self._scope.parts_read += allowed - self._left
 
     def _value(self, value: Any, path: Path, into: list[Any], depth: int) -> None:
         kind = kind_of(value)
@@ -245,7 +249,7 @@ class Surroundings:
     def _function(self, function: FunctionType, path: Path, name: str | None, into: list[Any], depth: int) -> None:
         code = function.__code__
         if code.co_name == "<lambda>":
-            (self.text if into is self.held else into).append((path, _text_of(code)))
+            (self.text if path is None else into).append((path, _text_of(code)))
             self.state.append((path, code.co_code))
         if not is_users(code.co_filename):  # a wrapper of `@step`, or a call that an adapter names
             if hasattr(function, "__wrapped__"):
@@ -272,21 +276,24 @@ class Surroundings:
         self._seen.add(id(instance))
         if str(cls.__module__).startswith("osprotocol._runtime."):  # the context
             return
-        if isinstance(instance, ModuleType | Workflow):
+        if issubclass(cls, ModuleType | Workflow):
             into.append((path, getattr(instance, "__name__", "")))
             return
         into.append((path, cls.__name__))
         found = self._visible(instance)
-        if isinstance(instance, BaseException):
+        if issubclass(cls, BaseException):
             found["args"] = instance.args
-        elif _is_native(cls, instance):
+        elif _is_native(cls):
             self.is_opaque = True
             self.is_unknown |= _is_value(cls)
         self.is_opaque |= self._is_hidden(cls)
         if found:
             self.mutable.append(instance)
+        was_opaque, self.is_opaque = self.is_opaque, False
         for name, attribute in found.items():
             self._value(attribute, (path, name), into, depth)
+        self.is_unknown |= self.is_opaque and _is_value(cls)  # its content is in what cannot be seen
+        self.is_opaque |= was_opaque
 
 
 def _text_of(code: CodeType) -> list[Any]:
@@ -298,8 +305,8 @@ def _is_value(cls: type) -> bool:
     return any("__eq__" in vars(base) for base in cls.__mro__[:-1]) and cls.__module__ != "unittest.mock"
 
 
-def _is_native(cls: type, instance: Any) -> bool:
-    """Whether an object has state outside of its attributes."""
+def _is_native(cls: type) -> bool:
+    """Whether its instances have state outside of their attributes."""
     if any(isinstance(vars(base).get("__new__"), BuiltinFunctionType) for base in cls.__mro__[:-1]):
         return True
-    return not hasattr(instance, "__dict__") and not hasattr(cls, "__slots__")
+    return not cls.__dictoffset__ and not hasattr(cls, "__slots__")

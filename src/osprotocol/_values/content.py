@@ -68,6 +68,9 @@ class Content:
         if cls in SCALARS:
             return value
         self._count(1)
+        if cls is list and SCALARS.issuperset(map(type, value)):
+            self._count(len(value) / _SCALARS_PER_PART)
+            return value
         kind = kind_of_class(cls)
         if kind == "atom":
             return self._atom(value, path)
@@ -79,7 +82,7 @@ class Content:
             self.is_cut |= key not in self._open  # a cycle has nothing that was not read
             return "…"
         if cls is not list and cls is not dict:
-            self.types.append((path, _type_of(value)))
+            self.types.append((path, cls.__name__ if kind == "record" else _type_of(value)))
         self._open.add(key)
         try:
             return _READERS[kind](self, value, path)
@@ -137,7 +140,7 @@ class Content:
 
     def _array(self, array: Any, path: Path) -> Any:
         if self._for_people:
-            return f"<{type(array).__name__} of shape {getattr(array, 'shape', None) or (len(array),)}>"
+            return f"<{type(array).__name__} of shape {array.shape if hasattr(array, 'shape') else (len(array),)}>"
         types, parts = array_content.parts_of(array)
         self.types.append((path, types))
         return f"<array {digest(as_json(self._sequence(parts, path)))}>"

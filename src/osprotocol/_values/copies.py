@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import copy
-from collections import deque
+import sys
+from collections import OrderedDict, deque
 from collections.abc import ItemsView, MappingView, ValuesView
 from types import MappingProxyType
 from typing import Any
@@ -11,7 +12,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from osprotocol._values import array_content
-from osprotocol._values.kinds import LIVE, SCALARS, attributes_of, kind_of_class
+from osprotocol._values.kinds import LIVE, SCALARS, attributes_of, kind_of, kind_of_class
 
 
 class Copier:
@@ -39,6 +40,8 @@ class Copier:
             made.update({key: one if type(one) in SCALARS else self.copy(one) for key, one in value.items()})
             return made
         kind = kind_of_class(cls)
+        if kind == "record" and issubclass(cls, BaseModel):
+            return self._model(value)
         if kind == "atom" or kind in LIVE:
             return value
         if kind == "array":
@@ -52,6 +55,13 @@ class Copier:
         self._originals.append(original)
         return made
 
+    def _model(self, model: BaseModel) -> BaseModel:
+        made: BaseModel = self._note(model, model.__copy__())
+        for parts in (made.__dict__, made.__pydantic_extra__, made.__pydantic_private__):
+            if parts:
+                parts.update({name: self.copy(one) for name, one in parts.items() if type(one) not in SCALARS})
+        return made
+
     def _rebuilt(self, value: Any) -> Any:
         """A copy of what cannot be changed after it is made."""
         if isinstance(value, tuple):
@@ -60,14 +70,13 @@ class Copier:
                 return value
             return self._refilled(value, tuple.__new__(type(value), items))
         if isinstance(value, memoryview):
-            if value.readonly or not value.nbytes:
-                return value
-            return memoryview(bytearray(value.tobytes())).cast(value.format, value.shape or ())  # type: ignore[call-overload]
+            return value if value.readonly or not value.nbytes else _copy_of_view(value)
         if isinstance(value, MappingProxyType):
             return MappingProxyType(self.copy(dict(value)))
+        mapping = OrderedDict if type(value).__name__.startswith("odict") else dict
         if isinstance(value, ValuesView):
-            return dict(enumerate(map(self.copy, value))).values()
-        return self.copy(dict(value)).items() if isinstance(value, ItemsView) else dict.fromkeys(value).keys()
+            return mapping(enumerate(map(self.copy, value))).values()
+        return self.copy(mapping(value)).items() if isinstance(value, ItemsView) else mapping.fromkeys(value).keys()
 
     def _refilled(self, value: Any, made: Any) -> Any:
         """Replace the parts of a shallow copy, without the methods of its class, which may reject or record that."""
@@ -90,9 +99,13 @@ class Copier:
         return made
 
 
+def _copy_of_view(view: memoryview) -> memoryview:
+    if kind_of(view.obj) == "array":  # a cast knows only the simplest of its formats
+        return memoryview(sys.modules["numpy"].array(view))
+    return memoryview(bytearray(view.tobytes())).cast(view.format[-1], view.shape)  # type: ignore[call-overload,no-any-return]
+
+
 def _shallow(value: Any) -> Any:
-    if isinstance(value, BaseModel):
-        return value.model_copy()
     try:
         return copy.copy(value)
     except (TypeError, AttributeError, RuntimeError, NotImplementedError):

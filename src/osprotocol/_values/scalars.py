@@ -69,7 +69,7 @@ def as_numpy(value: Any, note: list[str]) -> Any:
         return wanted.type(value)
     if wanted.kind not in "biufcmM":
         raise ValueError(f"{dtype} is not the dtype of a scalar")
-    return np.array(value, wanted)[()]
+    return np.array(value.astype("int64") if isinstance(value, np.timedelta64) else value, wanted)[()]
 
 
 def as_pandas(value: Any, note: list[Any]) -> Any:
@@ -129,5 +129,6 @@ def _numpy_of(cls: type, value: Any) -> Any:
     if cls in (np.generic, np.number, np.integer, np.signedinteger, np.unsignedinteger, np.inexact, np.floating):
         made = np.array(value)[()]  # the note has the dtype
         return np.uint64(value) if cls is np.unsignedinteger else made if isinstance(made, cls) else None
-    made = cls(value)
+    # A bare number has no unit until its note gives it one.
+    made = cls(value, "ns") if cls is np.timedelta64 and type(value) is int else cls(value)
     return None if made.dtype.kind in "biu" and made != value else made
