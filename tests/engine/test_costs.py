@@ -21,7 +21,7 @@ _OURS = osprotocol.__file__.removesuffix("__init__.py")
 _TIMES_AS_MANY = 4
 _RUNS = 50
 _CALLS = 275
-"""Measured: 252."""
+"""Measured: 269."""
 _OBJECTS = 60
 """Measured: 53."""
 _OBJECTS_OF_A_CHILD = 22
@@ -108,8 +108,11 @@ async def test_a_map_costs_in_proportion_to_its_items(flow: Any) -> None:
     assert many < 1.5 * _TIMES_AS_MANY * few
 
 
-async def test_a_run_of_one_step_costs_a_known_number_of_calls(tmp_path: Path) -> None:
+@pytest.mark.usefixtures("_whole_groups")
+async def test_a_run_of_one_step_costs_a_known_number_of_calls(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Whoever adds to the path that every run takes sees it here."""
+    # Each poll looks at all workflows of the process, which other tests have defined by the hundred.
+    monkeypatch.setattr(sys.modules["osprotocol.workflow"], "_workflows", {one.name: one})
     async with connect(tmp_path / "runs.db", durability="off"):
         await asyncio.gather(*[_finish(number) for number in range(_RUNS)])
         with _counting() as counted:

@@ -1,5 +1,6 @@
 """Which stored result a retry gives to which call."""
 
+import re
 import threading
 from dataclasses import dataclass
 from decimal import Decimal
@@ -8,6 +9,7 @@ from types import SimpleNamespace
 
 import pandas as pd
 import pytest
+from pydantic import BaseModel
 
 from osprotocol import current_step, step, testing, workflow
 from osprotocol.errors import StepFailedError
@@ -205,6 +207,14 @@ class Refund:
     amount: int
 
 
+class Change(BaseModel):
+    tags: list[str] = []
+
+
+def set_fields(change):
+    return sorted(change.model_fields_set)
+
+
 def closure_of(rows):
     return lambda: repr(rows)
 
@@ -216,6 +226,8 @@ DIFFERENT = {
     "container": lambda n: (repr, [1] if n == 1 else (1,)),
     "text or decimal": lambda n: (repr, "1" if n == 1 else Decimal(1)),
     "class": lambda n: (repr, Charge(5) if n == 1 else Refund(5)),
+    "flags": lambda n: (repr, re.compile("a", 0 if n == 1 else re.IGNORECASE)),
+    "set fields": lambda n: (set_fields, Change() if n == 1 else Change(tags=[])),
     "closure": lambda n: (closure_of([n]),),
     "record as object": lambda n: (Charge(n).__repr__,),
 }
@@ -230,6 +242,7 @@ async def test_a_different_call_in_the_same_place_is_executed(call):
 DOUBTFUL = {
     "iterator": lambda n: (sum, (number for number in [n])),
     "iterator in a closure": lambda n: (closure_of(iter([n])),),
+    "iterator in an object": lambda n: (id, Account(iter([n]))),
     "attributes": lambda n: (Account(str(n)).pay,),
     "state of a global object": lambda n: (BANK.pay, "b"),
     "shared list": lambda n: (partial(lambda call: call(), paying_into(WORLD.books["all"])),),

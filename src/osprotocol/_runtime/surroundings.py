@@ -222,7 +222,7 @@ class Surroundings:
         if content is not None:
             self._data(content, path, into, 0)
             self.mutable.append(iterator)
-        elif into is self.held and is_single_use(iterator):
+        elif is_single_use(iterator):
             self.is_unknown = True
         else:
             self.is_opaque = True

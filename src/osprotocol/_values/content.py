@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections import OrderedDict, defaultdict, deque
 from datetime import datetime, time
 from enum import Enum
@@ -130,9 +131,8 @@ class Content:
             if record.__pydantic_private__:
                 self.private.append((path, record.__pydantic_private__))
             declared = type(record).__pydantic_fields__
-            for name in record.__pydantic_fields_set__:
-                if name in declared and declared[name].default is fields.get(name):
-                    self.types.append(((path, name), "set to its default"))
+            given = [name for name in record.__pydantic_fields_set__ if name in declared]
+            self.types += [((path, name), "set") for name in given if not declared[name].is_required()]
         return found
 
     def _buffer(self, buffer: Any, path: Path) -> Any:
@@ -179,7 +179,9 @@ def _type_of(value: Any) -> str:
     """The class of a value, and whatever else changes how it behaves and is not in its JSON."""
     name = type(value).__name__
     if isinstance(value, datetime | time):
-        return f"{name} {getattr(value.tzinfo, 'key', '')}"
+        return f"{name} {getattr(value.tzinfo, 'key', '')} {value.fold}"
+    if isinstance(value, re.Pattern):
+        return f"{name} {value.flags}"
     if isinstance(value, deque):
         return f"{name} {value.maxlen}"
     if isinstance(value, defaultdict):
