@@ -182,7 +182,8 @@ class Context(ABC):
         """Run a step, or a child run of a workflow, for each item, and return the results in order.
 
         At most `max_concurrency` items run at the same time. Failures work as in `gather`; with ``finish=True``, all
-        items finish before the exception is raised. A retry of the run repeats only the failed items.
+        items finish before the exception is raised. A retry of the run repeats only the failed items. For a set, the
+        results have the order in which this pass iterates over it.
 
         Raises:
             PartialFailureError: an item failed with ``finish=True``. It contains the failures and the other results.

@@ -4,7 +4,8 @@ import re
 import threading
 from dataclasses import dataclass
 from decimal import Decimal
-from functools import partial
+from functools import cache, partial
+from operator import itemgetter
 from types import SimpleNamespace
 
 import pandas as pd
@@ -229,6 +230,8 @@ DIFFERENT = {
     "flags": lambda n: (repr, re.compile("a", 0 if n == 1 else re.IGNORECASE)),
     "set fields": lambda n: (set_fields, Change() if n == 1 else Change(tags=[])),
     "closure": lambda n: (closure_of([n]),),
+    "cached closure": lambda n: (cache(closure_of([n])),),
+    "getter": lambda n: (itemgetter(n), "abc"),
     "record as object": lambda n: (Charge(n).__repr__,),
 }
 

@@ -7,6 +7,7 @@ import sys
 import sysconfig
 from collections.abc import Callable
 from functools import cached_property, lru_cache, partial
+from operator import attrgetter, itemgetter, methodcaller
 from types import BuiltinFunctionType, CellType, CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 
@@ -279,7 +280,11 @@ class Surroundings:
         if issubclass(cls, ModuleType | Workflow):
             into.append((path, getattr(instance, "__name__", "")))
             return
+        if cls in (attrgetter, itemgetter, methodcaller):
+            self._value(instance.__reduce__()[1], path, self.held, depth)
         into.append((path, cls.__name__))
+        if callable(instance) and (wrapped := attributes_of(instance).get("__wrapped__")) is not None:
+            self._value(wrapped, path, self.held, depth)  # a decorator that is a class, such as `functools.cache`
         found = self._visible(instance)
         if issubclass(cls, BaseException):
             found["args"] = instance.args
