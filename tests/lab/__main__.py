@@ -40,6 +40,7 @@ NAMES = (
     "contention",
     "parked",
     "permutations",
+    "oracle",
     "golden",
     "clock_cases",
     "migrations",

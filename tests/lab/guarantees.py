@@ -24,6 +24,7 @@ HARNESSES = {
     "histories": ("the answers to concurrent calls fit one order of events", "histories"),
     "real_histories": ("the same, with real processes", "histories"),
     "permutations": ("parallel branches complete in every order", "orders"),
+    "oracle": ("generated workflows do what plain Python does, on both engines", "seeds"),
     "golden": ("journals of earlier versions are replayed", "replays"),
     "clock_cases": ("clocks are set while something waits", "clock changes"),
     "parked": ("ten thousand parked runs survive the death of their process", "fleets"),
@@ -162,6 +163,13 @@ HELD = {
         (
             "server/test_webhooks.py::test_what_an_endpoint_missed_arrives_when_it_is_up_again",
             "postgres/test_webhooks.py::test_an_event_that_is_committed_late_is_told",
+        ),
+    ),
+    "G23": Held(
+        ("oracle",),
+        (
+            "oracle/test_plain_python.py::test_generated_programs_do_what_plain_python_does",
+            "postgres/test_plain_python.py::test_generated_programs_do_what_plain_python_does",
         ),
     ),
 }

@@ -85,6 +85,8 @@ def cases_of(name: str, result: dict[str, Any], unit: str = "cases") -> str:
     if name == "io_faults":
         skipped = counts.get("beyond the last call", 0)
         return f"{cases - skipped:,} faults, {skipped:,} skipped"
+    if name == "oracle":
+        return f"{cases:,} {unit}, {counts.get('programs', 0):,} programs"
     return f"{cases:,} {unit}"
 
 
