@@ -6,16 +6,18 @@ So one that only a type checker can resolve does not affect the others.
 from __future__ import annotations
 
 import ast
+import builtins
 import inspect
 import linecache
+import re
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable
 from contextlib import suppress
-from functools import cache, partial
+from functools import cache, lru_cache, partial
 from importlib import import_module
 from importlib.util import resolve_name
 from types import FunctionType, SimpleNamespace
-from typing import Any, ForwardRef, TypeVar, cast, get_type_hints
+from typing import Any, ForwardRef, Self, TypeVar, cast, get_args, get_origin, get_type_hints
 
 from osprotocol.errors import WorkflowDefinitionError
 
@@ -71,22 +73,24 @@ class Annotations:
         is_function = isinstance(function, FunctionType)
         self._written: dict[str, Any] = _written(function) if is_function else {}
         self._globals: dict[str, Any] = function.__globals__ if is_function else {}
+        self._owner: str = (
+            function.__qualname__.rpartition(".")[0].rpartition("<locals>")[2].lstrip(".") if is_function else ""
+        )
         self._locals: dict[str, Any] = {one.__name__: one for one in getattr(function, "__type_params__", ())}
         if isinstance(function, FunctionType) and "<locals>" in function.__code__.co_qualname:
             self._locals |= self._locals_around(function)
 
     def _locals_around(self, function: FunctionType) -> dict[str, Any]:
         """The local names that the annotations use, from the closure and from the functions that define this one."""
-        text = " ".join(str(one) for one in self._written.values() if not isinstance(one, type))
+        words = _words_in(self._written.values())
         found: dict[str, Any] = {}
         for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
             with suppress(ValueError):  # not assigned yet
                 found[name] = cell.cell_contents
         frame: Any = sys._getframe()
-        while text and (frame := frame.f_back) is not None:
+        while words and (frame := frame.f_back) is not None:
             if function.__code__.co_qualname.startswith(f"{frame.f_code.co_qualname}.<locals>."):
                 found = {**frame.f_locals, **found}
-        words = set("".join(one if one.isalnum() or one == "_" else " " for one in text).split())
         return {name: value for name, value in found.items() if name in words and _can_be_in_a_type(value)}
 
     def at_hand(self, *names: str) -> dict[str, Any]:
@@ -117,38 +121,84 @@ class Annotations:
 
     def _evaluate(self, name: str) -> Any:
         holder: Any = SimpleNamespace(__annotations__={name: self._written.get(name, Any)})
-        return get_type_hints(holder, self._globals, self._locals, include_extras=True)[name]
+        found = get_type_hints(holder, self._globals, self._locals, include_extras=True)[name]
+        if found is Self and self._owner:
+            holder.__annotations__[name] = self._owner
+            return get_type_hints(holder, self._globals, self._locals)[name]
+        return found
 
     def _import(self, name: str, what: str) -> bool:
-        """Do what the module does for type checkers to define a name; False if it does not define it."""
-        for statement in _for_type_checkers(self._globals):
-            try:
-                self._locals |= self._defined_by(statement, name)
-            except ImportError as error:
-                problem = f"its annotation names {name!r}, which cannot be imported: {error}"
-                raise WorkflowDefinitionError(what, problem) from None
+        try:
+            self._locals |= _for_type_checkers(self._globals, name)
+        except ImportError as error:
+            problem = f"its annotation names {name!r}, which cannot be imported: {error}"
+            raise WorkflowDefinitionError(what, problem) from None
         return name in self._locals
 
-    def _defined_by(self, statement: ast.AST, name: str) -> dict[str, Any]:
-        match statement:
-            case ast.Import(names):
-                for one in names:
-                    if (one.asname or one.name.partition(".")[0]) == name:
-                        module = import_module(one.name)
-                        return {name: module if one.asname else sys.modules[name]}
-            case ast.ImportFrom(source, names, level):
-                for one in names:
-                    if (one.asname or one.name) == name:
-                        path = resolve_name("." * level + (source or ""), self._globals.get("__package__"))
-                        module = import_module(path)
-                        is_member = hasattr(module, one.name)
-                        return {name: getattr(module, one.name) if is_member else import_module(f"{path}.{one.name}")}
-            case ast.Assign([ast.Name(target)], value) | ast.AnnAssign(ast.Name(target), _, ast.expr() as value):
-                if target == name:
-                    return {name: ForwardRef(ast.unparse(value))}
-            case _:
-                pass
-        return {}
+
+def names_in_fields(annotation: Any) -> dict[str, Any]:
+    """What the fields of the classes in a type name, and their modules import only for type checkers."""
+    found: dict[str, Any] = {}
+    pending, seen = [annotation], set()
+    while pending:
+        part = pending.pop()
+        pending += [*get_args(part), *filter(None, [get_origin(part)])]
+        for cls in part.__mro__ if isinstance(part, type) else ():
+            namespace = getattr(sys.modules.get(cls.__module__), "__dict__", {})
+            written = () if cls in seen or cls.__module__.startswith("pydantic.") else _written(cls).values()
+            seen.add(cls)
+            for name in _words_in(written):
+                if name not in namespace and name not in found and not hasattr(builtins, name):
+                    with suppress(ImportError):  # whoever needs it says that it is not defined
+                        found |= _for_type_checkers(namespace, name)
+                pending.append(namespace.get(name, found.get(name)))
+            pending += written
+    return found
+
+
+def _words_in(annotations: Iterable[Any]) -> set[str]:
+    return set(re.findall(r"\w+", " ".join(str(one) for one in annotations if not isinstance(one, type))))
+
+
+def _for_type_checkers(namespace: dict[str, Any], name: str) -> dict[str, Any]:
+    """A name as the module with these globals defines it under ``if TYPE_CHECKING``; nothing if it does not."""
+    source = "".join(linecache.getlines(namespace.get("__file__") or "", namespace))
+    for statement in _guarded_statements(source):
+        if found := _defined_by(statement, name, namespace.get("__package__")):
+            return found
+    return {}
+
+
+@lru_cache(maxsize=16)
+def _guarded_statements(source: str) -> list[ast.AST]:
+    try:
+        nodes = ast.walk(ast.parse(source))
+    except SyntaxError:  # the file has changed since it was imported
+        return []
+    guards = [node for node in nodes if isinstance(node, ast.If) and ast.unparse(node.test).endswith("TYPE_CHECKING")]
+    return [node for guard in guards for statement in guard.body for node in ast.walk(statement)]
+
+
+def _defined_by(statement: ast.AST, name: str, package: str | None) -> dict[str, Any]:
+    match statement:
+        case ast.Import(names):
+            for one in names:
+                if (one.asname or one.name.partition(".")[0]) == name:
+                    module = import_module(one.name)
+                    return {name: module if one.asname else sys.modules[name]}
+        case ast.ImportFrom(source, names, level):
+            for one in names:
+                if (one.asname or one.name) == name:
+                    path = resolve_name("." * level + (source or ""), package)
+                    module = import_module(path)
+                    is_member = hasattr(module, one.name)
+                    return {name: getattr(module, one.name) if is_member else import_module(f"{path}.{one.name}")}
+        case ast.Assign([ast.Name(target)], value) | ast.AnnAssign(ast.Name(target), _, ast.expr() as value):
+            if target == name:
+                return {name: ForwardRef(ast.unparse(value))}
+        case _:
+            pass
+    return {}
 
 
 class _Deferred:
@@ -166,13 +216,3 @@ def deferred(make: Callable[[], T]) -> T:
 
 def _can_be_in_a_type(value: Any) -> bool:
     return callable(value) or inspect.ismodule(value) or type(value).__module__ in ("types", "typing")
-
-
-def _for_type_checkers(namespace: dict[str, Any]) -> Iterator[ast.AST]:
-    """The statements under ``if TYPE_CHECKING`` in the module with these globals."""
-    source = "".join(linecache.getlines(namespace.get("__file__") or "", namespace))
-    with suppress(SyntaxError):  # the file has changed since it was imported
-        for node in ast.walk(ast.parse(source)):
-            if isinstance(node, ast.If) and ast.unparse(node.test).endswith("TYPE_CHECKING"):
-                for statement in node.body:
-                    yield from ast.walk(statement)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from functools import cached_property
 from typing import Annotated, Any, NotRequired, TypeAlias, cast
@@ -80,6 +81,11 @@ class Parameters:
         if not self._names:
             return None
         return {name: value for name, value in self._codec.schema().items() if name != "title"}
+
+    @cached_property
+    def has_sets(self) -> bool:
+        """Whether a set is declared somewhere in them."""
+        return re.search(r"'type': '(frozen)?set'", repr(self._codec.prepare().schema)) is not None
 
     def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any], report: Report | None = None) -> bytes:
         """JSON of the arguments of a call, with the defaults of those that are left out.

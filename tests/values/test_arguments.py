@@ -4,9 +4,13 @@ import argparse
 import array
 import io
 import itertools
+import sqlite3
+import tempfile
 import threading
 from collections import ChainMap, Counter, OrderedDict, UserDict, UserList, defaultdict, deque, namedtuple
+from contextlib import closing
 from dataclasses import dataclass
+from functools import partial
 from types import MappingProxyType, SimpleNamespace
 from unittest.mock import MagicMock
 
@@ -283,3 +287,97 @@ async def test_a_replay_does_not_give_a_step_the_items_that_another_has_read():
         run = await workflow(name="values.arguments")(as_flow(in_batches)).start()
         await client.clock.advance(2)
         assert "gets an iterator that step sum has read" in (await run.refresh()).requests[0].prompt
+
+
+class Rows:
+    def __init__(self, rows):
+        self.rows = rows
+
+    def take(self):
+        return next(self.rows)
+
+    def fail(self):
+        next(self.rows)
+        raise OSError("down")
+
+
+HOLDERS = {
+    "object": lambda rows: Rows(rows).fail,
+    "closure": lambda rows: lambda: Rows(rows).fail(),
+    "partial": lambda rows: partial(lambda held: Rows(held).fail(), rows),
+}
+
+
+@pytest.mark.parametrize("hold", HOLDERS.values(), ids=HOLDERS)
+async def test_a_second_try_does_not_get_a_used_iterator_from_its_function(hold):
+    async def body(ctx):
+        await ctx.step(step(retry=Retry(1, delay_ms=1))(hold(iter([1, 2]))))
+
+    with pytest.raises(RunFailedError, match="not tried again"):
+        await result_of(body)
+
+
+async def test_a_second_try_continues_an_iterator_from_outside_the_run():
+    answers = iter([0, 2])
+
+    async def body(ctx):
+        return await ctx.step(step(retry=Retry(1, delay_ms=1))(lambda: 6 // next(answers)))
+
+    assert await result_of(body) == 3
+
+
+async def test_a_second_try_reads_a_temporary_file_again():
+    with tempfile.TemporaryFile() as file:
+        file.write(b"1\n2\n3\n")
+        file.seek(0)
+
+        async def body(ctx):
+            return await ctx.step(flaky(next), file)
+
+        assert await result_of(body) == 6
+
+
+async def test_a_replay_does_not_give_a_method_the_items_that_another_has_read():
+    async def flow(ctx):
+        rows = Rows(iter([1, 2]))
+        await ctx.step(rows.take)
+        await ctx.sleep(1)
+        await ctx.step(rows.take)
+
+    async with testing.connect(always_park=True) as client:
+        run = await workflow(name="values.arguments.rows")(flow).start()
+        await client.clock.advance(2)
+        assert "gets an iterator that step take has read" in (await run.refresh()).requests[0].prompt
+
+
+CHANGES = {
+    "StringIO": lambda: (lambda stream: stream.write("x"), io.StringIO()),
+    "list": lambda: ([].append, 1),
+    "Counter": lambda: ((lambda counts: lambda: counts.update("a"))(Counter()),),
+}
+
+
+@pytest.mark.parametrize("kind", CHANGES)
+async def test_a_change_that_a_replay_would_not_make_is_a_warning(kind):
+    async def flow(ctx):
+        await ctx.step(*CHANGES[kind]())
+
+    async with testing.connect():
+        run = await workflow(name="values.arguments.changes")(flow).start()
+        await run.result
+        assert [f"has changed a {kind} of its workflow" in line.message for line in await run.read_logs()] == [True]
+
+
+async def test_a_cursor_is_read_in_the_thread_of_its_step():
+    def rows():
+        with closing(sqlite3.connect(":memory:")) as connection:
+            yield from connection.execute("select 1, 'a'")
+
+    def load() -> list[tuple[int, str]]:
+        cursor = rows()
+        return itertools.chain([next(cursor)], cursor)
+
+    async def body(ctx):
+        return await ctx.step(load) == [(1, "a")]
+
+    assert await result_of(body) is True

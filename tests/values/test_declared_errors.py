@@ -135,7 +135,7 @@ async def test_a_part_that_cannot_be_stored_is_named_once():
 
 
 async def test_a_part_that_cannot_be_stored_fails_a_strict_workflow():
-    with pytest.raises(RunFailedError, match="lock: cannot be stored"):
+    with pytest.raises(RunFailedError, match="loses lock, which cannot be stored"):
         await caught(lambda: throw(Connected()), strict=True)
 
 

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import decimal
 import functools
 import gc
 import inspect
 import weakref
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple, Self, TypedDict
 
+import attrs
 import pytest
 from pydantic import BaseModel
 
@@ -75,6 +77,42 @@ async def test_a_result_may_have_a_type_that_is_imported_for_type_checkers():
 async def test_a_workflow_may_have_such_types_and_later_classes():
     async with testing.connect():
         assert await (await typed.start("1.50", {"total": 1})).result == ("Decimal", Later(total=1))
+
+
+@dataclass
+class Line:
+    price: Money
+
+    def doubled(self) -> Self:
+        return Line(2 * self.price)
+
+
+@attrs.define
+class Tax:
+    rate: Money
+
+
+class Paid(NamedTuple):
+    amount: Money
+
+
+class Invoice(TypedDict):
+    lines: list[Line]
+    tax: Tax
+    paid: Paid
+
+
+async def test_the_fields_of_a_result_may_have_such_types():
+    invoice = Invoice(lines=[Line(decimal.Decimal("1.50"))], tax=Tax(decimal.Decimal(7)), paid=Paid(decimal.Decimal(1)))
+
+    def load() -> Invoice:
+        return invoice
+
+    assert await value_of(load) == invoice
+
+
+async def test_a_method_may_return_self():
+    assert await value_of(Line(decimal.Decimal(2)).doubled) == Line(decimal.Decimal(4))
 
 
 async def test_a_result_may_have_a_local_class():

@@ -2,8 +2,10 @@
 
 import re
 import threading
+from contextvars import ContextVar
 from dataclasses import dataclass
 from decimal import Decimal
+from email.message import EmailMessage
 from functools import cache, partial
 from operator import itemgetter
 from types import SimpleNamespace
@@ -13,6 +15,7 @@ import pytest
 from pydantic import BaseModel
 
 from osprotocol import current_step, step, testing, workflow
+from osprotocol._runtime.children import child_digest
 from osprotocol.errors import StepFailedError
 
 WORLD = SimpleNamespace()
@@ -77,6 +80,7 @@ class Bank:
 
 
 BANK = Bank()
+TENANT = ContextVar("tenant")
 
 
 def closure(name):
@@ -88,6 +92,15 @@ def closure(name):
 
 def pay_account(account):
     return account.pay()
+
+
+def bill():
+    return transfer(TENANT.get())
+
+
+def bill_as(name):
+    TENANT.set(name)
+    return bill
 
 
 CALLS = {
@@ -178,6 +191,18 @@ async def test_each_object_is_paid_once(call):
     assert (await outcome(payroll(call)), WORLD.paid) == (["a", "b", "c"], ["b", "c", "a"])
 
 
+async def test_each_tenant_of_a_context_variable_is_billed_once():
+    assert (await outcome(payroll(bill_as)), WORLD.paid) == (["a", "b", "c"], ["b", "c", "a"])
+
+
+async def test_a_context_variable_that_names_the_run_is_no_difference():
+    async def body(ctx):
+        TENANT.set(f"run {ctx.id}")
+        return await payroll(CALLS["partial"], after_failure=nothing)(ctx)
+
+    assert (await outcome(body), WORLD.paid) == (["a", "b", "c"], ["b", "c", "a"])
+
+
 @of_each_call
 async def test_a_result_moves_with_its_object(call):
     assert (await outcome(payroll(call, after_failure=nothing)), WORLD.paid) == (["a", "b", "c"], ["b", "c", "a"])
@@ -242,10 +267,17 @@ async def test_a_different_call_in_the_same_place_is_executed(call):
     assert await outcome(behind_a_failure(call)) == function(*args)
 
 
+def mail_to(number):
+    mail = EmailMessage()
+    mail["To"] = f"{number}@example.com"
+    return mail
+
+
 DOUBTFUL = {
     "iterator": lambda n: (sum, (number for number in [n])),
     "iterator in a closure": lambda n: (closure_of(iter([n])),),
     "iterator in an object": lambda n: (id, Account(iter([n]))),
+    "a library's object": lambda n: (str, mail_to(n)),
     "attributes": lambda n: (Account(str(n)).pay,),
     "state of a global object": lambda n: (BANK.pay, "b"),
     "shared list": lambda n: (partial(lambda call: call(), paying_into(WORLD.books["all"])),),
@@ -346,3 +378,13 @@ async def test_a_member_of_a_group_that_is_raised_again_fails_the_run():
 
     async with testing.connect():
         assert await (await workflow(name="values.retries.group")(flow).start()).wait() == "failed"
+
+
+@workflow(name="values.retries.tags")
+async def tagged(ctx, tags: set[str]) -> None: ...
+
+
+def test_the_digest_of_a_child_run_does_not_depend_on_the_order_of_a_set():
+    orders = b'{"tags":["a","b"]}', b'{"tags":["b","a"]}', b'{"tags":["b","c"]}'
+    first, turned, other = (child_digest(tagged, data) for data in orders)
+    assert first == turned != other

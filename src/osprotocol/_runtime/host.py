@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextvars
 from collections.abc import Callable
 from concurrent.futures import Executor
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
@@ -56,6 +57,7 @@ class Host(Protocol):
     abandoned: list[Any]
     key: int | None
     left: dict[int, int]
+    variables: contextvars.Context
 
     @property
     def writer(self) -> Queue:

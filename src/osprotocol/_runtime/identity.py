@@ -6,11 +6,13 @@ proves, so that three answers are possible: the same call, another call, and dou
 
 from __future__ import annotations
 
+from contextvars import copy_context
 from enum import IntEnum
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from osprotocol._runtime.arguments import MARK, WHOLE, Arguments
+from osprotocol._runtime.operations import hosting
 from osprotocol._runtime.surroundings import Scope, Surroundings
 from osprotocol._values.kinds import kind_of
 
@@ -20,7 +22,7 @@ if TYPE_CHECKING:
     from osprotocol.workflow import StepDefinition
 
 _CHARACTERS = 12
-_OPAQUE, _UNKNOWN, _CUT = "o", "u", "c"
+_OPAQUE, _UNKNOWN, _CUT, _ITERATORS = "o", "u", "x", "i"
 
 
 class Likeness(IntEnum):
@@ -45,6 +47,7 @@ class _Digests(NamedTuple):
     held: str = ""
     attributes: str = ""
     flags: str = ""
+    private: str = ""
 
 
 def _digest(facts: list[Any]) -> str:
@@ -59,22 +62,23 @@ class Identity:
     Args:
         scope: of the workflow.
         code: the digest of the workflow's source; None if it has a version instead, which may not have changed with it.
-        definition: of the step.
+        origin: see `StepDefinition.origin`.
         arguments: of the call.
+        seen: everything else that it gets.
 
     Attributes:
         digest: for the call's records: that of its arguments, of their parts, and of the rest.
     """
 
-    __slots__ = ("_code", "_digests", "_has_surroundings", "_mutable", "_scope", "arguments", "digest")
+    __slots__ = ("_code", "_digests", "_has_surroundings", "_scope", "arguments", "digest", "seen")
 
-    def __init__(self, scope: Scope, code: str | None, definition: StepDefinition, arguments: Arguments) -> None:
-        seen, content = Surroundings(scope), arguments.content
-        seen.add(None if definition.origin else definition.function, content)
-        self.arguments, self._code, self._scope, self._mutable = arguments, code, scope, seen.mutable
+    def __init__(self, scope: Scope, code: str | None, origin: str, arguments: Arguments, seen: Surroundings) -> None:
+        content = arguments.content
+        self.arguments, self._code, self._scope, self.seen = arguments, code, scope, seen
         flags = _OPAQUE * seen.is_opaque + _UNKNOWN * seen.is_unknown + _CUT * seen.is_cut
+        flags += _ITERATORS * bool(seen.iterators)
         self._has_surroundings = bool(flags or seen.text or seen.names or seen.held or seen.attributes or seen.kinds)
-        name, _, module = definition.origin.partition("/")
+        name, _, module = origin.partition("/")
         self._digests = _Digests(
             name + _digest(seen.kinds + (content.types if content else [])),
             module + _digest(seen.state),
@@ -83,13 +87,14 @@ class Identity:
             _digest(seen.held),
             _digest(seen.attributes),
             flags,
+            _digest(seen.private),
         )
         self.digest = f"{arguments.digest}{arguments.parts()}{MARK}{'/'.join(self._digests).rstrip('/')}"
 
     @property
     def is_visible(self) -> bool:
         """Whether everything about the call can be compared."""
-        return not self._digests.flags
+        return not self._digests.flags.rstrip(_ITERATORS)
 
     @property
     def has_objects(self) -> bool:
@@ -104,7 +109,11 @@ class Identity:
 
     @property
     def _is_shared(self) -> bool:
-        return any(kind_of(one) != "atom" and self._scope.reaches(one) for one in self._mutable)
+        return any(map(self.is_shared, self.seen.mutable))
+
+    def is_shared(self, part: Any) -> bool:
+        """Whether something that the call gets exists outside the run."""
+        return kind_of(part) != "atom" and self._scope.reaches(part)
 
     def likeness(self, record: Recorded, *, in_place: bool) -> Likeness:
         """Compare it with a record, which was made `in_place` or at another position."""
@@ -116,7 +125,7 @@ class Identity:
         known = _Digests(*recorded.partition(MARK)[2].split("/")[: len(own)])
         if known.text != own.text:
             return Likeness.OTHER
-        flags = known.flags + own.flags
+        flags = (known.flags + own.flags).replace(_ITERATORS, "")
         if _CUT in flags:
             return Likeness.ALIKE if known == own else Likeness.CHANGED
         if known.names != own.names:
@@ -128,7 +137,9 @@ class Identity:
             return Likeness.CHANGED if self._is_shared else Likeness.OTHER
         if known.attributes != own.attributes:
             return Likeness.CHANGED if in_place or self._is_shared else Likeness.OTHER
-        if known.state != own.state:
+        if known.state != own.state or (
+            known.private != own.private and not all(map(self.is_shared, self.seen.hiding))
+        ):
             return Likeness.CHANGED
         is_certain = in_place or (not flags and recorded[:WHOLE] == arguments.digest)
         return Likeness.SAME if is_certain and _UNKNOWN not in flags else Likeness.ALIKE
@@ -149,4 +160,21 @@ def identify(attempt: Attempt, definition: StepDefinition, arguments: Arguments)
     scope = replay.scope or Scope(workflow.function)
     if attempt.out.seen or replay.recorded or replay.offers:  # a run of one step has no use for it later
         replay.scope = scope
-    return Identity(scope, None if workflow.version else workflow.code, definition, arguments)
+    seen = Surroundings(scope)
+    seen.add(None if definition.origin else definition.function, arguments.content)
+    seen.add_variables(own_variables(attempt), attempt.id)
+    return Identity(scope, None if workflow.version else workflow.code, definition.origin, arguments, seen)
+
+
+def own_variables(attempt: Attempt) -> list[tuple[str, Any]]:
+    """The context variables that the workflow's code has set. Those of a framework in `ctx.host` are its own affair."""
+    found, first = [], attempt.worker.variables
+    for variable, value in copy_context().items() if hosting.get() is None else ():
+        if variable.name[:11] != "osprotocol_" and first.get(variable, first) is not value:
+            found.append((variable.name, value))
+    return found
+
+
+def had_iterators(recorded: Recorded) -> bool:
+    """Whether the call of a record got an iterator, also by way of an object or a closure."""
+    return _ITERATORS in (recorded.digest or "").partition(MARK)[2]

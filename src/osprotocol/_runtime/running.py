@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from osprotocol._runtime.attempt import Attempt
     from osprotocol._runtime.host import Place, Queue
 
-executing_attempt: ContextVar[Attempt | None] = ContextVar("executing_attempt", default=None)
+executing_attempt: ContextVar[Attempt | None] = ContextVar("osprotocol_attempt", default=None)
 """The attempt whose code, or a step of which, executes here."""
 _LOOK_S = 0.5
 _LONG_US = US_PER_S // 2

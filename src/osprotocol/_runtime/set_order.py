@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from osprotocol._runtime import first_release
 from osprotocol._runtime.arguments import MARK, Arguments, arguments_digest, unpacked
-from osprotocol._runtime.children import has_input
+from osprotocol._runtime.children import child_digest, has_input, old_child_digest
 from osprotocol._runtime.identity import Likeness, identify
 from osprotocol._runtime.mismatch import Difference
 from osprotocol._runtime.signals import Unwind
+from osprotocol._values.annex import without_annex
 from osprotocol.errors import InvalidOptionError, InvalidValueError
 from osprotocol.workflow import Workflow, step_definition
 
@@ -105,7 +106,7 @@ def _child(attempt: Attempt, workflow: Workflow[..., Any], value: Any) -> _Item:
         data = workflow.parameters.dump((value,), {})
     except InvalidValueError:  # its branch fails with that
         return _Item((arguments_digest((value,), {}),), lambda _: Likeness.OTHER)
-    digests = arguments_digest((data.decode(),), {}), first_release.child_digest(data)
+    digests = child_digest(workflow, data), old_child_digest(data), first_release.child_digest(without_annex(data))
     return _Item(digests, partial(_child_likeness, attempt, workflow, data))
 
 

@@ -23,7 +23,7 @@ from osprotocol._runtime.branches import Branch, Withdrawn
 from osprotocol._runtime.budgets import pass_budget
 from osprotocol._runtime.driver import Wait
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
-from osprotocol._runtime.identity import Identity, Likeness, identify
+from osprotocol._runtime.identity import Identity, Likeness, had_iterators, identify, own_variables
 from osprotocol._runtime.interruption import is_ending, leave_to_next
 from osprotocol._runtime.large import fetched_event
 from osprotocol._runtime.losses import report_losses
@@ -34,9 +34,10 @@ from osprotocol._runtime.requests import ACCEPT, ask_attention
 from osprotocol._runtime.reuse import Match, find_offer, find_undone, question_about
 from osprotocol._runtime.running import RunningStep
 from osprotocol._runtime.signals import Unwind
-from osprotocol._runtime.single_use import Bookmarks, hand_over, note_replayed
+from osprotocol._runtime.single_use import Bookmarks, hand_over, has_iterators, note_replayed, warn_of_changes
 from osprotocol._tasks import within
 from osprotocol._values.copies import Copier
+from osprotocol._values.streams import is_single_use
 from osprotocol.errors import (
     BudgetExceededError,
     InvalidValueError,
@@ -188,8 +189,8 @@ async def execute_step(
             event = await fetched_event(attempt, branch, event)
         if not attempt.replayed(branch, call.position):
             await attempt.outcome(branch, call.position)
-        return _replayed(call, event)
-    if arguments.content is None and definition.origin:
+        return _replayed(call, event, may_have_read=arguments.has_iterator or had_iterators(recorded))
+    if arguments.content is None and definition.origin and not own_variables(attempt):
         call.digest = (
             f"{arguments.digest}{arguments.parts() if len(arguments.args) > 1 else ''}{MARK}{definition.origin}"
         )
@@ -218,11 +219,17 @@ async def execute_step(
         outcome = await _settled(call, recorded, doubt)
         if outcome is not None:
             return _replayed(call, outcome)
-    call.identity = None  # not needed while it executes
-    if arguments.content is not None and arguments.content.live:
-        hand_over(attempt, call.name, call.position, arguments.content)
-        call.bookmarks = None if definition.options.retry is None else Bookmarks(arguments.content)
-    return await _execute(call, recorded.retries if recorded is not None else 0)
+    identity, call.identity = call.identity, None  # most need it no longer
+    failures = recorded.retries if recorded is not None else 0
+    if identity is not None and has_iterators(identity):
+        hand_over(attempt, call.name, call.position, identity)
+        call.bookmarks = None if definition.options.retry is None else Bookmarks(identity)
+    if identity is None or not identity.seen.watched or branch.group is not None:  # or another branch may change it
+        del identity
+        return await _execute(call, failures)
+    result = await _execute(call, failures)
+    warn_of_changes(attempt, call.name, identity)
+    return result
 
 
 def _copied(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Given:
@@ -246,11 +253,10 @@ def _text_of(attempt: Attempt, data: bytes) -> str:
     return stand_in(data)
 
 
-def _replayed(call: _Call, outcome: Event | c.Entry) -> Any:
+def _replayed(call: _Call, outcome: Event | c.Entry, *, may_have_read: bool = True) -> Any:
     """What the code gets of a step that was not executed now: the result, or the failure raised."""
-    content = call.arguments.content
-    if content is not None and content.live:
-        note_replayed(call.attempt, call.name, content)
+    if may_have_read:
+        note_replayed(call.attempt, call.name, call.identify())
     if outcome.type == "step.completed":
         return load(call.attempt, call.position, f"result of step {call.name}", call.load, outcome.value or "null")
     raise _failure(call, decode(outcome.value))
@@ -423,7 +429,9 @@ async def _in_thread(
         if is_given_up:
             return _NOT_BEGUN  # all threads were busy until now; by now the step may have been executed elsewhere
         try:
-            return variables.run(call.definition.function, *args, **kwargs)
+            value = variables.run(call.definition.function, *args, **kwargs)
+            # A cursor belongs to its thread, and a generator may block.
+            return variables.run(call.definition.result.drain, value) if is_single_use(value) else value
         except StopIteration as stop:
             # A future cannot carry it: it would end the coroutine that awaits, without a word.
             raise RuntimeError(f"the step raised StopIteration({stop.value!r})") from stop
@@ -523,11 +531,10 @@ def _info(call: _Call, error: Exception, attempts: int) -> dict[str, Any]:
     kept = declared.record_of(error, (*call.definition.options.raises, BudgetExceededError), lost)
     if lost:
         what = f"{type(error).__name__} of step {call.name!r}"
-        problem = "cannot be stored, so the workflow gets the exception without it; see codec= for other ways"
-        loss = InvalidValueError(what, tuple((name, problem) for name in dict.fromkeys(lost)))
+        text = f"{what} loses {', '.join(dict.fromkeys(lost))}, which cannot be stored; see StepCodec.dump_error"
         if call.attempt.workflow.strict and codec is None:
-            return {**info, **error_info(loss), "terminal": True}
-        call.attempt.worker.warn_once(call.attempt, str(loss))
+            return {**info, "type": InvalidValueError.__name__, "message": text, "terminal": True}
+        call.attempt.worker.warn_once(call.attempt, text)
     return info | kept
 
 

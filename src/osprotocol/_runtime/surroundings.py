@@ -6,7 +6,9 @@ import gc
 import sys
 import sysconfig
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cached_property, lru_cache, partial
+from itertools import count
 from operator import attrgetter, itemgetter, methodcaller
 from types import BuiltinFunctionType, CellType, CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
@@ -22,6 +24,8 @@ _PARTS, _FEW_PARTS, _PARTS_PER_PASS = 50_000, 2_000, 200_000
 """Parts of objects and closures that are read for one call; fewer once a pass has read many, as a loop would."""
 _DEPTH = 16
 _MEMBERS = 200
+_SERVICES = ("asyncio", "concurrent", "logging", "multiprocessing", "osprotocol", "queue", "threading", "unittest")
+"""Libraries whose objects have state and no content."""
 _REACHABLE = 200_000
 _LIBRARIES = tuple({sysconfig.get_path(name) for name in ("stdlib", "purelib", "platlib")})
 
@@ -75,6 +79,8 @@ class Scope:
         kind = kind_of(value)
         if kind == "record" or (kind == "object" and not self.is_library(type(value).__module__)):
             value = attributes_of(value)
+        elif type(value) in (list, tuple) and len(value) <= _MEMBERS:
+            value = dict(enumerate(value))
         if type(value) is not dict or len(value) > _MEMBERS:
             return []
         return [(key, one) for key, one in tuple(value.items()) if type(key) in (str, int)]
@@ -135,6 +141,10 @@ class Surroundings:
         held: the data in a closure, or in a record whose method it is.
         attributes: those of other objects, and their classes, which may be their identity or their state.
         state: what may change although the call is the same: attributes of named objects, and where code is defined.
+        private: what libraries' objects keep to themselves, such as the headers of a mail or the pool of a client.
+        hiding: the objects that `private` is about.
+        iterators: those without a name that can be read only once.
+        watched: the data and the streams in memory that the step gets no copy of, each with its content.
         mutable: the objects without a name whose content was read.
         is_opaque: a part cannot be seen, such as a lock or the inside of a library's client.
         is_unknown: a part that decides the result cannot be seen, such as the items of an iterator.
@@ -148,13 +158,17 @@ class Surroundings:
         self.held: list[Any] = []
         self.attributes: list[Any] = []
         self.state: list[Any] = []
+        self.private: list[Any] = []
+        self.hiding: list[Any] = []
+        self.iterators: list[Any] = []
+        self.watched: list[tuple[Any, bytes]] = []
         self.mutable: list[Any] = []
         self.is_opaque = self.is_unknown = self.is_cut = False
         self._scope = scope
         self._seen: set[int] = set()
         self._left: float = _PARTS if scope.parts_read < _PARTS_PER_PASS else _FEW_PARTS
 
-    def add(self, function: Callable[..., Any] | None, arguments: Content | None) -> None:
+    def add(self, function: Any, arguments: Content | None) -> None:
         """Look at a function, and at what is not data in its arguments."""
         allowed = self._left
         try:
@@ -165,6 +179,16 @@ class Surroundings:
         except Exception:  # noqa: BLE001 - it is too large, a thread changes it right now, or its code raises
             self.is_cut, self._left = True, 0
         self._scope.parts_read += allowed - self._left
+
+    def add_variables(self, variables: list[tuple[str, Any]], run_id: str) -> None:
+        """Look at the context variables that the workflow has set, except those that name its run or trace it."""
+        for name, value in variables:
+            cls = type(value)
+            if cls.__module__ == "builtins" or kind_of(value) == "atom" or not self._scope.is_library(cls.__module__):
+                inner = Surroundings(self._scope)
+                inner.add(value, None)
+                facts = repr([inner.names, inner.held, inner.attributes])
+                self.state += [] if run_id in facts else [(name, facts)]
 
     def _value(self, value: Any, path: Path, into: list[Any], depth: int) -> None:
         kind = kind_of(value)
@@ -201,7 +225,9 @@ class Surroundings:
 
     def _data(self, value: Any, path: Path, into: list[Any], depth: int) -> None:
         content = Content(self._left - 1)
-        into.append((path, as_json(content.read(value, path))))
+        into.append((path, text := as_json(content.read(value, path))))
+        if into is self.held and kind_of(value) != "atom":
+            self.watched.append((value, text))
         self._left = content.left
         if self._left < 0:
             raise TooLargeError
@@ -220,8 +246,11 @@ class Surroundings:
 
     def _iterator(self, iterator: Any, path: Path, into: list[Any]) -> None:
         content = unread_content(iterator)
+        if is_single_use(iterator) and type(iterator) is not count:  # nobody minds a gap between ids
+            self.iterators.append(iterator)
         if content is not None:
             self._data(content, path, into, 0)
+            self.watched.append((iterator, _content_of(iterator)))
             self.mutable.append(iterator)
         elif is_single_use(iterator):
             self.is_unknown = True
@@ -291,7 +320,12 @@ class Surroundings:
         elif _is_native(cls):
             self.is_opaque = True
             self.is_unknown |= _is_value(cls)
-        self.is_opaque |= self._is_hidden(cls)
+        if self._is_hidden(cls):
+            self.is_opaque = True
+            self.hiding.append(instance)
+            self.private.append((path, _inside_of(instance)))
+            public = [one for name, one in attributes_of(instance).items() if name[0] != "_"]
+            self.iterators += filter(is_single_use, public)
         if found:
             self.mutable.append(instance)
         was_opaque, self.is_opaque = self.is_opaque, False
@@ -299,6 +333,36 @@ class Surroundings:
             self._value(attribute, (path, name), into, depth)
         self.is_unknown |= self.is_opaque and _is_value(cls)  # its content is in what cannot be seen
         self.is_opaque |= was_opaque
+
+
+def has_changed(watched: Any, before: bytes) -> bool:
+    """Whether something that `Surroundings` has watched has another content now."""
+    try:
+        return _content_of(watched) != before
+    except Exception:  # noqa: BLE001 - as in `Surroundings.add`
+        return False
+
+
+def _content_of(value: Any) -> bytes:
+    if kind_of(value) == "iterator":
+        value = value.getvalue()
+    return as_json(Content(_PARTS).read(value))
+
+
+def _inside_of(instance: Any) -> list[Any]:
+    """The data in a library's object and in the objects of that library which it holds, as far as that is cheap."""
+    library = type(instance).__module__.partition(".")[0]
+    found: list[Any] = []
+    pending, seen = [instance], {id(instance)}
+    with suppress(TooLargeError):
+        content = Content(_FEW_PARTS)
+        for holder in pending if library not in _SERVICES else ():
+            found.append(as_json(content.read(attributes_of(holder))))
+            inner = {id(one): one for _, one in content.live if str(type(one).__module__).partition(".")[0] == library}
+            pending += [one for key, one in inner.items() if key not in seen and kind_of(one) == "object"]
+            seen |= inner.keys()
+            content.live.clear()
+    return found
 
 
 def _text_of(code: CodeType) -> list[Any]:

@@ -9,11 +9,11 @@ from __future__ import annotations
 import math
 import re
 from collections import Counter, OrderedDict, defaultdict, deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from copy import deepcopy
 from functools import lru_cache, partial
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeAlias, TypeVar, get_origin
 
 from pydantic import ValidationError
 from pydantic_core import PydanticSerializationError, from_json, to_json
@@ -213,6 +213,19 @@ class Codec(Generic[T]):
         if (losses or changes) and report is not None:
             report(self.what, losses + changes)
         return data, back
+
+    def drain(self, iterator: Any) -> Any:
+        """The items of an iterator if the type asks for a collection of them, else the iterator itself.
+
+        Raises:
+            LimitExceededError: they are too many.
+        """
+        is_collection = (get_origin(self.annotation) or self.annotation) in (list, tuple, set, frozenset)
+        return (
+            Allowance(self.what, "VALUE_BYTES").drain(iterator)
+            if is_collection and isinstance(iterator, Iterable)
+            else iterator
+        )
 
     def _write(self, value: Any, way: _Way = _USUAL) -> bytes:
         try:

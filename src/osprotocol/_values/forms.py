@@ -19,6 +19,7 @@ from typing import Any, Final, Literal, NotRequired, TypeAlias, cast, get_type_h
 from pydantic_core import CoreConfig, SchemaSerializer, SchemaValidator, core_schema, to_json
 from typing_extensions import TypedDict
 
+from osprotocol._annotations import names_in_fields
 from osprotocol._bytes import with_any_bytes
 from osprotocol._values import arrays, scalars
 from osprotocol._values.kinds import fields_of, kind_of, set_field
@@ -283,7 +284,9 @@ def _keeping_fields(node: Node) -> Node:
 def _added_field(cls: type, name: str) -> Any:
     """The schema of a field that pydantic ignores; None if its type cannot be stored, so that it stays derived."""
     try:
-        forms = Forms(get_type_hints(cls, localns={cls.__name__: cls}, include_extras=True)[name])
+        forms = Forms(
+            get_type_hints(cls, localns={**names_in_fields(cls), cls.__name__: cls}, include_extras=True)[name]
+        )
     except (NameError, UnsupportedTypeError):
         return None
     write = partial(forms.serializer.to_python, mode="json", fallback=to_data, warnings=False)
@@ -358,7 +361,7 @@ def _check_attrs(cls: type) -> None:
 def _attrs_forms(cls: Any) -> Forms:
     """Those of the fields of an attrs class, as a dict."""
     try:
-        hints = get_type_hints(cls, localns={cls.__name__: cls}, include_extras=True)
+        hints = get_type_hints(cls, localns={**names_in_fields(cls), cls.__name__: cls}, include_extras=True)
     except NameError as error:
         raise UnsupportedTypeError(f"the name {error.name!r} in {cls.__name__} is not defined") from None
     nothing, kinds = sys.modules["attr"].NOTHING, {}

@@ -13,6 +13,7 @@ from typing import Any, Final
 import pyarrow as pa
 
 from osprotocol._values.cells import read_cell, write_cell
+from osprotocol._values.content import canonical
 
 _LAYOUT: Final = b"osprotocol"
 
@@ -176,5 +177,7 @@ def difference(one: Any, other: Any) -> str | None:
             check = pd.testing.assert_frame_equal if isinstance(one, pd.DataFrame) else pd.testing.assert_series_equal
             check(one, other, check_exact=True, check_flags=False)
     except AssertionError as error:
+        if "values are different" in str(error) and canonical(one) == canonical(other):
+            return None  # for pandas, a NaN in a list in a cell equals nothing
         return " ".join(str(error).split())[:200]
     return None

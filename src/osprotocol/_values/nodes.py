@@ -13,6 +13,7 @@ from pydantic import ConfigDict, TypeAdapter
 from pydantic.errors import PydanticUndefinedAnnotation, PydanticUserError
 from pydantic_core import SchemaError, to_json
 
+from osprotocol._annotations import names_in_fields
 from osprotocol._bytes import with_any_bytes
 from osprotocol._values.iterators import Allowance, Drained, is_lazy
 from osprotocol._values.kinds import fields_of, kind_of, set_field
@@ -43,17 +44,17 @@ def schema_of(annotation: Any) -> tuple[Node, TypeAdapter[Any] | None]:
         try:
             adapter = annotation if isinstance(annotation, TypeAdapter) else TypeAdapter(with_any_bytes(annotation))
             if not adapter.pydantic_complete:
-                adapter.rebuild(raise_errors=True)
+                adapter.rebuild(raise_errors=True, _types_namespace=names_in_fields(annotation))
             return cast(Node, adapter.core_schema), adapter
         except PydanticUserError:
             # In a list, because a dataclass takes a configuration only from what holds it.
             with _typing_typed_dicts():
                 listed: Any = list[with_any_bytes(annotation)]  # type: ignore[misc]
                 holder: TypeAdapter[Any] = TypeAdapter(listed, config=ConfigDict(arbitrary_types_allowed=True))
-                holder.rebuild(raise_errors=True)
+                holder.rebuild(raise_errors=True, _types_namespace=names_in_fields(annotation))
             schema = cast(Node, holder.core_schema)
     except (PydanticUndefinedAnnotation, NameError) as error:
-        raise UnsupportedTypeError(f"the name {error.name!r} in it is not defined") from None
+        raise UnsupportedTypeError(f"the name {error.name!r} in it is not defined; import it in the module") from None
     except (PydanticUserError, SchemaError, TypeError):
         raise UnsupportedTypeError("pydantic has no schema for it") from None
     if schema["type"] == "definitions":

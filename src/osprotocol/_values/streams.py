@@ -6,9 +6,9 @@ import gc
 import inspect
 from collections.abc import Callable
 from functools import partial
-from io import BytesIO, IOBase, StringIO
+from io import SEEK_END, BytesIO, IOBase, StringIO
 from operator import length_hint
-from types import CellType, GeneratorType
+from types import CellType, CoroutineType, GeneratorType
 from typing import Any
 
 from osprotocol._values.kinds import kind_of
@@ -21,7 +21,7 @@ def is_single_use(value: Any) -> bool:
 
     A stream that is only written to does not, nor does a database cursor without rows.
     """
-    if kind_of(value) != "iterator":
+    if kind_of(value) != "iterator" or type(value) is CoroutineType:
         return False
     if isinstance(value, IOBase):
         return not value.closed and value.readable()
@@ -58,23 +58,37 @@ def bookmark(iterator: Any) -> Callable[[], bool]:
 
 
 def _stream_bookmark(stream: Any) -> Callable[[], bool]:
-    content = unread_content(stream)
     try:
-        position = stream.tell() if stream.seekable() and (content is not None or not stream.writable()) else None
+        state = (stream.tell(), _extent(stream)) if stream.seekable() else None
     except OSError:  # a text file does not tell while it is iterated
-        position = None
-    return partial(_rewind, stream, position, None if content is None else content[0])
+        state = None
+    return partial(_rewind, stream, state)
 
 
-def _rewind(stream: Any, position: int | None, content: str | bytes | None) -> bool:
-    if position is None or stream.closed or (isinstance(stream, StringIO) and stream.getvalue() != content):
+def _extent(stream: Any) -> Any:
+    """What shows that a stream was written to: its content if that is in memory, else its size."""
+    content = unread_content(stream)
+    if content is not None or not stream.writable():
+        return content and content[0]
+    position = stream.tell()
+    size = stream.seek(0, SEEK_END)
+    stream.seek(position)
+    return size
+
+
+def _rewind(stream: Any, state: tuple[int, Any] | None) -> bool:
+    if state is None or stream.closed:
         return False
-    if isinstance(stream, BytesIO) and stream.getvalue() != content:
+    position, extent = state
+    stream.seek(position)
+    if _extent(stream) == extent:
+        return True
+    if isinstance(stream, BytesIO):
         stream.seek(0)
         stream.truncate()
-        stream.write(content)  # type: ignore[arg-type]
-    stream.seek(position)
-    return True
+        stream.write(extent)
+        stream.seek(position)
+    return isinstance(stream, BytesIO)
 
 
 def _progress(iterator: Any) -> Any:

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from types import MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
+from osprotocol._annotations import parameters_of
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.attempt import Attempt
 from osprotocol._runtime.branches import Branch
@@ -215,7 +216,7 @@ class _Try:
 
 def _named(definition: StepDefinition, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[Any, Any]:
     try:
-        return dict(inspect.signature(definition.function).bind(*args, **kwargs).arguments)
+        return dict(inspect.Signature(parameters_of(definition.function)).bind(*args, **kwargs).arguments)
     except (TypeError, ValueError):  # the call fails, or the function has no signature
         return {**dict(enumerate(args)), **kwargs}
 
