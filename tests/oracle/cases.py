@@ -19,6 +19,7 @@ class Program:
         spent: steps that may fail instead of trying again, because their first try has read an iterator.
         lossy: fields whose values may be lost if a warning names them.
         needs_worker: a child takes part in a race, so a late worker changes what happens first.
+        ends_outage: its own retry ends the outage, which another caller's run may not have met by then.
     """
 
     source: str = ""
@@ -29,6 +30,7 @@ class Program:
     spent: list[str] = field(default_factory=list)
     lossy: list[str] = field(default_factory=list)
     needs_worker: bool = False
+    ends_outage: bool = False
 
 
 @dataclass(frozen=True)

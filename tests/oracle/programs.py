@@ -59,7 +59,7 @@ def programs(draw: Callable[[st.SearchStrategy[Any]], Any], focus: Focus) -> Pro
     writer.workflow("main", f", given: {given.annotation}, chapter: int = 1", returned.annotation, body, options)
     head = _POSTPONED if writer.chance(4) else "Label = str"
     source = "\n\n".join([head, _REPORT, *writer.definitions]) + "\n"
-    return replace(writer.program, source=source, given=writer.pick(given.variants))
+    return replace(writer.program, source=source, given=writer.pick(given.variants), ends_outage=bool(options))
 
 
 def _chapter(writer: StatementWriter, outage: Outage) -> Lines:

@@ -64,6 +64,11 @@ class Trial:
     kills: list[tuple[int, bool]]
     absence: tuple[int, int]
 
+    @property
+    def case(self) -> Case:
+        """The program, undisturbed and in memory."""
+        return Case(self.program, 1 if self.program.ends_outage else self.callers)
+
 
 def trials(focus: str) -> st.SearchStrategy[Trial]:
     return st.builds(
@@ -109,7 +114,7 @@ class Oracle:
 
     def check_trial(self, trial: Trial) -> None:
         """Run a program in memory, parked at every wait, with kills, and with a worker that comes late."""
-        case = Case(trial.program, trial.callers)
+        case = trial.case
         expected = expected_of(case)
         histories = [self.check(case, expected)]
         waits = histories[0].waits
@@ -125,7 +130,7 @@ class Oracle:
 
     def check_every_commit(self, trial: Trial) -> None:
         """Run a program with a kill before each commit in turn, and with one after each."""
-        case = Case(trial.program, trial.callers, trial.parks)
+        case = replace(trial.case, parks=trial.parks)
         expected = expected_of(case)
         for after in (False, True):
             for number in itertools.count(1):
