@@ -191,15 +191,15 @@ class Parameters:
     def is_same(self, stored: str | bytes, digest: str, data: bytes, *, exactly: bool = False) -> bool:
         """Whether a stored input is equal to that of a new call, as today's types read both.
 
-        With `exactly`, their annexes must say the same too, if the stored one has one: earlier releases wrote none.
+        With `exactly`, their annexes must say the same too. Earlier releases wrote none.
 
         Raises:
             InvalidValueError: the stored one does not fit them.
         """
         known = self.dump(*self.load(stored, digest), lambda what, losses: None)
-        if known == data or (not annex_of(stored) and without_annex(known) == without_annex(data)):
+        if known == data or (not exactly and not annex_of(stored) and without_annex(known) == without_annex(data)):
             return True
-        if exactly and annex_of(stored) and notes_in(known) != notes_in(data):
+        if exactly and notes_in(known) != notes_in(data):
             return False
         return is_same(self._codec.load(known), self._codec.load(data))
 

@@ -388,3 +388,20 @@ def test_the_digest_of_a_child_run_does_not_depend_on_the_order_of_a_set():
     orders = b'{"tags":["a","b"]}', b'{"tags":["b","a"]}', b'{"tags":["b","c"]}'
     first, turned, other = (child_digest(tagged, data) for data in orders)
     assert first == turned != other
+
+
+@workflow(name="values.retries.change")
+async def changed(ctx, change: Change) -> list[str]:
+    return set_fields(change)
+
+
+async def test_a_child_run_with_the_same_json_and_other_set_fields_is_another_one():
+    async def body(ctx):
+        try:
+            await ctx.step(transfer, "a")
+        except StepFailedError as error:
+            await ctx.run(changed, Change(tags=[]))
+            raise RuntimeError("provisional") from error
+        return await ctx.run(changed, Change())
+
+    assert await outcome(body) == []

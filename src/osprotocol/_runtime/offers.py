@@ -97,8 +97,9 @@ class Offers:
             is_same: whether something of that kind and name in the same place is the same call; by default, by digest.
         """
         alike = self._index.get((kind, name, digest)) or {}
-        if not alike and kind == "step":  # a record of an earlier release has the digest of the arguments alone
-            same = self.with_arguments(name or "", (digest or "")[:WHOLE])
+        if not alike and kind in _MOVING:  # a record of an earlier release has the digest of the arguments alone
+            whole = (digest or "")[:WHOLE]
+            same = self.with_arguments(name or "", whole) if kind == "step" else self._under(kind, name, whole)
             alike = {id(one): one for one in same if MARK not in (one.digest or "")}
         here = [one for one in self.at(position) if (one.kind, one.name) == (kind, name)]
         found = next((one for one in here if (id(one) in alike if is_same is None else is_same(one))), None)
