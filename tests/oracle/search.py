@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import traceback
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
@@ -162,7 +163,7 @@ def search(check: Callable[[Trial], None], focus: str, examples: int, *, number:
         shrinks: how many smaller programs are tried after a departure.
 
     Raises:
-        Departure: for the smallest program found.
+        Departure: for the smallest program found. Any other error of `check` counts as one.
     """
     checked: list[Trial] = []
     departures: list[str] = []
@@ -180,6 +181,9 @@ def search(check: Callable[[Trial], None], focus: str, examples: int, *, number:
         except Departure as departure:
             departures.append(str(departure))
             raise
+        except Exception as error:
+            departures.append(f"{trial.case}\n\n{traceback.format_exc()}")
+            raise Departure from error
 
     # Hypothesis also draws the constants of all imported modules, so any change of the code would change the programs.
     without_constants = mock.patch.object(HypothesisProvider, "_maybe_draw_constant", _no_constant)

@@ -122,6 +122,14 @@ def test_a_search_reports_a_smaller_program_than_the_first_that_failed() -> None
     assert len(str(caught.value)) < len(failed[0])
 
 
+def test_a_search_reports_an_error_that_is_no_departure() -> None:
+    def check(trial: Trial) -> None:
+        raise TimeoutError("the run hangs")
+
+    with pytest.raises(Departure, match="TimeoutError: the run hangs"):
+        search(check, "anything", 10, shrinks=5)
+
+
 ALLOWED = {
     "the same": (Program(), History(ledger=[FIRST, SECOND], endings=[COMPLETED])),
     "a step again after a kill": (
