@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from osprotocol._runtime.arguments import MARK, WHOLE, Arguments
 from osprotocol._runtime.operations import hosting
-from osprotocol._runtime.surroundings import Scope, Surroundings
+from osprotocol._runtime.scope import Scope
+from osprotocol._runtime.surroundings import Surroundings
 from osprotocol._values.kinds import kind_of
 
 if TYPE_CHECKING:

@@ -75,11 +75,12 @@ def question_about(match: Match, position: str, name: str) -> tuple[str, dict[st
     recorded, outcome = match.recorded, match.recorded.completed
     why = "its function, its object or an argument that is not data cannot be compared"
     if match.likeness is Likeness.CHANGED:
-        why = "its function, its object or an argument's type or attributes have changed"
+        why = "its function, its object, a context variable, or an argument's type or attributes have changed"
+    accept = "" if outcome is None else "'accept' to use the earlier outcome, "
     prompt = (
         f"Step {name!r} at position {position} may be the call that an earlier attempt made at position "
         f"{recorded.position}, but {why}. It was not executed. Answer 'retry' to execute it, "
-        f"{'' if outcome is None else f'{_ACCEPT}, '}or 'skip' with the value that it should return."
+        f"{accept}or 'skip' with the value that it should return."
     )
     payload: dict[str, Any] = {"reason": "uncertain", "step": name, "key": position, "earlier": recorded.position}
     if outcome is not None:
@@ -88,6 +89,3 @@ def question_about(match: Match, position: str, name: str) -> tuple[str, dict[st
         if result is not None and len(encode(result)) <= SHOWN_CHARACTERS:
             payload["result"] = result
     return prompt, payload
-
-
-_ACCEPT = "'accept' to use the earlier outcome"

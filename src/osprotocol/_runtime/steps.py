@@ -5,170 +5,52 @@ from __future__ import annotations
 import asyncio
 import contextvars
 from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
-from typing import Any, NoReturn, TypeAlias
+from typing import Any, NoReturn
 
 from osprotocol._json import decode, encode
-from osprotocol._json import digest as digest_of
-from osprotocol._large import LARGE_BYTES, opened, stand_in
+from osprotocol._large import LARGE_BYTES, stand_in
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import step_backoff_us
 from osprotocol._lifecycle.spending import is_limited
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime import declared, first_release
-from osprotocol._runtime.arguments import MARK, Arguments, excerpt, named, shown, titled, unpacked
+from osprotocol._runtime import first_release
+from osprotocol._runtime.arguments import MARK, titled, unpacked
 from osprotocol._runtime.attempt import Attempt
 from osprotocol._runtime.branches import Branch, Withdrawn
 from osprotocol._runtime.budgets import pass_budget
 from osprotocol._runtime.driver import Wait
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
-from osprotocol._runtime.identity import Identity, Likeness, had_iterators, identify, own_variables
+from osprotocol._runtime.identity import Likeness, had_iterators, own_variables
 from osprotocol._runtime.interruption import is_ending, leave_to_next
 from osprotocol._runtime.large import fetched_event
 from osprotocol._runtime.losses import report_losses
-from osprotocol._runtime.mismatch import Asked, check_recorded, load
+from osprotocol._runtime.mismatch import check_recorded, load
 from osprotocol._runtime.offers import record_anew
-from osprotocol._runtime.replay import KEY, RUN, Recorded
+from osprotocol._runtime.replay import KEY, Recorded
 from osprotocol._runtime.requests import ACCEPT, ask_attention
-from osprotocol._runtime.reuse import Match, find_offer, find_undone, question_about
+from osprotocol._runtime.reuse import Match, find_offer, question_about
 from osprotocol._runtime.running import RunningStep
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.single_use import Bookmarks, hand_over, has_iterators, note_replayed, warn_of_changes
+from osprotocol._runtime.step_call import StepCall, copied
+from osprotocol._runtime.step_failures import failure_of, record_of_failure
 from osprotocol._tasks import within
-from osprotocol._values.copies import Copier
 from osprotocol._values.streams import is_single_use
 from osprotocol.errors import (
-    BudgetExceededError,
     InvalidValueError,
     NotAwaitedError,
     OSProtocolError,
-    RecordedTraceback,
-    StepFailedError,
     StepTimedOutError,
     TerminalError,
     WorkflowDefinitionError,
 )
 from osprotocol.protocol.retry import Retry, RetryLater
-from osprotocol.workflow import StepDefinition, running, step_definition
-
-Given: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
+from osprotocol.workflow import running, step_definition
 
 _US_PER_MS = 1_000
 _NOT_BEGUN = object()
 _NEVER_RETRIED = (TerminalError, InvalidValueError, WorkflowDefinitionError, Withdrawn)
-
-
-class _Call(Asked):
-    """One call of `ctx.step`.
-
-    Attributes:
-        key: by which receivers know it, if it is not named after its place.
-        title: what people read of it, if its function says so.
-        copies: of its arguments, if they have more than numbers and texts.
-        bookmarks: of its iterators, if it may be tried again.
-        identity: None for a plain function of numbers and texts, unless a retry compares it.
-        remark: for the message of its failure.
-    """
-
-    __slots__ = (
-        *("arguments", "attempt", "bookmarks", "branch", "definition", "copies"),
-        *("identity", "key", "position", "remark", "title"),
-    )
-
-    def __init__(
-        self,
-        attempt: Attempt,
-        branch: Branch,
-        definition: StepDefinition,
-        args: tuple[Any, ...],
-        kwargs: dict[str, Any],
-    ) -> None:
-        self.arguments = Arguments(args, kwargs)
-        self.kind, self.name, self.digest = "step", definition.options.name, self.arguments.digest
-        self.attempt = attempt
-        self.branch = branch
-        self.definition = definition
-        self.copies: Given | None = None
-        self.position = branch.next_position()
-        self.key: str | None = None
-        self.title: str | None = None
-        self.remark: str | None = None
-        self.bookmarks: Bookmarks | None = None
-        self.identity: Identity | None = None
-
-    @property
-    def given(self) -> Given:
-        """Its arguments as they were when it was called, whatever other branches do to them later."""
-        return self.copies or (self.arguments.args, self.arguments.kwargs)
-
-    def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
-        return c.Entry(type, self.position, self.name, self.digest, started_at, value, None, self.title)
-
-    def identify(self) -> Identity:
-        """Look at its function and at its live arguments."""
-        if self.identity is None:
-            self.identity = identify(self.attempt, self.definition, self.arguments)
-        return self.identity
-
-    def find_key(self, recorded: Recorded | None) -> None:
-        """Know by which key receivers know it: the one that it had, wherever it was asked for before.
-
-        Where something else was asked for at this place, that must not pass for it.
-        """
-        replay, root = self.attempt.replay, self.attempt.state.root_of_steps
-        if (
-            recorded is None
-            and replay.undone
-            and (undone := find_undone(replay, self.position, self.name, self.identify()))
-        ):
-            recorded = undone.recorded
-            replay.undone.remove(recorded)
-        if recorded is not None:
-            self.key = recorded.key or f"{root}:{recorded.position}"
-        elif self.position in replay.displaced:
-            call = f"{self.name} {self.arguments.digest}{self.identify().stable}"
-            self.key = f"{root}:{self.position}~{digest_of(call.encode())[:8]}"
-        if self.key == f"{root}:{self.position}":
-            self.key = None
-
-    def match_first_release(self, fn: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
-        """Identify a call of a `functools.partial` as the first release did, if the journal has it in that form."""
-        replay, position = self.attempt.replay, self.position
-        records = (replay.recorded.get(position), *replay.offers.at(position), *replay.undone.at(position))
-        known = {(one.name, one.digest) for one in records if one is not None and one.kind == "step"}
-        if not any(MARK not in (digest or "") for _, digest in known):
-            return
-        definition, arguments = step_definition(fn), Arguments(args, kwargs)
-        if (definition.options.name, arguments.old_digests[1]) in known:
-            self.definition = replace(definition, result=step_definition(_untyped).result)
-            self.name, self.digest = definition.options.name, arguments.digest
-            self.arguments = arguments
-
-    def differing(self, recorded: Recorded) -> dict[str, Any] | None:
-        parts = self.arguments.differing(recorded.digest)
-        return None if parts is None else named(self.definition.function, parts)
-
-    def is_accepted(self, recorded: Recorded) -> bool:
-        digests = (self.digest, *self.arguments.old_digests) if recorded.accepted else ()
-        return any((self.name, digest) in recorded.accepted for digest in digests)
-
-    def show(self) -> dict[str, Any]:
-        return named(self.definition.function, shown(*self.given))
-
-    def excerpt(self, failures: int) -> dict[str, Any]:
-        """What only the record of its first failure tells: the arguments. All others have digests of them."""
-        args, kwargs = self.arguments.args, self.arguments.kwargs
-        if failures > 1 or not (args or kwargs):
-            return {}
-        return {"arguments": excerpt(self.definition.function, args, kwargs)}
-
-    def load(self, outcome: str) -> object:
-        return self.definition.result.load(opened(outcome))
-
-
-def _untyped() -> Any:
-    """The first release did not read the annotations of a partial's function."""
 
 
 async def execute_step(
@@ -177,10 +59,10 @@ async def execute_step(
     """The result of a step: from the journal, or by executing it until it succeeds or is given up."""
     if isinstance(fn, partial):
         inner, all_args, all_kwargs = unpacked(fn, args, kwargs)
-        call = _Call(attempt, branch, step_definition(inner), all_args, all_kwargs)
+        call = StepCall(attempt, branch, step_definition(inner), all_args, all_kwargs)
         call.match_first_release(fn, args, kwargs)
     else:
-        call = _Call(attempt, branch, step_definition(fn), args, kwargs)
+        call = StepCall(attempt, branch, step_definition(fn), args, kwargs)
     arguments, definition, replay = call.arguments, call.definition, attempt.replay
     recorded = check_recorded(attempt, call.position, call) if replay.recorded else None
     if recorded is not None and recorded.completed is not None:
@@ -191,13 +73,12 @@ async def execute_step(
             await attempt.outcome(branch, call.position)
         return _replayed(call, event, may_have_read=arguments.has_iterator or had_iterators(recorded))
     if arguments.content is None and definition.origin and not own_variables(attempt):
-        call.digest = (
-            f"{arguments.digest}{arguments.parts() if len(arguments.args) > 1 else ''}{MARK}{definition.origin}"
-        )
+        parts = arguments.parts() if len(arguments.args) > 1 else ""  # as `Identity` would, with fewer calls
+        call.digest = f"{arguments.digest}{parts}{MARK}{definition.origin}"
     else:
         call.digest = call.identify().digest
     if arguments.content is not None:
-        call.copies = _copied(*call.given)
+        call.copies = copied(*call.given)
     doubt = None
     if recorded is None and replay.offers:
         await attempt.pass_boundary(branch, durable=False)
@@ -232,19 +113,6 @@ async def execute_step(
     return result
 
 
-def _copied(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Given:
-    """Arguments whose data a step may change: its workflow would not see the change after a replay.
-
-    Raises:
-        InvalidValueError: they are nested too deeply.
-    """
-    try:
-        copies: Given = Copier().copy((args, kwargs))
-    except RecursionError:
-        raise InvalidValueError("an argument", (("$", "is nested too deeply to be copied"),)) from None
-    return copies
-
-
 def _text_of(attempt: Attempt, data: bytes) -> str:
     """A result as its record has it. It is committed beside the event loop if it is large."""
     if len(data) <= LARGE_BYTES:
@@ -253,16 +121,16 @@ def _text_of(attempt: Attempt, data: bytes) -> str:
     return stand_in(data)
 
 
-def _replayed(call: _Call, outcome: Event | c.Entry, *, may_have_read: bool = True) -> Any:
+def _replayed(call: StepCall, outcome: Event | c.Entry, *, may_have_read: bool = True) -> Any:
     """What the code gets of a step that was not executed now: the result, or the failure raised."""
     if may_have_read:
         note_replayed(call.attempt, call.name, call.identify())
     if outcome.type == "step.completed":
         return load(call.attempt, call.position, f"result of step {call.name}", call.load, outcome.value or "null")
-    raise _failure(call, decode(outcome.value))
+    raise failure_of(call, decode(outcome.value))
 
 
-async def _settled(call: _Call, recorded: Recorded | None, doubt: Match | None) -> Event | c.Entry | None:
+async def _settled(call: StepCall, recorded: Recorded | None, doubt: Match | None) -> Event | c.Entry | None:
     """Go on with a step that had begun, or may have been done: its retry delay, or the question what became of it.
 
     Returns the outcome that a person gave it, or None if it is to be executed.
@@ -301,7 +169,7 @@ async def _settled(call: _Call, recorded: Recorded | None, doubt: Match | None) 
     return accepted.completed
 
 
-async def _execute(call: _Call, failures: int) -> Any:
+async def _execute(call: StepCall, failures: int) -> Any:
     if call.attempt.intercept is not None:
         call.definition = call.attempt.intercept(call.definition)
     attempt, branch, definition = call.attempt, call.branch, call.definition
@@ -311,7 +179,7 @@ async def _execute(call: _Call, failures: int) -> Any:
         if is_limited(attempt.state.policy):
             refusal = await pass_budget(attempt, branch, call.name)
             if refusal is not None:
-                await _fail(call, _info(call, refusal, failures), attempt.worker.clock.now())
+                await _fail(call, record_of_failure(call, refusal, failures), attempt.worker.clock.now())
         if definition.options.at_most_once:
             attempt.out.record(call.entry("step.started", None if call.key is None else encode({KEY: call.key})))
             await attempt.pass_boundary(branch, durable=True)
@@ -330,7 +198,7 @@ async def _execute(call: _Call, failures: int) -> Any:
             trace = traceback_of(error)
             if await _tries_again(call, error, failures, trace):
                 continue
-            info = {**_info(call, error, failures), "traceback": trace}
+            info = {**record_of_failure(call, error, failures), "traceback": trace}
         else:
             outcome = call.entry("step.completed", _text_of(attempt, data), started_at)
             if attempt.cancel_delivered and not is_cleanup:
@@ -340,13 +208,13 @@ async def _execute(call: _Call, failures: int) -> Any:
         await _fail(call, info, started_at)  # not beside the exception, which a replay does not have either
 
 
-async def _fail(call: _Call, info: dict[str, Any], started_at: int) -> NoReturn:
+async def _fail(call: StepCall, info: dict[str, Any], started_at: int) -> NoReturn:
     """Record that the step failed, and raise what its code gets."""
     await call.attempt.conclude(call.branch, call.entry("step.failed", encode(info), started_at))
-    raise _failure(call, info)
+    raise failure_of(call, info)
 
 
-def _end_cancelled(call: _Call, outcome: c.Entry) -> None:
+def _end_cancelled(call: StepCall, outcome: c.Entry) -> None:
     """The run was cancelled while the step executed, which finished all the same: its code hears of the cancel.
 
     Raises:
@@ -359,14 +227,14 @@ def _end_cancelled(call: _Call, outcome: c.Entry) -> None:
     raise asyncio.CancelledError(call.attempt.state.cancel_reason or "cancelled")
 
 
-async def _try(call: _Call, number: int, started_at: int) -> tuple[bytes, Any]:
+async def _try(call: StepCall, number: int, started_at: int) -> tuple[bytes, Any]:
     """Call the function once."""
     attempt, branch, definition = call.attempt, call.branch, call.definition
     if not definition.result.is_checked:
         definition.result.check()  # a type that cannot be stored fails before the effect
     args, kwargs = call.copies or (call.arguments.args, call.arguments.kwargs)
     if definition.options.retry is not None and call.copies is not None:
-        args, kwargs = _copied(args, kwargs)
+        args, kwargs = copied(args, kwargs)
     current = RunningStep(attempt, call.name, call.position, call.key, number, started_at, call.title)
     timeout, task = definition.options.timeout, branch.task
     timer, timed_out = None, False
@@ -419,7 +287,7 @@ async def _try(call: _Call, number: int, started_at: int) -> tuple[bytes, Any]:
 
 
 async def _in_thread(
-    call: _Call, variables: contextvars.Context, args: tuple[Any, ...], kwargs: dict[str, Any], started_at: int
+    call: StepCall, variables: contextvars.Context, args: tuple[Any, ...], kwargs: dict[str, Any], started_at: int
 ) -> Any:
     """Run a synchronous function in a thread; when nobody waits for it any more its result is told, not used."""
     attempt = call.attempt
@@ -446,7 +314,7 @@ async def _in_thread(
     return await within(variables, value) if asyncio.iscoroutine(value) else value
 
 
-def _tell_late(call: _Call, done: asyncio.Future[Any], started_at: int) -> None:
+def _tell_late(call: StepCall, done: asyncio.Future[Any], started_at: int) -> None:
     if done.cancelled():
         return
     error = done.exception()
@@ -462,7 +330,7 @@ def _tell_late(call: _Call, done: asyncio.Future[Any], started_at: int) -> None:
     call.attempt.out.late(call.entry("step.failed", encode(error_info(error)), started_at))
 
 
-async def _tries_again(call: _Call, error: Exception, failures: int, trace: str | None) -> bool:
+async def _tries_again(call: StepCall, error: Exception, failures: int, trace: str | None) -> bool:
     """Whether the step is tried again; if so, after its delay, which is journaled."""
     attempt, retry = call.attempt, call.definition.options.retry
     attempt.worker.log(
@@ -498,66 +366,15 @@ async def _tries_again(call: _Call, error: Exception, failures: int, trace: str 
     return True
 
 
-async def _on_retry(call: _Call, retry: Retry, error: Exception, failures: int) -> None:
+async def _on_retry(call: StepCall, retry: Retry, error: Exception, failures: int) -> None:
     if retry.on_retry is not None:
         await call.attempt.worker.call_back(call.attempt.key, "on_retry", retry.on_retry, error, failures)
 
 
-async def _delay(call: _Call, until: int, paused_us: int, event: int) -> None:
+async def _delay(call: StepCall, until: int, paused_us: int, event: int) -> None:
     attempt = call.attempt
     if call.branch.race is None and until + attempt.state.paused_us - paused_us <= attempt.worker.clock.now():
         return
     wait = Wait(loop=attempt.loop)
     attempt.agenda.add_timer(until, paused_us, event, call.branch, wait)
     await attempt.outcome(call.branch, call.position, wait)
-
-
-def _info(call: _Call, error: Exception, attempts: int) -> dict[str, Any]:
-    info = {**error_info(error), "attempts": attempts}
-    if call.remark is not None:
-        info["message"] = f"{info['message']} ({call.remark})"
-    if call.key is not None:
-        info[KEY] = call.key
-    if isinstance(error, TerminalError | BudgetExceededError) or call.definition.options.at_most_once:
-        info["terminal"] = True
-    if isinstance(error, Withdrawn):
-        return info  # no code gets it: `ctx.host` knows it by its name
-    info |= call.excerpt(attempts)
-    codec = None if isinstance(error, BudgetExceededError) else call.definition.options.codec
-    if codec is not None and (own := codec.dump_error(error)) is not None:
-        info["own"] = own
-        return info
-    lost: list[str] = []
-    kept = declared.record_of(error, (*call.definition.options.raises, BudgetExceededError), lost)
-    if lost:
-        what = f"{type(error).__name__} of step {call.name!r}"
-        text = f"{what} loses {', '.join(dict.fromkeys(lost))}, which cannot be stored; see StepCodec.dump_error"
-        if call.attempt.workflow.strict and codec is None:
-            return {**info, "type": InvalidValueError.__name__, "message": text, "terminal": True}
-        call.attempt.worker.warn_once(call.attempt, text)
-    return info | kept
-
-
-def _failure(call: _Call, info: dict[str, Any]) -> Exception:
-    """The exception that a failed step raises, the same on the first pass and on replay."""
-    failure: Exception | None = None
-    options, run_id = call.definition.options, info.get(RUN, call.attempt.id)
-    is_old = first_release.recorded_failure(info)  # by the record: a new child run may have inherited it
-    if is_old:
-        failure = first_release.declared_error(options.raises, info)
-    elif "raises" in info:
-        rebuilt = partial(declared.error_of, (*options.raises, BudgetExceededError))
-        failure = load(call.attempt, call.position, f"error of step {call.name}", rebuilt, info)
-    if options.codec is not None and "own" in info:
-        what = f"error of step {call.name}"
-        failure = load(call.attempt, call.position, what, options.codec.load_error, info["own"])
-    if failure is None and info.get("code") == StepTimedOutError.code and options.timeout is not None:
-        failure = StepTimedOutError(run_id, call.name, options.timeout.ms)
-    if failure is None:
-        failure = StepFailedError(run_id, call.name, info["type"], info["message"], info["attempts"], call.position)
-        if is_old:
-            first_release.restore_text(failure)
-    cause = RecordedTraceback(info["traceback"]) if info.get("traceback") else None
-    BaseException.__setattr__(failure, "__cause__", cause)  # also for a frozen dataclass
-    vars(failure).update(__osp_position__=call.position, __osp_terminal__=bool(info.get("terminal")))
-    return failure
