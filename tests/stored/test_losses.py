@@ -17,6 +17,7 @@ from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, PrivateAttr,
 
 from osprotocol import Context, Execution, step, testing, workflow
 from osprotocol._redaction import MASK, redact
+from osprotocol._runtime.children import old_child_digest
 from osprotocol._values.codec import Codec
 from osprotocol.errors import InvalidValueError, RunFailedError, WorkflowDefinitionError
 from osprotocol.workflow import Workflow, register
@@ -142,6 +143,7 @@ async def test_a_child_that_was_started_with_a_loss_goes_on(monkeypatch: pytest.
     async with testing.connect(always_park=True) as client:
         with monkeypatch.context() as patch:
             patch.setattr("osprotocol._runtime.children.report_losses", lambda *args, **kwargs: None)
+            patch.setattr("osprotocol._runtime.children.child_digest", lambda workflow, data: old_child_digest(data))
             patch.setattr("osprotocol._values.codec.annex_for", lambda notes: "")
             execution = await old.start()
             await client.clock.settle()
