@@ -170,6 +170,7 @@ class _Shift:
         if rejections := [run for run in runs if isinstance(run, Ending)]:
             history.endings = rejections
             return
+        runs = await self._retried(runs)  # the last worker may have been killed between two retries
         while history.waits < _MOST_WAITS:
             await worker.rest()
             if await self._deliver(worker):
@@ -180,7 +181,7 @@ class _Shift:
                 if not any(run.id in history.failed for run in runs):
                     break
                 self.recover()
-                runs = [await run.retry() if run.id in history.failed else run for run in runs]
+                runs = await self._retried(runs)
                 continue
             history.waits += 1
             if self._stop.how == "at wait" and self._stop.number == history.waits:
@@ -192,6 +193,11 @@ class _Shift:
                 lines = await (await worker.client.get(listed.id)).read_logs()
                 history.warnings += [line.message for line in lines if line.level == "warning"]
         history.endings = [await _ending(worker, run) for run in runs]
+
+    async def _retried(self, runs: list[Any]) -> list[Any]:
+        """The same runs, with a retry in place of each that the outage has ended."""
+        failed = self._history.failed if self._history.is_retried else []
+        return [await run.retry() if run.id in failed else run for run in runs]
 
     async def _start(self, name: str) -> Any:
         """Start the caller's run, or find it by its key."""

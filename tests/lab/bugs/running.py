@@ -37,8 +37,7 @@ BUGS = (
         'if at_once is not None and f"{position}.{number + 1}.1" not in attempt.replay.recorded:',
         "if at_once is not None:",
         Node(_SENTENCE.format("a_partly_failed_map_can_be_retried", "parking")),
-        r"the run does not end",
-        hangs=True,
+        r"needs attention, and nobody answers",
     ),
     Bug(
         "an intent is not durable before its effect",
