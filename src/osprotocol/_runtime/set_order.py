@@ -103,7 +103,7 @@ def _step(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
 
 def _child(attempt: Attempt, workflow: Workflow[..., Any], value: Any) -> _Item:
     try:
-        data = workflow.parameters.dump((value,), {})
+        data = workflow.parameters.dump_with_losses((value,), {})[0]  # its branch reports them
     except InvalidValueError:  # its branch fails with that
         return _Item((arguments_digest((value,), {}),), lambda _: Likeness.OTHER)
     digests = child_digest(workflow, data), old_child_digest(data), first_release.child_digest(without_annex(data))
