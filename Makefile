@@ -25,7 +25,7 @@ PORT ?= 8321
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help setup check test test-slow test-all test-long test-postgres test-agents test-sign-in chaos-postgres test-wheel add-release lab lab-long publish-lab run serve bench bench-server bench-postgres bench-growth bench-many bench-agents docs pictures format lock clean
+.PHONY: help setup check test test-slow test-all test-long test-postgres test-agents test-sign-in chaos-postgres test-wheel add-release lab lab-long publish-lab run serve bench bench-server bench-postgres bench-growth bench-many bench-processes bench-agents docs pictures format lock clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' Makefile
@@ -120,6 +120,9 @@ bench-growth: setup ## Measure PostgreSQL with a million runs, beside one with a
 
 bench-many: setup ## Measure many starts, a long line under a limit, and messages beside votes
 	$(BIN)/python benchmarks/automation.py
+
+bench-processes: setup ## Measure steps in processes beside steps in threads
+	$(BIN)/python benchmarks/processes.py
 
 bench-agents: setup ## Measure an agent with a long conversation; `make test-agents` installs its framework
 	$(BIN)/python benchmarks/agents.py

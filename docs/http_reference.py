@@ -31,6 +31,7 @@ _BODIES: dict[str, Any] = {
     "reject_request": {"reason": "not yet"},
     "respond_to_request": {"value": "A title"},
     "delegate_request": {"to": "bob", "reason": "on a train"},
+    "reassign_requests": {"from": "ann", "to": "bob", "reason": "left the company"},
     "approve_run": {"reason": "looks right"},
     "reject_run": {"reason": "not yet"},
     "respond_to_run": {"value": "A title"},

@@ -23,7 +23,7 @@ _SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
     ("Connect", osprotocol, ("connect", "run", "start")),
     ("Start, find and manage runs", osprotocol, ("Client",)),
     ("Follow and control one run", osprotocol, ("Execution",)),
-    ("Answer requests", osprotocol, ("Request", "Response", "Delegation", "Approval")),
+    ("Answer requests", osprotocol, ("Request", "Response", "Delegation", "Approval", "File", "Link")),
     ("Approve the tool calls of agents", agents, ("consent", "Decision", "Allow", "Ask", "Deny")),
     (
         "Options",

@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import inspect
+import logging
 import os
 import signal
 from collections.abc import Generator, Iterator
@@ -14,6 +15,7 @@ import typer.main
 from hypothesis import HealthCheck, settings
 
 from osprotocol.server import passwords
+from tests.faults import Faults
 from tests.patience import PATIENCE_S
 
 pytest.register_assert_rewrite("tests.conformance.scenarios")  # no test modules, but their asserts tell as much
@@ -103,6 +105,17 @@ def _clean_environment(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture(autouse=True)
+def _loggers_restored() -> Iterator[None]:
+    """`osp serve` configures loggers for the rest of its process, which here has other tests."""
+    loggers = [logging.getLogger(name) for name in ("osprotocol.access", "osprotocol.server", "uvicorn")]
+    before = [(logger.level, logger.propagate, logger.handlers[:]) for logger in loggers]
+    yield
+    for logger, (level, propagate, handlers) in zip(loggers, before, strict=True):
+        logger.setLevel(level)
+        logger.propagate, logger.handlers = propagate, handlers
+
+
+@pytest.fixture(autouse=True)
 def _cheap_passwords(monkeypatch: pytest.MonkeyPatch) -> None:
     """Passwords of this process are hashed quickly; the tests of the hash itself use the real cost."""
     monkeypatch.setattr(passwords, "_COST", (1 << 4, 8, 1))
@@ -120,3 +133,9 @@ def _commands_built_once() -> Iterator[None]:
 def budget_s() -> float:
     """How many seconds a long test may look for a failure: `make test-long BUDGET_S=…`."""
     return BUDGET_S
+
+
+@pytest.fixture
+def faults(caplog: pytest.LogCaptureFixture) -> Iterator[Faults]:
+    with pytest.MonkeyPatch.context() as patches:
+        yield Faults(patches, caplog)

@@ -26,12 +26,16 @@ class FakeSlack:
 
     Attributes:
         errors: what calls are answered with, by method.
+        retry_after: the methods that are answered with 429, and the header for that.
+        limited: the calls that were answered so.
         messages: what is in each message now, by the time that names it.
         connected: the server listens.
     """
 
     def __init__(self) -> None:
         self.errors: dict[str, str] = {}
+        self.retry_after: dict[str, str] = {}
+        self.limited: list[str] = []
         self.messages: dict[str, Call] = {}
         self.connected = asyncio.Event()
         self._calls: dict[str, asyncio.Queue[Call]] = {}
@@ -97,7 +101,10 @@ class FakeSlack:
             method = first.split()[1].removeprefix("/api/")
             fields = json.loads(body) if body.startswith(b"{") else {}
             answer = json.dumps(self._answer(method, fields, headers["authorization"])).encode()
-            head = f"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: {len(answer)}\r\n\r\n"
+            status = "200 OK"
+            if method in self.retry_after:
+                status = f"429 Too Many Requests\r\nretry-after: {self.retry_after[method]}"
+            head = f"HTTP/1.1 {status}\r\nContent-Type: application/json\r\nContent-Length: {len(answer)}\r\n\r\n"
             writer.write(head.encode() + answer)
             await writer.drain()
         except (asyncio.IncompleteReadError, ConnectionError):
@@ -106,6 +113,9 @@ class FakeSlack:
             writer.close()
 
     def _answer(self, method: str, fields: Call, token: str) -> Call:
+        if method in self.retry_after:
+            self.limited.append(method)
+            return {"ok": False, "error": "ratelimited"}
         if method in self.errors:
             return {"ok": False, "error": self.errors[method]}
         if method == "apps.connections.open":

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from osprotocol._facts import amounts_in, facts_in, humanized
+from osprotocol._facts import amounts_in, facts_in, humanized, totals_of
 
 
 @pytest.mark.parametrize(
@@ -74,3 +74,8 @@ def test_a_long_text_is_cut() -> None:
     [(_, text)] = facts_in({"text": "word " * 100})
     assert len(text) == 60
     assert text.endswith("…")
+
+
+def test_a_total_has_amounts_in_every_notation() -> None:
+    amounts = [{"amount": amount, "currency": "EUR"} for amount in ("1E+3", 1e16, "0.50", 2, True, "many")]
+    assert totals_of(amounts, ".") == [("10,000,000,000,001,002.50 EUR", 4)]

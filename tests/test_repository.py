@@ -29,10 +29,13 @@ TIME = re.compile(
 CHANCE = re.compile(r"uuid\.uuid[14678]|random(\..+)?|os\.urandom")
 SECRETS = re.compile(r"secrets(\..+)?")
 UNSAFE = re.compile(
-    r"eval|exec|(pickle|marshal|shelve|dill|cloudpickle|jsonpickle)(\..+)?"
+    r"eval|exec|(marshal|shelve|dill|cloudpickle|jsonpickle)(\..+)?"
     r"|os\.(system|popen)|yaml\.(load|unsafe_load)|subprocess\.(getoutput|getstatusoutput)"
     r"|asyncio\.create_subprocess_shell"
 )
+
+PICKLE = re.compile(r"pickle(\..+)?")
+PICKLES = ("_runtime/processes/",)  # only between a worker and the processes that it has started; nothing is stored
 
 # The pure room: given the same state and command it decides the same, so it may not reach outside.
 NOT_PURE = {
@@ -46,6 +49,7 @@ DOORS = {
     "apprise": ("server/channels/services.py",),
     "apsw": ("_sqlite/", "testing/"),
     "psycopg": ("_postgres/",),
+    "jsonschema_rs": ("_lifecycle/schema.py", "_lifecycle/schema_errors.py", "_lifecycle/schema_patterns.py"),
     "typer": ("cli/",),
     "click": ("cli/",),
     "rich": ("cli/",),
@@ -130,6 +134,7 @@ def test_only_ids_and_clock_ask_for_chance() -> None:
 
 def test_data_is_never_run_as_code() -> None:
     assert not uses_outside(UNSAFE, ())
+    assert not uses_outside(PICKLE, PICKLES)
     shells = [
         place(path, node)
         for path in sources()

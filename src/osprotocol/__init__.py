@@ -20,6 +20,7 @@ from osprotocol.workflow import Step, Workflow, step, workflow
 
 if TYPE_CHECKING:
     from osprotocol.client import Client
+    from osprotocol.documents import File, Link
     from osprotocol.execution import Execution
     from osprotocol.protocol.events import Event, LogLine, Page, Part, StepRecord
     from osprotocol.protocol.request import Approval, Delegation, Request, Response
@@ -38,7 +39,9 @@ __all__ = [
     "Event",
     "Execution",
     "ExecutionProgress",
+    "File",
     "Limit",
+    "Link",
     "LogLine",
     "OSProtocolError",
     "Page",
@@ -76,6 +79,8 @@ _MODULES = {
     "Event": "protocol.events",
     "Execution": "execution",
     "ExecutionProgress": "protocol.snapshot",
+    "File": "documents",
+    "Link": "documents",
     "LogLine": "protocol.events",
     "Page": "protocol.events",
     "Part": "protocol.events",

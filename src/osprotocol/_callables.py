@@ -62,6 +62,22 @@ def is_member(function: FunctionType) -> bool:
     return found is not None
 
 
+def why_not_importable(function: Any) -> str | None:
+    """Why no other process can import a function, and what to do; None if one may be able to."""
+    while isinstance(function, partial | MethodType):
+        function = function.func if isinstance(function, partial) else function.__func__
+    named = function if hasattr(function, "__qualname__") else type(function)
+    if named.__qualname__.endswith("<lambda>"):
+        return "this is a lambda; define it with 'def' at the top level of a module"
+    if "<locals>" in named.__qualname__:
+        advice = "define it at the top level of a module, and use functools.wraps in its decorators"
+        return f"{named.__qualname__} is defined inside a function; {advice}"
+    main = sys.modules.get("__main__")
+    if getattr(named, "__module__", None) == "__main__" and getattr(main, "__file__", "<stdin>") == "<stdin>":
+        return "this one is defined in a notebook or an interactive session; move it to a module, and import it"
+    return None
+
+
 def is_in_class(function: Callable[..., Any]) -> bool:
     """Whether a function is defined in the body of a class."""
     owners = function.__qualname__.split(".")[:-1] if type(function) is FunctionType else []

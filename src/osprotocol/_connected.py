@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextvars import ContextVar
 from typing import TYPE_CHECKING
 
@@ -14,10 +15,14 @@ _open: list[Client] = []
 """Those of the whole process, the newest last."""
 _opened_here: ContextVar[tuple[Client, ...]] = ContextVar("osprotocol_clients", default=())
 """Those that this task or thread has opened, or the code that began it; some may be closed by now."""
+before_connect: Callable[[], None] | None = None
+"""Set while a step process imports a module, which must not start the program's runs again."""
 
 
 def prepare(client: Client) -> None:
     """A client is about to connect: it is the one of the code around it, and of the runs that it executes."""
+    if before_connect is not None:
+        before_connect()
     _opened_here.set((*(known for known in _opened_here.get() if known in _open), client))
 
 

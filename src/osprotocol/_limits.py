@@ -94,12 +94,18 @@ DURATION_MS: Final = 10 * 365 * 86_400_000
 BEFORE_CANCEL_MS: Final = 5_000
 """The time that `before_cancel` has to veto."""
 SHUTDOWN_GRACE_MS: Final = 5_000
-"""The time that running steps have when a client closes; `connect(grace=...)` changes it."""
+"""The time that running steps have when a worker stops; `--grace` or `connect(grace=...)` changes it."""
+ABANDONED_THREADS: Final = 500
+"""Threads of a worker that still execute a step which timed out or was cancelled."""
 LINGER_MS: Final = 1_000
 """The time that a waiting run stays in memory."""
 LINGERING_RUNS: Final = 200
 """Waiting runs in the memory of a worker."""
 BLOCKED_LOOP_MS: Final = 1_000
 """The time that a step may block the event loop."""
+SILENT_WORKER_MS: Final = 10_000
+"""The time that the event loop of a worker may stand still while it holds runs, or after a heartbeat was due."""
+IDLE_HEARTBEAT_MS: Final = 30_000
+"""The time between two heartbeats of a worker that holds no runs."""
 REHEARSAL_MS: Final = 10_000
 """The time that `osp check` waits for code that awaits what its context did not make."""

@@ -9,6 +9,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
+from osprotocol._invisible import escape_invisible
+
 _FIRST = 3
 _GRACE_S = 0.1
 """Whoever awaits a run that fails has learned of it by then, from the error."""
@@ -107,6 +109,15 @@ class Notices:
             lambda more: f"{more:,} more runs await attention; see: {self.command} inbox",
         )
 
+    def cannot_hold(self, run_id: str, request_id: str, workflow: str, kind: str, problem: str) -> None:
+        """A request has a guard without effect, or too few people. Told once for each workflow and kind."""
+        if self.is_silent or f"{workflow} {kind}" in self._told:
+            return
+        self._told[f"{workflow} {kind}"] = None
+        _bound(self._told)
+        line = f"request {request_id} of workflow {workflow!r}: {escape_invisible(problem)}"
+        _log.warning("%s; for all such requests, see: %s doctor", line, self.command, extra={"run_id": run_id})
+
     def near_limit(self, run_id: str, workflow: str, events: int, limit: int) -> None:
         """A run has nearly as many events as it may have."""
         self._tell(
@@ -169,5 +180,5 @@ def _bound(known: dict[str, None]) -> None:
 
 
 def _short(text: str) -> str:
-    line = " ".join(text.split())
+    line = escape_invisible(" ".join(text.split()))
     return line if len(line) <= _CHARACTERS else f"{line[: _CHARACTERS - 1]}…"

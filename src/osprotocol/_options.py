@@ -34,6 +34,7 @@ class StepOptions:
         at_most_once: the intent is committed first and the step is never tried again by itself.
         codec: stores its results and errors; None for JSON of the declared type.
         title: template of what people read of each call.
+        process: it executes in a process of its own.
     """
 
     name: str
@@ -43,6 +44,7 @@ class StepOptions:
     at_most_once: bool = False
     codec: StepCodec[Any] | None = None
     title: str | None = None
+    process: bool = False
 
 
 def step_options(given: dict[str, Any]) -> dict[str, Any]:
@@ -60,8 +62,9 @@ def step_options(given: dict[str, Any]) -> dict[str, Any]:
     raises = given.get("raises", ())
     if not isinstance(raises, tuple) or not all(isinstance(one, type) and issubclass(one, Exception) for one in raises):
         raise InvalidOptionError("step.raises", "must be a tuple of exception types, such as (ValueError,)")
-    if not isinstance(given.get("at_most_once", False), bool):
-        raise InvalidOptionError("step.at_most_once", "must be True or False")
+    for flag in ("at_most_once", "process"):
+        if not isinstance(given.get(flag, False), bool):
+            raise InvalidOptionError(f"step.{flag}", "must be True or False")
     if not isinstance(given.get("codec"), StepCodec | None):
         raise InvalidOptionError("step.codec", f"must be a StepCodec, not {given['codec']!r:.60}")
     return made

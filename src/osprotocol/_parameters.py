@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Annotated, Any, NotRequired, TypeAlias, cast
 
 from pydantic import BaseModel, ConfigDict, Field, RootModel
-from pydantic_core import PydanticSerializationError, to_jsonable_python
+from pydantic_core import PydanticSerializationError, from_json, to_jsonable_python
 from typing_extensions import TypedDict
 
 from osprotocol._bytes import with_any_bytes
@@ -16,12 +16,14 @@ from osprotocol._json import digest, encode
 from osprotocol._redaction import branches
 from osprotocol._values.annex import Annexed, annex_of, notes_in, without_annex
 from osprotocol._values.codec import EXACT, Codec, Report
+from osprotocol._values.ignored import ignored_fields
 from osprotocol._values.kinds import kind_of
 from osprotocol._values.losses import warn_of_losses
 from osprotocol._values.roundtrip import Loss, is_same
 from osprotocol.errors import InvalidValueError
 
 _NAMED = "named:"
+_UNKNOWN_FIELD = "Extra inputs are not permitted"
 
 Arguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
 """Of a call: by position, and by name."""
@@ -86,6 +88,31 @@ class Parameters:
     def has_sets(self) -> bool:
         """Whether a set is declared somewhere in them."""
         return re.search(r"'type': '(frozen)?set'", repr(self._codec.prepare().schema)) is not None
+
+    @cached_property
+    def has_records(self) -> bool:
+        """Whether a type with fields, which may ignore unknown ones, is declared somewhere in them."""
+        found = re.findall(r"'type': '(?:model|dataclass|typed-dict)'", repr(self._codec.prepare().schema))
+        return len(found) > 1  # the parameters themselves are one
+
+    def ignored_fields(self, data: str | bytes, arguments: Arguments) -> dict[str, Any]:
+        """By path, the values in a stored input that the `arguments` which were loaded from it do not have."""
+        values = dict(zip(self._positional, arguments[0], strict=True)) | arguments[1]
+        return ignored_fields(self._codec, data.encode() if isinstance(data, str) else data, values)
+
+    def without_removed(self, data: str | bytes, error: InvalidValueError) -> tuple[str, dict[str, Any]] | None:
+        """A stored input without the arguments that are no parameters any more, and those by their paths.
+
+        None if that is not all that `error` says, or if a parameter has no argument: it may have been renamed.
+        """
+        stored = from_json(data)
+        unknown = {path for path, message in error.problems if message == _UNKNOWN_FIELD}
+        if not isinstance(stored, dict) or len(unknown) < len(error.problems):
+            return None
+        removed = {f"$.{name}": stored.pop(name) for name in list(stored) if f"$.{name}" in unknown}
+        if len(removed) < len(unknown) or len(stored) < len(self._names):
+            return None
+        return encode(stored) + annex_of(data), removed
 
     def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any], report: Report | None = None) -> bytes:
         """JSON of the arguments of a call, with the defaults of those that are left out.

@@ -13,9 +13,10 @@ from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Any
+from urllib.parse import unquote
 
 from pydantic_core import from_json, to_json
 
@@ -144,15 +145,24 @@ def hides(name: object, child: Any) -> bool:
     return kind == "all" or not isinstance(child, int | float)
 
 
+def resolve(reference: Any, root: Mapping[str, Any]) -> Any:
+    """The part of a schema that a ``$ref`` such as ``#/$defs/Item`` points to; None if there is none."""
+    if not isinstance(reference, str) or reference.partition("/")[0] != "#":
+        return None
+    target: Any = root
+    for part in unquote(reference).split("/")[1:]:
+        if isinstance(target, list):
+            target = {str(index): item for index, item in enumerate(target)}
+        target = target.get(part.replace("~1", "/").replace("~0", "~")) if isinstance(target, Mapping) else None
+    return target
+
+
 def _resolved(schema: Any, root: Mapping[str, Any]) -> Mapping[str, Any]:
     for _ in range(20):
         reference = schema.get("$ref") if isinstance(schema, Mapping) else None
-        if not isinstance(reference, str) or not reference.startswith("#/"):
+        if not isinstance(reference, str) or not reference.startswith("#"):
             break
-        target: Any = root
-        for part in reference[2:].split("/"):
-            target = target.get(part.replace("~1", "/").replace("~0", "~")) if isinstance(target, Mapping) else None
-        schema = target
+        schema = resolve(reference, root)
     return schema if isinstance(schema, Mapping) else {}
 
 
@@ -178,6 +188,14 @@ def property_of(schema: Mapping[str, Any], key: Any) -> Any:
     others = schema.get(OTHER_NAMES)
     name = others.get(key) if isinstance(others, Mapping) else None
     return name if isinstance(name, str) else key
+
+
+def schemas_at(schema: Mapping[str, Any], path: Sequence[object]) -> list[Mapping[str, Any]]:
+    """The `branches` that describe one part of a value, given by its keys and indexes."""
+    inner: Any = schema
+    for place in path:
+        inner = _inside(inner, place, schema)
+    return branches(inner or {}, schema)
 
 
 def _inside(schema: Any, place: object, root: Mapping[str, Any]) -> Any:

@@ -7,14 +7,22 @@ from contextvars import ContextVar
 from typing import Any, TypeVar
 
 from osprotocol import _compat, _limits
+from osprotocol._attachments import Attachment
 from osprotocol._ids import check_name
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.asking import payload_text
+from osprotocol._lifecycle.asking import approval_text
 from osprotocol._values.given import given_text
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem
+from osprotocol.documents import File
 from osprotocol.engine import Engine, Message, Update
-from osprotocol.errors import InvalidAnswerError, InvalidValueError, LimitExceededError, RequestClosedError
+from osprotocol.errors import (
+    CorruptDatabaseError,
+    InvalidAnswerError,
+    InvalidValueError,
+    LimitExceededError,
+    RequestClosedError,
+)
 from osprotocol.protocol.approval import Channel
 from osprotocol.protocol.request import Request
 
@@ -100,7 +108,7 @@ class Responder:
         value: Any = None,
     ) -> Request:
         """One person's yes or no; see `Execution.approve`."""
-        person, text = self._engine.person if by is None else by, payload_text(value, "value of approve", is_read=True)
+        person, text = self._engine.person if by is None else by, approval_text(value, "value of approve", is_read=True)
         vote = c.Vote(person, approved, request_id, check_text(reason, "reason"), seen, channel, text)
         return await self._send(vote)
 
@@ -121,6 +129,13 @@ class Responder:
         person = self._engine.person if by is None else by
         command = c.Delegate(person, to, request_id, check_text(reason, "reason"))
         return self._taken(await execute(self._engine, self._run_id, command))
+
+    async def read_file(self, request_id: str, attachment: Attachment) -> File:
+        """A file of a request; see `Request.read_file`."""
+        file = File(await self._engine.read_file(request_id, attachment.sha256), attachment.name, attachment.type)
+        if file.sha256 != attachment.sha256:
+            raise CorruptDatabaseError(f"file {attachment.name!r} of request {request_id}", "it arrived changed")
+        return file
 
     async def _send(self, command: c.Vote | c.Respond) -> Request:
         asked = being_asked.get() or Asked()

@@ -52,7 +52,8 @@ class Schedule:
     async def backfill(self, start: datetime, end: datetime, *, by: str | None = None) -> list[str]:
         """Start all runs that were due from `start` to `end`, and return their ids.
 
-        Runs that already started do not start again.
+        Runs that already started do not start again, even if they were deleted; those are not in the result. Times
+        that have not come yet are left to the schedule. Unless runs may overlap, they execute one after the other.
 
         Raises:
             LimitExceededError: there are more than BACKFILLED_RUNS runs.

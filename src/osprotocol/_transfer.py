@@ -57,7 +57,7 @@ def move(path: Path, address: Address) -> int:
         prepare_schema(server, address)
         # Whoever works on after an interrupted move, on either side, changes what would be compared here.
         mark = encode([str(path), *(file.execute(_LAST).fetchone() or (0, 0))])
-        server.begin()
+        server.begin_long()
         if server.rows("find_setting", ("moved-from",)) != [(mark,)]:
             _check_empty(server, address)
             for table, columns in _copied(tables_of(file)):
@@ -126,7 +126,7 @@ def save(address: Address, target: Path, now: int) -> None:
 
 def _everything(address: Address, tables: Tables) -> Iterator[tuple[str, list[str], Iterator[tuple[Any, ...]]]]:
     with server_errors(address.shown), contextlib.closing(Connection(address, Queries(address.schema))) as server:
-        server.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+        server.begin_long(is_snapshot=True)
         if version_of(server, address) < SCHEMA_VERSION:  # `osp check` reads a schema without upgrading it
             known = dict(server.execute(_COLUMNS, (f'"{address.schema}"',)).fetchall())
             tables = [

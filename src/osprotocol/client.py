@@ -10,6 +10,7 @@ from types import TracebackType
 from typing import Any, ParamSpec, Self, TypeVar, overload
 
 from osprotocol import _compat, _connected, _limits
+from osprotocol._bulk import oldest_first
 from osprotocol._listing import Listing
 from osprotocol._responder import Responder, message_of
 from osprotocol._run import Run
@@ -18,6 +19,7 @@ from osprotocol.context import OneArgument
 from osprotocol.engine import Engine, Filter, RequestFilter, runs_of, to_retry, whole_events
 from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError, NoClientError, OSProtocolError
 from osprotocol.execution import Execution
+from osprotocol.protocol._options import given_span
 from osprotocol.protocol.events import CANCELLING, BulkResult, Event, Page, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import COLUMNS, Failures, Histogram
 from osprotocol.protocol.request import Request
@@ -225,14 +227,14 @@ class Client:
     ) -> int:
         """Send a message to all runs that wait for it with `Context.wait_for_message`.
 
-        Returns the number of waiting runs that received it. The message is also kept for at least seven days, for
-        runs that wait for it later.
+        Returns the number of waiting runs that received it. The message is also kept for runs that wait for it later:
+        for at least seven days, and for as long as one of them can be retried.
 
         Args:
             name: name of the message, for example ``"payment"``.
             value: a JSON value, or a value that pydantic can convert to JSON.
             key: which message of that name, for example an order number.
-            id: your own id for the message. A message with the same id counts only once.
+            id: your own id for the message. A message with the same name, key and id counts only once.
             by: the sender. Default: the operating-system user.
 
         Survives a crash: the message, once this returns.
@@ -300,16 +302,17 @@ class Client:
         return await self._each(pause, filter)
 
     async def resume_many(self, *, by: str | None = None, **filter: Any) -> list[BulkResult]:
-        """Resume all runs that match a filter, and return a result for each. The filter is that of `runs`."""
+        """Resume all runs that match a filter, oldest first, and return a result for each. See `runs` for filters."""
 
         async def resume(execution: Execution[Any]) -> None:
             await execution.resume(by=by)
 
-        return await self._each(resume, filter)
+        return [await self._one(resume, run_id) for run_id in await oldest_first(aiter(self.runs(**filter)))]
 
     async def retry_many(self, *, again: bool = False, by: str | None = None, **filter: Any) -> list[BulkResult]:
-        """Retry all failed runs that match a filter, and return a result for each. The filter is that of `runs`.
+        """Retry all failed runs that match a filter, oldest first, and return a result for each.
 
+        The filter is that of `runs`.
         Runs that already continue as another run are included only with ``again=True``. Child runs are included only if
         the filter has `parent`, because the retry of their parent continues them. To retry cancelled runs, use
         ``status="cancelled"``. To see first how many runs failed, and why, use `failures`.
@@ -319,7 +322,7 @@ class Client:
             return f"retried as run {(await execution.retry(again=again, by=by)).id}"
 
         found = runs_of(self._engine, to_retry(filter_of(**filter), again))
-        return [await self._one(retry, run.id) async for run in found]
+        return [await self._one(retry, run_id) for run_id in await oldest_first(found)]
 
     async def _each(
         self, act: Callable[[Execution[Any]], Awaitable[str | None]], filter: dict[str, Any]
@@ -344,8 +347,16 @@ class Client:
         """
         await self._engine.delete(run_id)
 
-    async def prune(self, *, older_than: timedelta | datetime) -> int:
-        """Delete final runs that ended before a time, or longer ago than a duration. Returns their number."""
+    async def prune(self, *, older_than: float | timedelta | datetime) -> int:
+        """Delete final runs that ended before a time, or longer ago than a duration. Returns their number.
+
+        A number is seconds. A child run goes with its parent, or by itself once the parent is in a later chapter.
+        """
+        if not isinstance(older_than, datetime | timedelta):
+            seconds = older_than
+            older_than = given_span(seconds, "older_than", "a datetime, a timedelta or a number of seconds")
+            if seconds < 0:
+                raise InvalidOptionError("older_than", f"must be at least 0 seconds, not {seconds}")
         if isinstance(older_than, datetime) and older_than.tzinfo is None:
             raise InvalidOptionError("older_than", "a datetime needs a time zone; add tzinfo, for example datetime.UTC")
         return await self._engine.prune(older_than)

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 import os
 import re
 import shlex
-import signal
 import sys
 from collections.abc import Callable, Coroutine
 from datetime import timedelta
@@ -84,6 +82,7 @@ def connect_hooked(
     clock: Clock | None = None,
     ids: Ids | None = None,
     linger_ms: int = _limits.LINGER_MS,
+    selected: frozenset[str] | None = None,
     worker: bool = True,
     concurrency: int = 100,
     grace: float | timedelta = _limits.SHUTDOWN_GRACE_MS / 1_000,
@@ -91,10 +90,10 @@ def connect_hooked(
     log_level: int = logging.INFO,
     token: str | None = None,
 ) -> Client:
-    """As `connect`, with what only tests choose.
+    """As `connect`, with what only tests and `osp` choose.
 
-    That is the source of time, that of randomness, and how long a waiting run stays in memory; 0 unwinds it at every
-    wait.
+    That is the source of time, that of randomness, how long a waiting run stays in memory (0 unwinds it at every
+    wait), and the `selected` workflows, if the worker is to execute only those and the child runs that they start.
     """
     from osprotocol.client import Client
 
@@ -116,6 +115,7 @@ def connect_hooked(
 
     async def open_engine() -> Engine:
         from osprotocol._engine.engine import EmbeddedEngine
+        from osprotocol._engine.signals import stop_on_sigterm
 
         shown, path, machine, time = _machine_of(address, here)
         engine = EmbeddedEngine(
@@ -128,6 +128,7 @@ def connect_hooked(
             linger_ms=linger_ms,
             grace_ms=grace_ms,
         )
+        engine.worker.selected = selected
         if url is not None:
             engine.notices.command = f"osp --db {shlex.quote(shown)}"
         try:
@@ -136,7 +137,7 @@ def connect_hooked(
             await engine.close()
             raise
         if worker:
-            _stop_on_sigterm(engine)
+            stop_on_sigterm(engine)
         return engine
 
     return Client(open_engine, _has_stopped)
@@ -214,39 +215,10 @@ def check_path(address: str) -> None:
         raise InvalidOptionError("url", f"{address!r} is not a file; for a server, use http://{address}")
 
 
-_working: dict[asyncio.AbstractEventLoop, list[Engine]] = {}
-
-
-def _stop_on_sigterm(engine: Engine) -> None:
-    """Park everything before SIGTERM ends the process, unless the program handles the signal itself."""
-    loop = asyncio.get_running_loop()
-    engines = _working.setdefault(loop, [])
-    engines.append(engine)
-    if len(engines) > 1:
-        return
-    pending: list[asyncio.Task[None]] = []
-
-    async def stop() -> None:
-        for working in list(engines):
-            await working.close()
-        loop.remove_signal_handler(signal.SIGTERM)
-        os.kill(os.getpid(), signal.SIGTERM)
-
-    # Not possible outside of the main thread: there the program's own shutdown closes the client.
-    with contextlib.suppress(NotImplementedError, RuntimeError, ValueError):
-        if signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
-            loop.add_signal_handler(signal.SIGTERM, lambda: pending.append(loop.create_task(stop())))
-
-
 def _has_stopped(engine: Engine) -> None:
-    """The engine is closed; with the last one the signal is the program's own again."""
-    for loop, engines in list(_working.items()):
-        if engine in engines:
-            engines.remove(engine)
-            if not engines:
-                del _working[loop]
-                with contextlib.suppress(NotImplementedError, RuntimeError, ValueError):
-                    loop.remove_signal_handler(signal.SIGTERM)
+    from osprotocol._engine.signals import forget
+
+    forget(engine)
 
 
 @_compat.also_accepts(_compat.first_by_name)

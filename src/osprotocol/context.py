@@ -43,6 +43,11 @@ class Context(ABC):
     """The first argument of every workflow: it runs steps, waits, and asks people."""
 
     @property
+    def _starters(self) -> tuple[str, ...]:
+        """Who started the run."""
+        return ()
+
+    @property
     @abstractmethod
     def id(self) -> str:
         """The id of the run."""
@@ -51,6 +56,14 @@ class Context(ABC):
     @abstractmethod
     def attempt(self) -> int:
         """The number of the current attempt, from 1."""
+
+    @property
+    def scheduled_at(self) -> datetime | None:
+        """The time for which a schedule started the run, in UTC; None for other runs, also for child runs.
+
+        It is the same however late the run starts, and in a backfill, a retry, a fork and every chapter.
+        """
+        return None
 
     @overload
     async def step(self, fn: Callable[P, Awaitable[R]], /, *args: P.args, **kwargs: P.kwargs) -> R: ...
@@ -268,7 +281,7 @@ class Context(ABC):
 
         Args:
             message: the question.
-            payload: data for the decision. Must be JSON.
+            payload: data for the decision. Must be JSON, and can hold a `File` or a `Link` anywhere.
             edit: type of the payload, or its JSON Schema. Approvers may then change the payload, and `approval.value`
                 is what they approved. Votes count for one version: after a change, everyone votes again.
             approvers: names of the people who may vote, or of groups: ``@finance`` is the group ``finance``. Default:
@@ -348,7 +361,8 @@ class Context(ABC):
         """Wait for the first of several operations to finish. Returns its index and its result.
 
         For example: ``index, value = await ctx.first(ctx.wait_for_message("paid"), ctx.sleep(60))``. The other
-        operations end: their requests close and their child runs are cancelled. Running steps finish first.
+        operations end: their requests close and their child runs are cancelled. Running steps finish first,
+        except those with ``process=True``, which are killed.
         The first is what happened first by the stored times, however late a worker looks.
 
         Survives a crash: which operation was first.
@@ -447,6 +461,11 @@ class CurrentStep(ABC):
     """
 
     attempt: int
+
+    @property
+    def _starters(self) -> tuple[str, ...]:
+        """Who started the run."""
+        return ()
 
     @property
     @abstractmethod

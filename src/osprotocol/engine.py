@@ -27,7 +27,7 @@ from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.protocol.schedule import Overlap, ScheduleInfo
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.protocol.statistics import Statistics
-from osprotocol.workflow import Workflow, running
+from osprotocol.workflow import OwnCode, Workflow, running
 
 T = TypeVar("T")
 ScheduleAction = Literal["pause", "resume", "delete"]
@@ -76,6 +76,16 @@ def name_of_user(uid: int) -> str:
 
 acting: ContextVar[Acting | None] = ContextVar("osprotocol_acting", default=None)
 """Set by a server around what it does for somebody; None in a process of one's own."""
+callback_starters: ContextVar[tuple[str, ...]] = ContextVar("osprotocol_callback_starters", default=())
+"""The starters of the run whose callback executes here."""
+
+
+def inherited_starters() -> tuple[str, ...]:
+    """The starters of the run whose code, step or callback executes here. A run that starts here has them too."""
+    here = running.get()
+    if here is None:
+        return callback_starters.get()
+    return (here.context if isinstance(here, OwnCode) else here)._starters
 
 
 def for_nobody() -> Variables:
@@ -86,6 +96,7 @@ def for_nobody() -> Variables:
     variables = copy_context()
     variables.run(acting.set, None)
     variables.run(running.set, None)
+    variables.run(callback_starters.set, ())
     return variables
 
 
@@ -104,6 +115,8 @@ class Filter:
         children: True for runs that another run started, False for the others.
         ended_after, ended_before: bounds on when the run ended.
         failure: id of a reason; runs that failed for it.
+        oldest_first: the order of a list. Only an engine that has the database itself supports it.
+        workflows: the runs of these only; None means all, and empty means none. Supported likewise.
     """
 
     status: tuple[RunStatus, ...] = ()
@@ -118,6 +131,8 @@ class Filter:
     ended_after: datetime | None = None
     ended_before: datetime | None = None
     failure: str | None = None
+    oldest_first: bool = False
+    workflows: frozenset[str] | None = None
 
 
 def page_size(limit: int, option: str = "limit") -> int:
@@ -175,6 +190,7 @@ class RequestFilter:
         strict: without approvals of runs that the person started, as long as somebody else could answer them.
         kind: approval, input or attention.
         run_id: of that run.
+        workflows: as in `Filter`.
     """
 
     open: bool | None = True
@@ -182,6 +198,7 @@ class RequestFilter:
     kind: str | None = None
     run_id: str | None = None
     strict: bool = False
+    workflows: frozenset[str] | None = None
 
 
 async def is_for(engine: Engine, request: Request, person: str) -> bool:
@@ -373,6 +390,9 @@ class Engine(Protocol):
 
     def read_value(self, run_id: str, digest: str) -> AsyncIterator[bytes]:
         """JSON of a large value that a run has, part by part."""
+
+    async def read_file(self, request_id: str, digest: str) -> bytes:
+        """The content of a file in the payload of a request, by its SHA-256."""
 
     async def settled(self, run_id: str) -> None:
         """Wait until the callbacks of a final run that live in this process have been called."""

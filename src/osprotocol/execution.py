@@ -29,10 +29,10 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.asking import (
     approval_of,
     approval_request,
+    approval_text,
     check_config,
     check_prompt,
     input_request,
-    payload_text,
 )
 from osprotocol._lifecycle.edits import Editable
 from osprotocol._options import approval_config
@@ -577,7 +577,7 @@ class Execution(Generic[R_co]):
 
         Args:
             message: the question.
-            payload: data for the decision. Must be JSON.
+            payload: data for the decision. Must be JSON, and can hold a `File` or a `Link` anywhere.
             edit: type of the payload, or its JSON Schema. Approvers may then change the payload, and `approval.value`
                 is what they approved.
             approvers: names of the people who may vote, or of groups: ``@finance`` is the group ``finance``. Default:
@@ -598,7 +598,7 @@ class Execution(Generic[R_co]):
             InvalidTransitionError: the run has ended.
         """
         check_prompt(message, "message of wait_for_approval")
-        shown = payload_text(payload, "payload of wait_for_approval", is_read=edit is not None)
+        shown = approval_text(payload, "payload of wait_for_approval", is_read=edit is not None)
         decides = approval_config(
             config,
             "wait_for_approval",
@@ -612,7 +612,7 @@ class Execution(Generic[R_co]):
             timeout=timeout,
         )
         check_config(decides)
-        editable, asked = None if edit is None else Editable(edit, shown), message
+        editable, asked = None if edit is None else Editable(edit, shown, payload), message
         while True:
             command = approval_request(0, None, None, asked, decides, shown, on_reject, editable)
             closed = await self._decided(command)
@@ -620,7 +620,7 @@ class Execution(Generic[R_co]):
             if editable is None or not approval.approved:
                 return approval
             try:
-                value = editable.load(encode(approval.value) + closed._annex)
+                value = editable.approved(encode(approval.value) + closed._annex)
                 return approval.model_copy(update={"value": value})
             except InvalidValueError as error:
                 # Someone changed it who had only the schema: ask again, and say why.

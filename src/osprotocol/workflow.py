@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
 from copy import copy
@@ -29,7 +29,7 @@ from zlib import crc32
 
 from osprotocol import _compat
 from osprotocol._annotations import Annotations, deferred, parameters_of
-from osprotocol._callables import StepMethod, is_async, is_in_class, is_unique, origin_of
+from osprotocol._callables import StepMethod, is_async, is_in_class, is_unique, origin_of, why_not_importable
 from osprotocol._ids import check_name
 from osprotocol._options import StepOptions, run_options, step_options, workflow_settings
 from osprotocol._source import digest_of_source
@@ -89,6 +89,7 @@ class Step(Protocol[P, R_co]):
         raises: tuple[type[Exception], ...] | None = None,
         at_most_once: bool | None = None,
         codec: StepCodec[Any] | None = None,
+        process: bool | None = None,
     ) -> Step[P, R_co]:
         """Return the same step with other options. Options that you leave out do not change."""
 
@@ -101,6 +102,7 @@ class StepDefinition:
         function: what is executed.
         marked: what `@step` gave for it; None if there was no `@step`.
         title: makes the titles of its calls; None without `@step(title=...)`.
+        around: for `testing.verify`: gets what executes the step in its process, and the arguments, and calls it.
     """
 
     function: Callable[..., Any]
@@ -109,6 +111,7 @@ class StepDefinition:
     result: Codec[Any]
     marked: Callable[..., Any] | None = None
     title: Title | None = None
+    around: Callable[..., Awaitable[tuple[bytes, Any]]] | None = None
 
     @functools.cached_property
     def origin(self) -> str:
@@ -150,6 +153,7 @@ def step(
     raises: tuple[type[Exception], ...] = (),
     at_most_once: bool = False,
     codec: StepCodec[Any] | None = None,
+    process: bool = False,
 ) -> Callable[[Callable[P, R]], Step[P, R]]: ...
 def step(function: Any = None, /, **options: Any) -> Any:
     """Decorate a function as a step. Its result is stored, so a completed step never runs again in its run.
@@ -162,13 +166,15 @@ def step(function: Any = None, /, **options: Any) -> Any:
         **options: `name` (default: the function's name), `title` (what people read of a call, such as
             ``"load {path}"``), `retry` (a `Retry` or the number of retries), `timeout` of each attempt (a `Timeout`, a
             timedelta or seconds), `raises` (exception types that are raised as themselves), `at_most_once` (after a
-            crash, a person decides whether the step runs again) and `codec` (a `StepCodec` for results that pydantic
-            cannot restore).
+            crash, a person decides whether the step runs again), `codec` (a `StepCodec` for results that pydantic
+            cannot restore) and `process` (run it in another process, which uses another core and is killed at a
+            timeout or a cancel).
 
     Survives a crash: the result, the number of retries and the delay before the next retry.
 
     Raises:
         InvalidOptionError: an option is unknown or not valid.
+        WorkflowDefinitionError: with `process`, another process could not import the function.
     """
     options = step_options(options)
 
@@ -187,6 +193,9 @@ def _mark(function: Callable[..., Any], options: StepOptions) -> Any:
         raise WorkflowDefinitionError(options.name, "a step cannot be a generator; return the result instead")
     if options.at_most_once and options.retry is not None and options.retry.attempts:
         raise InvalidOptionError("step.at_most_once", f"{options.name!r} cannot also have retries")
+    if options.process and (why := why_not_importable(function)) is not None:
+        problem = f"process=True needs a function that another process can import, but {why}"
+        raise WorkflowDefinitionError(f"step {options.name!r}", problem)
     marked = cast(Any, _plain(function))
     marked.__osp_step__ = replace(define_step(function, options), marked=marked)
     marked.with_options = functools.partial(_with_options, function, options)
@@ -341,6 +350,7 @@ class Workflow(Generic[P, R]):
         self.name = check_name(name or str(getattr(function, "__name__", "workflow")), "workflow name")
         self.version = version
         self.code = version or ""
+        self._key_code = ""
         refuse_connection(options)
         self.options = options or no_options()
         self.run_options = no_options()
@@ -382,6 +392,15 @@ class Workflow(Generic[P, R]):
         """Stores and restores the result."""
         what = f"result of workflow {self.name!r}"
         return _codec(self._annotations.resolve("return", what), what)
+
+    @functools.cached_property
+    def _input_code(self) -> str:
+        """As `code`, and changes with the types of the parameters too: a version or a digest may not cover them."""
+        try:
+            schema = repr(self.parameters.schema)
+        except Exception:  # noqa: BLE001 - whoever starts or executes a run gets that error
+            return self.code
+        return f"{self.code}/{crc32(schema.encode('utf-8', 'surrogatepass')):08x}"
 
     @property
     def info(self) -> WorkflowInfo:
@@ -426,6 +445,7 @@ class Workflow(Generic[P, R]):
         head_start: timedelta | float | None = None,
         budget: Budget | None = None,
         connection: Connection | None = None,
+        by: str | Sequence[str] | None = None,
         on_status_change: Callable[[RunStatus], Any] | None = None,
         on_complete: Callable[[R], Any] | None = None,
         on_failed: Callable[[Any], Any] | None = None,
@@ -445,6 +465,8 @@ class Workflow(Generic[P, R]):
             budget: what the run may spend before it asks a person.
             connection: a psycopg or SQLAlchemy connection to the PostgreSQL database of the runs. The run starts in its
                 current transaction, and exists when you commit it.
+            by: who starts the run, such as the user of your application; or several names. ``four_eyes`` excludes
+                them. Default: the operating-system user. On a server, they count in addition to the token's person.
             on_status_change: called with each new status.
             on_complete: called with the result when the run has completed.
             on_failed: called with the error when the run has failed.
@@ -457,7 +479,7 @@ class Workflow(Generic[P, R]):
         """
         given: dict[str, Any] = {"key": key, "timeout": timeout, "retry": retry, "cancel": cancel, "labels": labels}
         given |= {"start_at": start_at, "limit": limit, "head_start": head_start, "budget": budget}
-        given |= {"connection": connection, "on_status_change": on_status_change}
+        given |= {"connection": connection, "by": by, "on_status_change": on_status_change}
         given |= {"on_complete": on_complete, "on_failed": on_failed}
         self.parameters  # noqa: B018 - the copy shares them
         changed = copy(self)
@@ -549,8 +571,18 @@ def register(defined: Workflow[P, R]) -> Workflow[P, R]:
         raise DuplicateWorkflowError(defined.name, _origin(known), _origin(defined))
     # Now, not when somebody asks: by then the file may be that of the next deployment.
     defined.code = defined.version or digest_of_source(defined.function, Workflow)
+    defined._key_code = _key_code_of(defined)
     _workflows[defined.name] = defined
     return defined
+
+
+def _key_code_of(defined: Workflow[..., Any]) -> str:
+    """A digest of the source files that the key function of a workflow's limit may depend on; "" without one."""
+    limit = defined.options.limit
+    if limit is None or limit.key_of is None:
+        return ""
+    functions = (defined.function, limit.key_of) if inspect.isfunction(limit.key_of) else (defined.function,)
+    return "".join(digest_of_source(function, Workflow) for function in functions)
 
 
 def _origin(defined: Workflow[..., Any]) -> str:

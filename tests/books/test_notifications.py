@@ -400,3 +400,20 @@ async def test_whom_requests_name_in_vain_is_known() -> None:
         await it.add("di", "finance")
         await it.ask("Ann", "@finance", "dora", escalate=60, escalate_to=["@leads"])
         assert await it.books.unknown_approvers() == ["dora", "@leads"]
+
+
+async def test_a_user_is_told_of_what_names_their_account() -> None:
+    """An address for notifications names nobody."""
+    async with office() as it:
+        await it.books.change_user("ann", account="a.lee@corp.example", by="tests")
+        await it.ask("a.lee@corp.example", "bo@example.org")
+        assert await it.look() == ["ann mail"]
+
+
+async def test_the_person_to_whom_a_request_is_reassigned_is_told() -> None:
+    async with office() as it:
+        await it.books.change_user("ann", disabled=True, by="tests")
+        await it.ask("ann")
+        assert await it.look() == []
+        await it.books.reassign("ann", "bo", by="admin")
+        assert await it.look() == ["bo mail"]

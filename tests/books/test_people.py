@@ -296,6 +296,8 @@ async def test_the_wire_forms_tell_the_same(tmp_path: Path) -> None:
             "disabled": False,
             "hasPassword": True,
             "account": None,
+            "workflows": None,
+            "stranded": None,
         }
         assert token.to_wire() == {
             "id": token.id,

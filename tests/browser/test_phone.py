@@ -1,5 +1,6 @@
 """Notifications on a phone: turned on with a button, shown while no page is open."""
 
+import asyncio
 import json
 import re
 
@@ -18,6 +19,16 @@ PushManager.prototype.subscribe = async (options) => {{
   return {{ endpoint: "https://push.example/1", getKey: (name) => keys[name].buffer }};
 }};
 """
+
+# `self.shown` resolves when the browser has accepted a notification. Polling `getNotifications` would race with that.
+WATCH_NOTIFICATIONS = """() => {
+  const show = self.registration.showNotification.bind(self.registration);
+  self.shown = new Promise((resolve) => {
+    self.registration.showNotification = (title, options) =>
+      show(title, options).then(() => resolve([title, options.data]));
+  });
+}"""
+PATIENCE = 60
 
 
 async def turned_on(desk: Desk) -> Page:
@@ -43,22 +54,20 @@ async def test_a_notification_is_shown_by_the_worker(desk: Desk) -> None:
     """With its text and where it leads, whatever page is open."""
     page = await turned_on(desk)
     session = await page.context.new_cdp_session(page)
-    registered: list[str] = []
+    activated: asyncio.Queue[str] = asyncio.Queue()
     session.on(
-        "ServiceWorker.workerRegistrationUpdated",
-        lambda told: registered.extend(one["registrationId"] for one in told["registrations"]),
+        "ServiceWorker.workerVersionUpdated",
+        lambda told: [
+            activated.put_nowait(one["registrationId"]) for one in told["versions"] if one["status"] == "activated"
+        ],
     )
     await session.send("ServiceWorker.enable")
-    await page.wait_for_function("navigator.serviceWorker.ready.then(({ active }) => active.state === 'activated')")
+    registration = await asyncio.wait_for(activated.get(), PATIENCE)
+    [worker] = page.context.service_workers or [await page.context.wait_for_event("serviceworker")]
+    await worker.evaluate(WATCH_NOTIFICATIONS)
     message = {"text": "Pay 500?", "link": "/requests/1"}
     await session.send(
         "ServiceWorker.deliverPushMessage",
-        {"origin": desk.server.url, "registrationId": registered[-1], "data": json.dumps(message)},
+        {"origin": desk.server.url, "registrationId": registration, "data": json.dumps(message)},
     )
-    shown = """async () => {
-        const worker = await navigator.serviceWorker.ready;
-        const [one] = await worker.getNotifications();
-        return one && [one.title, one.data];
-    }"""
-    handle = await page.wait_for_function(shown)
-    assert await handle.json_value() == ["Pay 500?", "/requests/1"]
+    assert await asyncio.wait_for(worker.evaluate("self.shown"), PATIENCE) == ["Pay 500?", "/requests/1"]

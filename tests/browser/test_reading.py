@@ -1,10 +1,12 @@
 """People read before they decide: nothing folded is approved unseen, nothing moves while they read."""
 
 import re
+import zlib
 
 from playwright.async_api import Page, expect
 
-from tests.browser.desk import Desk
+from osprotocol import Context, File, Link, workflow
+from tests.browser.desk import Desk, until_open
 from tests.browser.test_answering import asked, decide, open_sheet, press, request_path
 
 LONG = {"text": "word " * 400, "rows": [{"name": f"row {number}", "amount": number} for number in range(40)]}
@@ -110,3 +112,33 @@ async def test_an_answer_typed_meanwhile_survives_the_news(desk: Desk) -> None:
     await expect(sheet.get_by_label(re.compile("^Reason"))).to_have_value("looks good")
     await press(page, "Approve")
     assert (await execution.result).startswith("approved by")
+
+
+def picture(width: int, height: int) -> bytes:
+    """A striped PNG."""
+
+    def chunk(kind: bytes, data: bytes) -> bytes:
+        return len(data).to_bytes(4) + kind + data + zlib.crc32(kind + data).to_bytes(4)
+
+    rows = b"".join(b"\0" + bytes([255 if row // 40 % 2 else 200]) * width for row in range(height))
+    header = width.to_bytes(4) + height.to_bytes(4) + bytes([8, 0, 0, 0, 0])
+    return b"\x89PNG\r\n\x1a\n" + chunk(b"IHDR", header) + chunk(b"IDAT", zlib.compress(rows)) + chunk(b"IEND", b"")
+
+
+@workflow(name="browser-documents")
+async def documents(ctx: Context) -> None:
+    scan, terms = File(picture(1_200, 800), "scan.png"), File(b"<script>alert(1)</script>", "Bedingungen März.html")
+    order = Link("https://erp.example.com/orders/17", "Order 17")
+    await ctx.wait_for_approval("Pay?", payload={"amount": 500, "order": order, "terms": terms, "scan": scan})
+
+
+async def test_a_picture_fits_a_phone_and_a_web_page_is_downloaded(desk: Desk) -> None:
+    execution = await desk.client.start(documents)
+    await until_open(execution)
+    page = await desk.sign_in("ada", viewport={"width": 390, "height": 800}, color_scheme="dark")
+    await page.goto(request_path(execution))
+    await expect(page.locator(".document img")).to_have_js_property("naturalWidth", 1_200)
+    assert await page.evaluate("document.documentElement.scrollWidth") <= 390
+    async with page.expect_download() as downloading:
+        await page.get_by_role("link", name="Bedingungen").click()
+    assert (await downloading.value).suggested_filename == "Bedingungen März.html"

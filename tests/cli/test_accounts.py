@@ -183,3 +183,16 @@ def test_a_team_is_asked_and_a_deputy_answers(osp: Osp) -> None:
     assert osp("away", "--by", "cy", "--deputy", "bob", "--until", "14d").code == 4
     assert "your name on this machine, is not a user; add --by NAME" in osp("away", "--back").err
     assert "in the future" in osp("away", "--by", "ann", "--deputy", "bob", "--until", "2020-01-07").err
+
+
+def test_a_user_is_limited_to_workflows_and_the_limit_is_lifted(osp: Osp) -> None:
+    """Other changes leave the limit as it is."""
+    assert (
+        osp("user", "add", "ann", "--workflow", "pay", "--workflow", "hire").out
+        == "ann is viewer, limited to hire, pay\n"
+    )
+    assert osp("user", "change", "ann", "--role", "approver", "--json").json["workflows"] == ["hire", "pay"]
+    assert osp("user", "change", "ann", "--workflow", "pay", "--json").json["workflows"] == ["pay"]
+    assert osp("user", "list").out.endswith("\tpay\n")
+    assert "contradict" in osp("user", "change", "ann", "--workflow", "pay", "--all-workflows").err
+    assert osp("user", "change", "ann", "--all-workflows", "--json").json["workflows"] is None

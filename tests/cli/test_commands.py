@@ -237,6 +237,14 @@ def test_a_stale_vote_is_refused(osp: Osp, waiting: str) -> None:
     assert osp("approve", waiting, "--seen", f"{request['revision']}:{request['digest']}").code == 0
 
 
+@pytest.mark.parametrize("command", ["inbox", "show"])
+def test_the_terminal_names_a_change(osp: Osp, command: str) -> None:
+    run_id = osp("run", "flow.py:refund", "--no-wait", "--quiet", "--json").json["id"]
+    changed = osp("approve", run_id, "--value", "count=4", "--by", "ann", "--json").json
+    said = osp("inbox") if command == "inbox" else osp("show", changed["id"])
+    assert f"Count: {changed['original']['count']} → 4" in said.out
+
+
 def test_an_approval_with_changes(osp: Osp) -> None:
     """Fields by name, or the whole value; whoever votes next has to say which version they read."""
     run_id = osp("run", "flow.py:refund", "--no-wait", "--quiet", "--json").json["id"]
@@ -334,7 +342,7 @@ def test_all_that_failed_is_retried(osp: Osp) -> None:
     failed = [osp("run", "flow.py:echo", "boom", "--json").json["id"] for _ in range(2)]
     osp("run", "flow.py:echo", "fine")
     told = osp("retry", "--workflow", "echo").out.splitlines()
-    assert [line.split(" retried as run ")[0] for line in told] == failed[::-1]
+    assert [line.split(" retried as run ")[0] for line in told] == failed
     assert osp("retry", "--workflow", "echo").err == "no matching runs\n"
     assert {one["runId"] for one in osp("retry", "--workflow", "echo", "--again", "--json").lines} == set(failed)
     assert osp("retry", *failed).code == 5

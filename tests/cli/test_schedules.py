@@ -1,5 +1,8 @@
 """Schedules from the terminal."""
 
+import contextlib
+
+import apsw
 import pytest
 
 from osprotocol.workflow import known_workflows
@@ -98,3 +101,15 @@ def test_what_makes_no_sense_is_refused(osp: Osp, words: tuple[str, ...], code: 
     assert (said.code, len(said.err.splitlines())) == (code, 1)
     assert told in said.err
     assert [one["name"] for one in osp("schedule", "list", "--json").lines] == ["morning"]
+
+
+def test_doctor_fails_for_an_overdue_schedule(osp: Osp) -> None:
+    add(osp)
+    assert osp("doctor").code == 0
+    with contextlib.closing(apsw.Connection(".osp/runs.db")) as connection:
+        connection.execute("UPDATE schedules SET next_at = 1, zone = 'Mars/Olympus'")
+    said = osp("doctor")
+    assert said.code != 0
+    assert "morning is overdue: no running worker has workflow echo" in said.out
+    assert osp("schedule", "list").out.split("\t")[4] == "overdue"
+    assert "is overdue" in osp("schedule", "show", "morning").out

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from osprotocol.cli.exits import CommandError, ExitCode
-from osprotocol.cli.target import load_workflow, load_workflows
+from osprotocol.cli.target import load_selection, load_workflow, load_workflows
 
 ONE = "from osprotocol import Context, workflow\n@workflow\nasync def only_one(ctx: Context) -> None: ...\n"
 
@@ -85,3 +85,16 @@ def test_a_file_named_like_a_module_is_that_file(folder: Path) -> None:
     (folder / "json.py").write_text(ONE, encoding="utf-8")
     assert load_workflow("json.py").name == "only_one"
     assert sys.modules["json"] is json
+
+
+@pytest.mark.parametrize(
+    ("targets", "selected"),
+    [
+        (["flow.py", "one.py"], None),
+        (["flow.py:publish", "flow.py:greet"], {"publish", "greet"}),
+        (["flow.py:publish", "one.py"], {"publish", "only_one"}),
+    ],
+)
+def test_a_name_selects_one_workflow_and_a_file_all_of_its_own(folder: Path, targets, selected) -> None:
+    (folder / "one.py").write_text(ONE, encoding="utf-8")
+    assert load_selection(targets) == selected

@@ -181,8 +181,7 @@ class Life:
         writer = engine.writer
         writer._stopping = True
         await writer._thread.close()
-        if engine.worker._executor is not None:
-            engine.worker._executor.shutdown(wait=False, cancel_futures=True)
+        engine.worker.threads.shutdown(wait=False)
         engine._closed = True
         engine.store.close()
         for waiting in engine._everything:

@@ -105,5 +105,6 @@ async def test_what_no_longer_loads_stops_the_run_and_does_not_end_it(
     _define()
     async with connect(tmp_path / "runs.db", durability="off") as client:
         execution = await client.get(run_id)
-        await execution.respond("retry", by="ann")
+        if key != "input":  # other types of parameters are other code, which tries by itself
+            await execution.respond("retry", by="ann")
         assert await execution.result == "5 5 5 hello"

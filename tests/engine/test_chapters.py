@@ -75,7 +75,7 @@ async def check_the_past(client: testing.VirtualClient, monkeypatch: pytest.Monk
     """A run of many chapters keeps its first event and the newest; and no message comes twice."""
     monkeypatch.setattr(_limits, "EARLIER_EVENTS_PER_RUN", 100)
     monkeypatch.setattr(chapters, "_AT_ONCE", 20)
-    monkeypatch.setattr(chapters, "_KNOWN_US", -1)
+    monkeypatch.setattr(chapters, "KEPT_US", -1)
     execution = await client.create_run(chat, 0).start()
     for number in range(60):
         await execution.send("word", f"{number}")

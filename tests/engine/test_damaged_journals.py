@@ -248,7 +248,7 @@ async def test_damage_where_due_runs_are_looked_up_is_no_runs_own(
     async with connect(tmp_path / "runs.db", durability="off") as client:
         await _begin(client)
         timers = _engine(client).timers
-        timers._sweeping_keys = [1]  # what the last look has found
+        timers._items = [1]  # what the last look has found
 
         def refuse(*_: object) -> list[int]:
             raise CorruptDatabaseError("runs", "an index is damaged")
@@ -258,4 +258,4 @@ async def test_damage_where_due_runs_are_looked_up_is_no_runs_own(
             timers.sweep()
             while timers._sweeping:  # noqa: ASYNC110 - no event tells it
                 await asyncio.sleep(0.001)
-        assert timers._damaged == set()
+        assert timers._retry_at_by_item == {}

@@ -99,7 +99,7 @@ async def test_a_step_that_still_waited_for_a_thread_when_it_was_given_up_never_
         await client.clock.settle()
         finish.set()
         worker = cast("EmbeddedEngine", client._engine).worker
-        await asyncio.to_thread(worker.executor.submit(lambda: None).result)
+        await asyncio.to_thread(worker.threads.shutdown)
     assert begun == ["first"]
 
 

@@ -61,3 +61,35 @@ async def test_a_server_that_closes_ends_connections_that_have_just_come() -> No
             wrong = {type(one) for one in outcomes if isinstance(one, BaseException)}
             assert wrong <= {EngineClosedError, UnreachableError}
     assert _sockets() == before
+
+
+@pytest.mark.slow
+async def test_a_client_that_closes_right_after_its_server_leaves_no_connection_open() -> None:
+    """The end of the live stream makes the pool close its idle connections, and closing does not interrupt that."""
+    before = _sockets()
+    async with connect_virtual() as backend:
+        for turns in range(_TURNS):
+            async with Served(backend) as served:
+                client = await connect(served.url, token=(await served.token_of("ann")).secret).open()
+                stream = client._engine.stream
+                opened = asyncio.Event()
+                stream._is_wanted, stream._on_open = lambda: True, opened.set
+                stream.ensure()
+                await opened.wait()
+                await asyncio.gather(*(client.runs() for _ in range(_TURNS)))
+            for _ in range(turns):
+                await asyncio.sleep(0)
+            await client.close()
+    assert _sockets() == before
+
+
+@pytest.mark.slow
+async def test_a_stream_that_nobody_listens_to_ends(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The client stays usable."""
+    monkeypatch.setattr("osprotocol._http.stream._LINGER_S", 0)
+    async with site() as it, connect(it.served.url, token=await it.token()) as client:
+        stream, opened = client._engine.stream, asyncio.Event()
+        stream._is_wanted, stream._on_open = lambda: not opened.is_set(), opened.set
+        stream.ensure()
+        await stream._task
+        assert (opened.is_set(), stream.is_open, list(await client.runs())) == (True, False, [])

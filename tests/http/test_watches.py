@@ -5,10 +5,13 @@ from __future__ import annotations
 import asyncio
 from typing import Any, cast
 
+import pytest
+
 from osprotocol import RunStatus
 from osprotocol._http.calls import Calls
 from osprotocol._http.watches import Watches
 from osprotocol.engine import Update
+from osprotocol.errors import UnreachableError
 
 
 class _Server:
@@ -36,3 +39,21 @@ async def test_a_run_that_ended_while_its_start_was_answered_is_not_waited_for()
     watches.ask_all()
     watches.add("2h8k1r", 1, caller.hear, mark)
     assert await caller.status is RunStatus.COMPLETED
+
+
+async def test_a_run_that_nobody_watches_any_more_is_not_asked_for_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The request under way ends by itself, and its failure starts no other."""
+    monkeypatch.setattr("osprotocol._http.watches._ASK_AGAIN_S", 0)
+    asked = []
+
+    class Gone:
+        async def get(self, path):
+            asked.append(path)
+            stop_watching()
+            raise UnreachableError("http://localhost", "connection refused")
+
+    watches, caller = Watches(cast("Calls", Gone()), lambda: None), _Caller()
+    stop_watching = watches.add("2h8k1r", 1, caller.hear, watches.mark())
+    watches.ask("2h8k1r")
+    await asyncio.gather(*watches._tasks)
+    assert len(asked) == 1

@@ -5,8 +5,10 @@ Written from the documentation, without a look at what the product does; nothing
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
+
+_AFTER_ALL_ABSENCES = 2**63
 
 
 @dataclass
@@ -109,7 +111,7 @@ class Question:
         def is_asked(one: str) -> bool:
             return not asked or one in asked or any(f"@{group}" in asked for group in self.people[one].groups)
 
-        if person in gone or any(answer.by == person for answer in answers):
+        if person in gone or not self.people[person].is_active or any(answer.by == person for answer in answers):
             return set()
         if is_strict and self.kind == "approval" and person in self.starters - asked:
             others = [one for name, one in self.people.items() if name != person]
@@ -125,7 +127,15 @@ class Question:
         """In whose place an answer would count; empty if it is refused."""
         if not self.is_open_at(now) or press.is_repeated or not self.is_meant(press):
             return set()
-        return self.seats(press.by, now, is_strict=press.is_strict, is_new=self.is_change(press))
+        owners = self.seats(press.by, now, is_strict=press.is_strict, is_new=self.is_change(press))
+        if not (self.four_eyes and self.is_change(press)):
+            return owners
+        return {owner for owner in owners if self._has_second_person(Answer(press.by, owner, True))}
+
+    def _has_second_person(self, change: Answer) -> bool:
+        """Whether another person could approve a change, now or later."""
+        changed = replace(self, answers=[change], later_at=0)
+        return any(changed.seats(name, _AFTER_ALL_ABSENCES, is_strict=False) for name in self.people)
 
     def is_said_again(self, press: Press, now: int) -> bool:
         """Whether somebody says what they said before, which changes nothing and is no error."""
@@ -159,11 +169,12 @@ class Question:
         self.answers.append(answer)
         yes = sum(one.approved for one in self.answers)
         no = len(self.answers) - yes
+        required = max(self.required, 2 if self.four_eyes and self.value else 1)
         if self.kind == "input":
             self.outcome = "answered"
-        elif yes >= self.required:
+        elif yes >= required:
             self.outcome = "approved"
-        elif no >= self.threshold or (self.places is not None and self.places - no < self.required):
+        elif no >= self.threshold or (self.places is not None and self.places - no < required):
             self.outcome = "rejected"
 
     def ask_again(self) -> None:

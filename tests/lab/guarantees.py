@@ -65,7 +65,10 @@ HELD = {
     ),
     "G3": Held(
         ("named_points", "simulation"),
-        ("engine/test_late_results.py::test_an_interrupted_step_may_be_answered_with_an_action",),
+        (
+            "engine/test_late_results.py::test_an_interrupted_step_may_be_answered_with_an_action",
+            "processes/test_deploys.py::",
+        ),
     ),
     "G4": Held(
         ("simulation", "forked_kills"),
@@ -79,6 +82,7 @@ HELD = {
         (
             "engine/test_code_changed.py::test_a_mismatch_is_named_and_nothing_happens",
             "engine/test_changed_types.py::test_what_no_longer_loads_stops_the_run_and_does_not_end_it",
+            "engine/test_unknown_input.py::",
             "processes/test_redeployments.py::",
         ),
     ),
@@ -156,6 +160,7 @@ HELD = {
             "conformance/scenarios/schedules.py::a_clock_that_is_set_back_starts_no_tick_twice",
             "conformance/scenarios/limits.py::a_run_waits_until_it_has_a_place",
             "conformance/scenarios/messages.py::a_message_and_its_wait_at_the_same_instant_meet",
+            "model/test_model.py::test_a_file_does_what_the_model_allows",
         ),
     ),
     "G22": Held(

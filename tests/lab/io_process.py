@@ -88,13 +88,15 @@ class JumpingLoop(asyncio.SelectorEventLoop):
 
 
 class ErrorLog(logging.Handler):
-    """What our code logs as an error."""
+    """What our code logs as an error, except that the disk has failed: a background loop has to say that."""
 
     def __init__(self) -> None:
         super().__init__(logging.ERROR)
         self.lines: list[str] = []
 
     def emit(self, record: logging.LogRecord) -> None:
+        if getattr(record, "is_outage", False):
+            return
         text = record.getMessage()
         if record.exc_info:
             text += "\n" + logging.Formatter().formatException(record.exc_info)

@@ -20,6 +20,7 @@ from osprotocol._engine.due_timers import DueTimers
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.logs import RunLogs
 from osprotocol._engine.membership import Membership
+from osprotocol._engine.shutdown import Shutdown
 from osprotocol._engine.worker import Worker
 from osprotocol._engine.writer import Writer
 from osprotocol._runtime import children, steps
@@ -93,7 +94,7 @@ CALLS = (
     Call("a backup gets its name", Path, "rename", lambda path, target: path.suffix == ".part"),
     # Closing
     Call("the engine closes", EmbeddedEngine, "close"),
-    Call("the worker stops", Worker, "stop"),
+    Call("the worker stops", Shutdown, "finish"),
     Call("the callbacks end", Callbacks, "close"),
     Call("a worker leaves", Membership, "leave"),
     Call("a worker's lock is given up", FileLocks, "dismiss"),

@@ -14,12 +14,13 @@ from tests.lab.guarantees import HARNESSES, REPORT
 
 
 def publish(report: Path, published: Path = REPORT) -> None:
-    """Copy the report of a run into the published file, unchanged except that paths become relative to the checkout.
+    """Copy the report of a run into the published file, with paths relative to the checkout or to Python's folder.
 
     Raises:
         ValueError: the run was scaled down, or its code was not a commit.
     """
-    run = json.loads(report.read_text(encoding="utf-8").replace(f"{REPORT.parents[1]}/", ""))
+    text = report.read_text(encoding="utf-8").replace(f"{REPORT.parents[1]}/", "")
+    run = json.loads(text.replace(f'"{sys.base_prefix}/', '"'))  # in tracebacks
     commit, scale = run["facts"]["commit"], run["facts"]["scale"]
     if not commit or commit.endswith("-dirty"):
         raise ValueError("the run measured uncommitted code; commit it and run the lab again")

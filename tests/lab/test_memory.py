@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from itertools import pairwise
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import httpx2
 import pytest
@@ -188,7 +189,8 @@ async def test_reading_a_long_history_holds_up_nobody() -> None:
             hub = served.app.state.serving.hub
             ann = Principal("ann", frozenset(Role), "test")
 
-            stream = EventStream(hub, client._engine, await hub.subscribe(ann, None), asyncio.Event().wait, 1)
+            subscription, is_unchanged = await hub.subscribe(ann, None), AsyncMock(return_value=True)
+            stream = EventStream(hub, client._engine, subscription, asyncio.Event().wait, is_unchanged, 1)
             ticking = asyncio.create_task(others())
             with pytest.raises(ConnectionResetError):
                 await stream({"type": "http"}, receive, send)

@@ -8,6 +8,7 @@ from typing import Any
 from osprotocol._json import encode
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.decide import decide
+from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import Decision, RequestState, RunState
 
 T0 = 1_700_000_000_000_000
@@ -221,6 +222,8 @@ PEOPLE: dict[str, Callable[[Story], c.Command]] = {
     "reject": lambda story: c.Vote("ann", False),
     "respond": lambda story: c.Respond("ann", "1" if any(one.schema for one in story.requests.values()) else '"retry"'),
     "delegate": lambda story: c.Delegate("ann", "cy"),
+    "reassign": lambda story: c.Reassign("admin", "ann", "cy", story.request.id if story.requests else "-"),
+    "join": lambda story: c.AddStarters(("dan",)),
     "message": lambda story: c.Deliver(story.request.id if story.requests else "-", "shop", "1", 1),
     "gate": lambda story: story.asking(position=None),
 }
@@ -229,6 +232,7 @@ ENGINE: dict[str, Callable[[Story], c.Command]] = {
     "claim": lambda story: c.Claim(WORKER),
     "place": lambda story: c.TakePlace(),
     "wait for a place": lambda story: c.WaitInLine(story.now + SECOND),
+    "change the limit": lambda story: c.ChangeLimit('["other",null]', "source", Quota(runs=2)),
     "record": lambda story: c.Record(story.state.epoch, (c.Entry("step.completed", "1", "load", value="1"),)),
     "progress": lambda story: c.SetProgress(story.state.epoch, 1, 2, None),
     "park": lambda story: c.Yield(story.state.epoch, story.state.event, release=True, runnable=True),

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from osprotocol import _limits
+from osprotocol._changes import conversions_between
 from osprotocol._json import decode, encode
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
@@ -147,3 +148,11 @@ def test_what_the_worker_refuses_is_asked_as_before() -> None:
     assert (request.status, request.revision, request.answer, request.message) == ("open", 3, None, "$: must be odd")
     assert request.digest == shown_digest("Go on?", "5")
     assert voters(story) == []
+
+
+def test_another_notation_is_no_conversion() -> None:
+    """Neither the order of a set, nor an alias, nor how a number or a time is written."""
+    schema = {"properties": {"tags": {"uniqueItems": True}, "dueAt": {}}, "x-otherNames": {"due_at": "dueAt"}}
+    approved = {"tags": ["a", "b"], "due_at": "2030-01-01T09:00", "count": "5"}
+    read = {"tags": ["b", "a"], "dueAt": "2030-01-01T09:00:00", "count": 5.0, "note": None}
+    assert conversions_between(approved, read, schema) == []

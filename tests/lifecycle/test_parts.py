@@ -14,7 +14,7 @@ from osprotocol import _limits
 from osprotocol._json import encode
 from osprotocol._lifecycle.policy import backoff_us, parse_policy, policy_text, step_backoff_us
 from osprotocol._lifecycle.positions import behind, furthest, is_past, parts, repeated
-from osprotocol._lifecycle.schema import problems_in, problems_of
+from osprotocol._lifecycle.schema import Strictness, problems_in, problems_of
 from osprotocol.protocol.budget import Budget
 from osprotocol.protocol.cancel import Cancel
 from osprotocol.protocol.limit import Limit
@@ -223,7 +223,7 @@ def test_what_the_check_does_not_know_it_lets_pass(schema: Any) -> None:
 def test_a_schema_that_refers_to_itself_ends() -> None:
     """Depth is bounded, so neither a cyclic schema nor a deep value can hang a process."""
     schema = {"$ref": "#/$defs/a", "$defs": {"a": {"anyOf": [{"$ref": "#/$defs/a"}, {"type": "integer"}]}}}
-    assert problems_in(1, schema) == ()
+    assert problems_in(1, schema, Strictness.TYPE) == ()
 
 
 _json = st.recursive(

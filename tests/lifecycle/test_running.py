@@ -344,6 +344,14 @@ def test_a_death_that_was_not_executing_does_not_count() -> None:
     assert story.state.deaths == 0
 
 
+def test_the_end_of_a_worker_that_was_stopping_is_no_death() -> None:
+    """However many deploys interrupt a long step, its run is not set aside."""
+    story = Story()
+    for _ in range(5):
+        story.claim().do(c.WorkerDied(WORKER, story.now, 1, was_stopping=True))
+    assert (story.state.deaths, story.state.requests, story.state.ready_at is None) == (0, (), False)
+
+
 def test_another_workers_death_changes_nothing() -> None:
     """The run has another owner by now."""
     story = Story().claim()

@@ -73,5 +73,5 @@ class Process(Life):
                 attempt.fence()
             await asyncio.sleep(0)  # a branch that is cancelled before it has begun would warn of its coroutine
         await super().die()
-        if self.engine is not None and self.engine.worker._executor is not None:
-            self.engine.worker._executor.shutdown()
+        if self.engine is not None:
+            self.engine.worker.threads.shutdown()

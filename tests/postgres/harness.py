@@ -133,5 +133,6 @@ class ApartHarness(PostgresHarness):
         if settings.get("worker") is False:
             return super()._client(**settings)
         client = self._made(ApartClient, **settings, worker=False)
-        client.worker = self._made(SharedClient, beside=client, log_level=settings.get("log_level", logging.INFO))
+        for_worker = {name: settings[name] for name in ("log_level", "concurrency") if name in settings}
+        client.worker = self._made(SharedClient, beside=client, **{"log_level": logging.INFO, **for_worker})
         return client

@@ -17,7 +17,7 @@ PGBOUNCER = shutil.which("pgbouncer", path=f"{os.environ.get('PATH', '')}:/usr/s
 
 _SETTINGS = """\
 [databases]
-postgres = host=127.0.0.1 port={server} user=osp
+postgres = host=127.0.0.1 port={server} user={role}
 [pgbouncer]
 listen_addr = 127.0.0.1
 listen_port = {port}
@@ -34,9 +34,11 @@ class Pooler:
 
     Args:
         server: port of the server on this machine.
+        role: as which it connects to the server.
     """
 
-    def __init__(self, server: int) -> None:
+    def __init__(self, server: int, role: str = "osp") -> None:
+        self._role = role
         self.port = free_port()
         self._folder = Path(tempfile.mkdtemp(prefix="osp-pooler-"))
         self._folder.chmod(0o755)
@@ -46,7 +48,7 @@ class Pooler:
 
     def _write(self, server: int) -> None:
         new = self._settings.with_suffix(".new")  # it may be read at any moment
-        new.write_text(_SETTINGS.format(server=server, port=self.port), encoding="utf-8")
+        new.write_text(_SETTINGS.format(server=server, port=self.port, role=self._role), encoding="utf-8")
         new.replace(self._settings)
 
     @property

@@ -143,3 +143,56 @@ async def test_it_is_refused_where_it_cannot_be_true(url: str, tmp_path: Path) -
             await client.start(enlisted.with_options(connection=nothing), 1)
         with refused():
             await client.start_many(enlisted.with_options(connection=nothing), [1])
+
+
+@workflow(name="enlisted-waiting")
+async def waiting(ctx: Context) -> None:
+    await ctx.wait_for_message("go")
+
+
+async def test_starts_join_within_a_transaction_and_after_it(url: str) -> None:
+    """A start sees the runs of its own transaction, and those that are committed."""
+    joining, ids = waiting.with_options(limit=Limit(1, when_full="join")), set()
+    async with connect(url) as client:
+        for _ in range(2):
+            async with psycopg_sync(url) as (connection, _):
+                ids |= {(await client.start(joining.with_options(connection=connection))).id for _ in range(3)}
+        ids.add((await client.start(joining)).id)
+        assert {run.id for run in await client.runs()} == ids
+    assert len(ids) == 1
+
+
+async def test_a_start_cancels_only_once_it_is_committed(url: str) -> None:
+    """A rollback cancels nothing. After a commit, only the newest of its starts goes on."""
+    cancelling = waiting.with_options(limit=Limit(1, when_full="cancel"))
+    async with connect(url) as client:
+        old = await client.start(cancelling)
+        async with psycopg_sync(url) as (connection, _):
+            await client.start(cancelling.with_options(connection=connection))
+            connection.rollback()
+            assert not (await old.refresh()).snapshot.cancelling
+            first, second = [await client.start(cancelling.with_options(connection=connection)) for _ in range(2)]
+        await second.send("go")
+        await second.result
+        assert [(await run.refresh()).status for run in (old, first)] == ["cancelled", "cancelled"]
+
+
+@workflow(name="enlisted-asking")
+async def asking(ctx: Context) -> None:
+    await ctx.wait_for_approval("Pay?", four_eyes=True)
+
+
+@pytest.mark.parametrize("opened", [psycopg_sync, alchemy_session])
+@pytest.mark.parametrize("same", [{"key": "k"}, {"limit": Limit(runs=1, when_full="join")}], ids=["key", "join"])
+async def test_a_start_that_gets_another_run_adds_its_starter(url: str, opened: Any, same: dict[str, Any]) -> None:
+    """Whether that run is committed, or only the caller's transaction has it."""
+    async with connect(url) as client:
+        async with opened(url) as (connection, _):
+            for name in ("ann", "Zoë"):
+                execution = await asking.with_options(connection=connection, by=name, **same).start()
+        async for event in (await client.get(execution.id)).events():
+            if event.type == "request.opened":
+                break
+        async with opened(url) as (connection, _):
+            await asking.with_options(connection=connection, by="cy", **same).start()
+        assert [one.started_by async for one in client.requests()] == [("ann", "Zoë", "cy")]

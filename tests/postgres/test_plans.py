@@ -61,9 +61,9 @@ async def test_no_table_that_grows_is_read_from_end_to_end(server: Server) -> No
         assert len((await client.requests()).items) == 1
         assert (await client.runs(status="failed")).items == ()
         assert (await client.failures()).runs == 0
-        assert sum(one.completed for one in (await client.histogram()).columns) == 0
         await run.approve()
         assert await run.result == "well"
+        assert sum(one.completed for one in (await client.histogram()).columns) == 1
     after = await scans(server, schema)
     assert {table for table in _TABLES if after[table] > before[table]} == set()
     assert {index for index in _INDEXES if after[index] == before[index]} == set()

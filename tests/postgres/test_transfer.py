@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from osprotocol import Context, _transfer, connect, step, workflow
+from osprotocol import Context, Limit, _transfer, connect, step, workflow
 from osprotocol._engine.books import Books
 from osprotocol._postgres.address import read_address
 from osprotocol.client import Client
@@ -78,6 +78,27 @@ async def test_waiting_runs_are_answered_in_the_other_database(tmp_path: Path, u
     with pytest.raises(EngineError, match="its runs were moved to postgresql://osp@127"):
         async with connect(tmp_path / "runs.db"):
             pass
+
+
+@workflow(name="moving-joined", limit=Limit(1, when_full="join"))
+async def joined(ctx: Context) -> None:
+    """Waits, so that another start can join it."""
+    await ctx.wait_for_message("go")
+
+
+async def test_the_key_of_a_start_that_joined_is_moved_and_backed_up(tmp_path: Path, url: str) -> None:
+    """It returns the same run in the schema, and in a backup of that."""
+    keyed = joined.with_options(key="request")
+    async with connect(tmp_path / "runs.db") as client:
+        run = await client.start(joined)
+        await client.start(keyed)
+        await run.send("go")
+        await run.result
+    _transfer.move(tmp_path / "runs.db", read_address(url))
+    _transfer.save(read_address(url), tmp_path / "backup.db", 0)
+    for place in (url, tmp_path / "backup.db"):
+        async with connect(place, worker=False) as client:
+            assert (await client.start(keyed)).id == run.id
 
 
 async def test_an_interrupted_move_is_done_again(tmp_path: Path, url: str, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,6 +8,8 @@ import psycopg
 import pytest
 
 from osprotocol import connect
+from osprotocol._engine.deliveries import Answer, Delivery, Webhook
+from osprotocol.server.sending import Sending
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.receiving import Receiving
@@ -16,8 +18,19 @@ from tests.server.test_webhooks import quick, serving
 pytestmark = pytest.mark.postgres
 
 
-async def test_an_event_that_is_committed_late_is_told(server: Server) -> None:
-    """Its number is lower than that of others, which wait for it."""
+async def test_an_event_that_is_committed_late_is_told(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its number is lower than that of others, which wait for it.
+
+    Deliveries of different runs are posted at the same time, so their order shows where they are sent, not on arrival.
+    """
+    sent: list[str] = []
+    post = Sending.send
+
+    async def send(sending: Sending, webhook: Webhook, deliveries: list[Delivery]) -> list[Answer]:
+        sent.extend(json.loads(one.body)["data"]["runId"] for one in deliveries)
+        return await post(sending, webhook, deliveries)
+
+    monkeypatch.setattr(Sending, "send", send)
     async with connect(f"{server.url}?schema={new_schema()}") as client, Receiving() as ci, serving(client) as books:
         await books.set_webhook("ci", ci.url, ["run.started"], private=True, by="ann")
         with psycopg.connect(server.url) as own:
@@ -25,7 +38,8 @@ async def test_an_event_that_is_committed_late_is_told(server: Server) -> None:
             early = await client.start(quick)
             await early.result
         told = [json.loads((await ci.next()).body)["data"]["runId"] for _ in range(2)]
-        assert told == [late.id, early.id]
+        assert sent == [late.id, early.id]
+        assert sorted(told) == sorted(sent)
 
 
 async def test_two_servers_tell_each_run_in_order(server: Server) -> None:

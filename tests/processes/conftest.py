@@ -9,6 +9,7 @@ import pytest
 
 from tests.processes.nursery import Nursery
 from tests.processes.programs import Ledger
+from tests.processes.site import Site
 
 
 @pytest.fixture(scope="session")
@@ -35,3 +36,11 @@ def path(tmp_path: Path) -> Path:
 def ledger(tmp_path: Path) -> Ledger:
     """What really happened."""
     return Ledger(tmp_path / "ledger")
+
+
+@pytest.fixture
+def site(path: Path, tmp_path: Path) -> Iterator[Site]:
+    """Real `osp` processes; none of them outlives the test."""
+    made = Site(tmp_path, str(path))
+    yield made
+    made.close()

@@ -57,7 +57,7 @@ def test_others_can_write_while_the_upgrade_waits(url, reader, between_tries):
 
 
 def test_a_reader_that_then_writes_causes_no_deadlock(url, reader):
-    waiting = "SELECT count(*) FROM pg_locks WHERE relation = 'requests'::regclass AND NOT granted"
+    waiting = "SELECT count(*) FROM pg_locks WHERE relation = 'runs'::regclass AND NOT granted"
     with ThreadPoolExecutor(1) as pool:
         upgrade = pool.submit(migrations.prepare, url, [])
         while reader.execute(waiting).fetchone() == (0,) and not upgrade.done():

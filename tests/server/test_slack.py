@@ -27,6 +27,7 @@ async def test_a_person_approves_a_request_in_slack(tmp_path: Path, monkeypatch:
         async with serving(client, books, ServerSettings(port=0, channels=(slack.settings,))):
             await books.add_user("ann", ["approver"], by="setup")
             await books.set_reach("ann", [Address(channel="slack", to=ANN)], by="setup")
+            await books.confirm_slack("ann", ANN, await books.open_slack_link("ann", ANN))
             run = await asking.start({"approvers": ["ann"]}, "Pay 500?")
             message = await slack.next("chat.postMessage")
             await slack.hang_up()

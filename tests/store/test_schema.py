@@ -40,9 +40,16 @@ ALLOWED_SCANS = {
     "newest_decisions": "from the end, with a limit; where nobody was ever asked anything the table is empty",
     "count_runs": "a row for each workflow and status, and the index of what has not ended",
     "count_requests": "only the index of the open ones",
-    "forget_messages": "only the index of what has not ended, as far as its first row",
+    "count_requests_by_workflow": "likewise",
+    "forget_messages": "from the beginning, with a limit",
+    "retryable_roots": "only the indexes of what has not ended or did not complete, at most once an hour",
+    "deployed_limits": "a row for each workflow that has or had a limit, when workers come or go",
+    "limits_of_workers": "a table of processes, when a limit changes",
+    "starts_in_line": "only its own three subqueries, each from an index and with a limit",
+    "begun_in_line": "only its own three subqueries, each from an index and with a limit",
     "all_receivers": "people make them: there are few",
     "all_schedules": "a schedule is made by people: there are few",
+    "unfinished_scheduled_runs": "only the index of scheduled runs that have not ended",
     "all_webhooks": "people make them: there are few",
     "all_reach": "a row for each person who chose an address",
     "all_addresses": "likewise",
@@ -53,9 +60,13 @@ ALLOWED_SCANS = {
     "stop_webhooks": "all of them, in a copy",
     "stopped_runs": "only the index of open attention, when a worker joins",
     "whole_audit": "verifying all of it, in a thread",
+    "closed_between": "for an export, in a thread",
     "all_users": "people of one server",
     "all_devices": "of the people of one server",
-    "other_approver": "people of one server, as far as the first approver",
+    "other_approvers": "people of one server",
+    "some_members": "people of one server, as far as the first of a group",
+    "any_user": "people of one server, as far as the first with the role",
+    "open_for_people": "only the index of open requests, for doctor and when a user changes",
     "all_tokens": "tokens of one server",
     "close_sessions": "sessions that have not expired",
     "forget_sessions": "sessions that have not expired, at each sign-in",
@@ -63,8 +74,8 @@ ALLOWED_SCANS = {
     "close_answer_links": "links that have not expired",
 }
 ASKING = c.OpenRequest(None, 1, "approval", None, "go?", None, "")
-# Tables of a small size in a plan: constants, arguments and the recursive family itself.
-SMALL = {"CONSTANT", "f", "family", "json_each"}
+# Tables of a small size in a plan: constants, arguments and the recursive family or ancestors themselves.
+SMALL = {"CONSTANT", "a", "above", "f", "family", "json_each"}
 
 
 def schema_of(connection: apsw.Connection) -> list[Any]:
@@ -140,10 +151,11 @@ def test_every_table_is_strict() -> None:
     """A text in a column of numbers is refused."""
     tables = [row for row in in_memory().execute("PRAGMA table_list") if not row[1].startswith("sqlite_")]
     runs = ("runs", "journal", "requests", "logs", "hooks", "workers", "ended_runs", "labels")
-    outside = ("messages", "taken", "schedules", "receivers", "parts", "large_values", "large_uses")
+    outside = ("messages", "taken", "schedules", "deleted_ticks", "receivers", "parts", "large_values", "large_uses")
     told = ("webhooks", "deliveries", "devices", "reach", "addresses", "notifications")
+    limits = ("deleted_starts", "joined_keys")
     books = ("users", "tokens", "sessions", "links", "replies", "audit", "settings")
-    assert {row[1]: row[5] for row in tables} == dict.fromkeys((*runs, *outside, *told, *books), 1)
+    assert {row[1]: row[5] for row in tables} == dict.fromkeys((*runs, *outside, *told, *limits, *books), 1)
 
 
 def test_a_migrated_schema_is_the_fresh_schema(tmp_path: Path) -> None:

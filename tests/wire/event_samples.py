@@ -120,6 +120,16 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             "Its limit allows no more starts for now.", {"until": "next possible start"}, {"data": {"until": UNTIL}}
         ),
         "run.placed": Sample("The run got a place under its limit.", {}, {}),
+        "run.joined": Sample(
+            "A start by other people had the idempotency key of this run, or joined it. They count as its starters.",
+            {"by": "their names"},
+            {"data": {"by": ["bob"]}},
+        ),
+        "run.limit-changed": Sample(
+            "The run moved to the limit that is now deployed for its workflow.",
+            {"runs": "how many at a time", "starts": "how many in a period", "perMs": "the period"},
+            {"data": {"runs": 10, "starts": 60, "perMs": 60_000}},
+        ),
     },
     "Pause, cancel and timeout": {
         "run.paused": Sample(
@@ -297,8 +307,10 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             },
         ),
         "request.delegated": Sample(
-            "Someone let another person answer in their place.",
-            _ASKED | {"by": "who", "to": "the other person", "reason": "why, or null"},
+            "Someone let another person answer in their place, or an admin reassigned their answer.",
+            _ASKED
+            | {"by": "whose answer it is", "to": "the other person", "reason": "why, or null"}
+            | {"reassignedBy": "the admin; only for a reassignment"},
             {
                 "key": "5",
                 "name": "approval",

@@ -55,9 +55,12 @@ BEYOND: Final[dict[str, type[e.OSProtocolError] | str]] = {
     "DURATION_MS": e.InvalidOptionError,
     "BEFORE_CANCEL_MS": "The run is cancelled.",
     "SHUTDOWN_GRACE_MS": "The step is interrupted, and starts again when a worker picks up the run.",
+    "ABANDONED_THREADS": "The worker takes no runs and begins no sync steps until enough of them have ended.",
     "LINGER_MS": "The run is parked.",
     "LINGERING_RUNS": "The run that has waited longest is parked.",
     "BLOCKED_LOOP_MS": "The log of the process has a warning.",
+    "SILENT_WORKER_MS": "`osp doctor`, Today and the metrics show the worker as blocked.",
+    "IDLE_HEARTBEAT_MS": "The worker writes the next one.",
     "REHEARSAL_MS": "`osp check` reports the run.",
 }
 """By the names in `_limits`, in its order."""

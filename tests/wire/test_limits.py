@@ -77,9 +77,9 @@ async def reach(client: Client) -> None:
 
 async def backfill(client: Client) -> None:
     assert isinstance(client, testing.VirtualClient)
-    schedule = await client.schedule("often", timedelta(seconds=1), client.create_run(echo))
+    schedule = await client.schedule("often", "* * * * *", client.create_run(echo))
     now = client.clock.moment
-    await schedule.backfill(now, now + timedelta(seconds=1_001))
+    await schedule.backfill(now - timedelta(minutes=1_001), now)
 
 
 def nested(depth: int) -> list[Any]:

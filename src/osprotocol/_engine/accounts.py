@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import hmac
-import re
 from collections.abc import Callable, Iterable
 from datetime import datetime
 from typing import Any, TypeVar
@@ -12,9 +11,11 @@ from typing import Any, TypeVar
 from osprotocol import _limits
 from osprotocol._clock import US_PER_S, from_datetime, to_datetime, to_iso
 from osprotocol._engine.engine import EmbeddedEngine
+from osprotocol._engine.slack_accounts import set_confirmed
 from osprotocol._engine.transaction import Transaction
 from osprotocol._engine.users import check_answers, find, user_of_row
 from osprotocol._ids import Ids, check_name
+from osprotocol._invisible import has_invisible
 from osprotocol._json import decode, encode
 from osprotocol._lifecycle.people import check_not_group, check_person, identity
 from osprotocol._runtime.commits import FunctionOperation
@@ -29,14 +30,12 @@ from osprotocol.protocol.http import ROLES, TokenInfo, UserInfo
 
 T = TypeVar("T")
 
+RIGHTS_VERSION = "rights"
+"""The setting that gets a new value whenever a user is changed or a token revoked, so that open streams notice."""
 _SEEN_EVERY_US = 60 * US_PER_S
 _REMEMBERED = 10_000
 _SHOWN = 40  # characters of a name or id that there is none of
 _PREFIX = "osp"
-_UNSEEN = re.compile(
-    "[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef]"
-)
-"""Letters and marks that are not shown, although Unicode does not count them among the unprintable."""
 
 
 class Accounts:
@@ -72,30 +71,36 @@ class Accounts:
         roles: Iterable[str],
         *,
         groups: Iterable[str] = (),
+        workflows: Iterable[str] | None = None,
         account: str | None = None,
         password_hash: str | None = None,
         by: str,
     ) -> UserInfo:
-        """Let a person sign in.
+        """Let a person sign in. With `workflows`, the person can use only those.
 
         Raises:
             UserExistsError: there is such a person.
             InvalidOptionError: a role is none, there are too many groups, or the account is another user's.
-            InvalidNameError: the name cannot be one, nor can that of a group.
+            InvalidNameError: the name cannot be one, nor can that of a group or workflow.
 
         Survives a crash: it is done, with its audit record, or not.
         """
         given, known_as, member_of = _roles(roles), check_user_name(name), check_groups(groups)
+        only = None if workflows is None else _workflows(workflows)
 
         def add(transaction: Transaction) -> UserInfo:
             if rows := transaction.rows("find_user", known_as):
                 raise UserExistsError(user_of_row(rows[0]).name)
             values = (name, known_as, encode(given), encode(member_of), password_hash, transaction.now)
             transaction.change("add_user", *values)
+            key = transaction.rows("find_user", known_as)[0][0]
             if account:
-                _expect(transaction, transaction.rows("find_user", known_as)[0][0], account)
+                _expect(transaction, key, account)
+            if only is not None:
+                transaction.change("set_workflows", key, encode(only))
             detail = {"user": name, "roles": given, "password": password_hash is not None}
             detail |= {"groups": member_of} if member_of else {}
+            detail |= {"workflows": only} if only else {}
             detail |= {"account": account} if account else {}
             transaction.note("user.add", acting.get(), None, detail, by=by)
             return user_of_row(transaction.rows("find_user", known_as)[0])
@@ -108,6 +113,8 @@ class Accounts:
         *,
         roles: Iterable[str] | None = None,
         groups: Iterable[str] | None = None,
+        workflows: Iterable[str] | None = None,
+        all_workflows: bool = False,
         account: str | None = None,
         password_hash: str | None = None,
         disabled: bool | None = None,
@@ -116,12 +123,15 @@ class Accounts:
     ) -> UserInfo:
         """Change what is given. A new password and disabling close the person's sessions and links.
 
-        Other roles and another account close the links with which the person answers requests.
+        Other roles and another account close the links with which the person answers requests. After disabling
+        and with another account, the person has to confirm their Slack accounts again.
 
         Args:
             name: of the person.
             roles: the new ones; None leaves them as they are.
             groups: the new ones; None leaves them as they are.
+            workflows: the only ones that the person can use from now on; None leaves them as they are.
+            all_workflows: lift the limit to some workflows.
             account: the address of the account with which the person signs in from now on; "" is none.
             password_hash: of the new password; None leaves the old one.
             disabled: whether the person is refused; None leaves that as it is.
@@ -132,11 +142,14 @@ class Accounts:
             UserNotFoundError: there is no such person.
             InvalidOptionError: a role is none, there are too many groups, the account is another user's, or it is the
                 only admin.
-            InvalidNameError: a group cannot have that name.
+            InvalidNameError: a group or workflow cannot have that name.
 
         Survives a crash: it is done, with its audit record, or not.
         """
         given, member_of = None if roles is None else _roles(roles), None if groups is None else check_groups(groups)
+        only = None if workflows is None else _workflows(workflows)
+        if only is not None and all_workflows:
+            raise InvalidOptionError("workflows", "name some workflows or allow all of them, not both")
 
         def change(transaction: Transaction) -> UserInfo:
             key, user = find(transaction.rows, name)
@@ -147,6 +160,9 @@ class Accounts:
             if member_of is not None:
                 transaction.change("set_groups", key, encode(member_of))
                 detail |= {"groups": member_of, "groupsBefore": user.groups}
+            if only is not None or all_workflows:
+                transaction.change("set_workflows", key, None if only is None else encode(only))
+                detail |= {"workflows": only or "all", "workflowsBefore": user.workflows or "all"}
             if account is not None:
                 _expect(transaction, key, account)
                 detail["account"] = account
@@ -159,11 +175,14 @@ class Accounts:
             if password_hash is not None or disabled:
                 transaction.change("close_sessions", key)
                 transaction.change("close_links", key)
+            if disabled or account is not None:
+                set_confirmed(transaction, user.name, (), by=by)
             if given not in (None, user.roles) or account is not None:
                 transaction.change("close_answer_links", key)
             everybody = map(user_of_row, transaction.rows("all_users"))
-            if keep_an_admin and not any("admin" in one.roles and not one.disabled for one in everybody):
+            if keep_an_admin and not any(map(_manages_users, everybody)):
                 raise InvalidOptionError("user", f"{user.name} is the only admin; make another user an admin first")
+            transaction.change("put_setting", RIGHTS_VERSION, self._ids.token_id())
             transaction.note("user.change", acting.get(), None, detail, by=by)
             return user_of_row(transaction.rows("user_by_key", key)[0])
 
@@ -174,7 +193,7 @@ class Accounts:
 
         Raises:
             UserNotFoundError: there is no such person, or no such deputy.
-            InvalidOptionError: it ends in the past, or the deputy is the same person, disabled or no approver.
+            InvalidOptionError: it ends in the past, the deputy is the same person, or one of them cannot answer.
 
         Survives a crash: it is done, with its audit record, or not.
         """
@@ -188,7 +207,10 @@ class Accounts:
             if other is not None and other.name == user.name:
                 raise InvalidOptionError("deputy", "must be another person")
             if other is not None:
+                check_answers(user, "user")  # a deputy gives no answer that the person could not give
                 check_answers(other, "deputy")
+                if user.workflows is not None and not any(map(other.sees, user.workflows)):
+                    raise InvalidOptionError("deputy", f"{other.name} cannot use any workflow of {user.name}")
             transaction.change("set_away", key, None if other is None else other.name, ends)
             detail: dict[str, Any] = {"user": user.name}
             detail |= {} if ends is None or other is None else {"until": to_iso(ends), "deputy": other.name}
@@ -207,7 +229,7 @@ class Accounts:
     async def find_token(self, secret: str) -> TokenInfo | None:
         """The token, if it is one that counts: known, not expired, not revoked, its person not disabled.
 
-        Its roles are those that its person still has. That it was used is written at most once a minute.
+        Its roles and workflows are those that its person still has. Its use is written at most once a minute.
         """
         prefix, _, rest = secret.partition("_")
         token_id, _, _ = rest.partition("_")
@@ -247,13 +269,13 @@ class Accounts:
             user: for whom it acts.
             label: what it is for.
             roles: at most those of the person; None means all of them.
-            workflows: the only ones whose runs are there for it; None means all.
+            workflows: the only ones whose runs are there for it; None means all that the person can use.
             expires_at: from when on it is refused; None means never.
             by: who makes it.
 
         Raises:
             UserNotFoundError: there is no such person.
-            InvalidOptionError: a role is not the person's.
+            InvalidOptionError: a role or a workflow is not the person's.
 
         Survives a crash: it is done, with its audit record, or not.
         """
@@ -272,6 +294,8 @@ class Accounts:
             beyond = [role for role in given if role not in person.roles]
             if beyond:
                 raise InvalidOptionError("roles", f"{person.name} does not have the role {' or '.join(beyond)}")
+            if hidden := [name for name in only or () if not person.sees(name)]:
+                raise InvalidOptionError("workflows", f"{person.name} cannot use the workflow {' or '.join(hidden)}")
             if until is not None and until <= transaction.now:
                 raise InvalidOptionError("expires_at", "must be in the future")
             listed = None if only is None else encode(only)
@@ -300,6 +324,7 @@ class Accounts:
             if token.revoked_at is not None:
                 return token
             transaction.change("revoke_token", token_id, transaction.now)
+            transaction.change("put_setting", RIGHTS_VERSION, self._ids.token_id())
             transaction.note("token.revoke", acting.get(), None, {"token": token_id, "user": token.user}, by=by)
             return _token(transaction.rows("find_token", token_id)[0][3:])
 
@@ -357,14 +382,15 @@ def _expect(transaction: Transaction, key: int, address: str) -> None:
 
 
 def _token(row: Iterable[Any]) -> TokenInfo:
-    token_id, user, label, roles, workflows, *instants = row
+    token_id, user, label, roles, own_workflows, user_workflows, *instants = row
+    limits = [set(decode(text)) for text in (own_workflows, user_workflows) if text is not None]
     names = ("created_at", "expires_at", "used_at", "revoked_at")
     return TokenInfo(
         id=token_id,
         user=user,
         label=label,
         roles=tuple(decode(roles)),
-        workflows=None if workflows is None else tuple(decode(workflows)),
+        workflows=tuple(sorted(set.intersection(*limits))) if limits else None,
         **{name: to_datetime(at) for name, at in zip(names, instants, strict=True) if at is not None},
     )
 
@@ -381,6 +407,22 @@ def _roles(given: Iterable[str]) -> tuple[str, ...]:
         problem = f"{strange[0][:40]!r} is not a role" if strange else "at least one is required"
         raise InvalidOptionError("roles", f"{problem}; roles are {', '.join(ROLES)}")
     return tuple(role for role in ROLES if role in wanted)
+
+
+def _workflows(given: Iterable[str]) -> tuple[str, ...]:
+    """The workflows of a limited user, sorted, each once.
+
+    Raises:
+        InvalidOptionError: there are none. InvalidNameError: a workflow cannot have that name.
+    """
+    names = tuple(sorted({check_name(name, "workflow name") for name in given}))
+    if not names:
+        raise InvalidOptionError("workflows", "at least one is required; disable a user who may use none")
+    return names
+
+
+def _manages_users(user: UserInfo) -> bool:
+    return "admin" in user.roles and not user.disabled and user.workflows is None
 
 
 def check_groups(given: Iterable[str]) -> tuple[str, ...]:
@@ -409,6 +451,6 @@ def check_user_name(name: str) -> str:
     """
     check_not_group(name)
     known_as = check_person(name)
-    if not name.isprintable() or name != name.strip() or _UNSEEN.search(name):
+    if not name.isprintable() or name != name.strip() or has_invisible(name):
         raise InvalidNameError("user name", name[:40], "it has invisible characters")
     return known_as

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from osprotocol import _limits
-from osprotocol._clock import US_PER_MS, to_datetime
+from osprotocol._clock import US_PER_MS, US_PER_S, to_datetime
+from osprotocol._engine.accounts import hash_of
 from osprotocol._engine.deliveries import newest_event
 from osprotocol._engine.notifications import Pace
 from osprotocol._engine.outcomes import PLACE
@@ -23,11 +24,13 @@ from osprotocol._engine.recipients import (
     channels_in,
     named_in,
 )
+from osprotocol._engine.slack_accounts import CONFIRMED, confirmed_accounts, set_confirmed
 from osprotocol._engine.transaction import Transaction
 from osprotocol._engine.users import Ask, find
 from osprotocol._engine.webhooks import Webhooks
 from osprotocol._json import decode, decode_or, encode
-from osprotocol._lifecycle.seats import GROUP, identity, is_group, owner_of
+from osprotocol._lifecycle.seats import GROUP, identity, is_group
+from osprotocol._wording import now_asked
 from osprotocol.engine import acting
 from osprotocol.errors import InvalidNameError, InvalidOptionError
 from osprotocol.protocol.http import UserInfo
@@ -45,6 +48,9 @@ _PATTERNS: Final[dict[Kind, tuple[re.Pattern[str], str]]] = {
     "slack": (_SLACK, "the ID of a member or channel, such as U012AB3CD"),
 }
 _TO_CHARACTERS: Final = 254
+_SLACK_LINK: Final = "slack/"
+"""With a member ID, what such a link is for. No path can name a request with a slash, so it answers nothing."""
+_SLACK_LINK_US: Final = 600 * US_PER_S
 
 
 class Addresses(Webhooks):
@@ -114,6 +120,11 @@ class Addresses(Webhooks):
                 if is_member(one) and _is_person(known_as) and set(_people_at(transaction.rows, one.to)) - {known_as}:
                     raise InvalidOptionError("address", f"{one.to} is the Slack account of another user")
             chosen = {Place(known_as, one.channel, one.to).id: one.to_wire() for one in addresses}
+            members = {one.to for one in addresses if is_member(one)}
+            kept = members.intersection(confirmed_accounts(transaction.rows, known_as))
+            set_confirmed(transaction, known_as, kept, by=by)
+            for member in kept:
+                chosen[Place(known_as, SLACK, member).id][CONFIRMED] = True
             transaction.change("put_reach", known_as, encode(list(chosen.values())))
             for address, _, _, failures, *_ in transaction.rows("all_addresses"):
                 if decode(address)[0] == known_as and (failures or address not in chosen):
@@ -126,7 +137,10 @@ class Addresses(Webhooks):
         return await self.reach(owner)
 
     async def person_in_slack(self, member: str) -> UserInfo | None:
-        """The user who has a member ID of Slack as an address; None if there is none, or the user is disabled."""
+        """The user who has a member ID of Slack as an address; None if there is none, or the user is disabled.
+
+        Whether the user has proved to own it is another question: see `slack_accounts`.
+        """
 
         def look(reading: Reading) -> UserInfo | None:
             people = _people_at(reading.ask, member)
@@ -134,6 +148,48 @@ class Addresses(Webhooks):
             return None if user is None or user.disabled else user
 
         return await self._engine.readers.look(look)
+
+    async def slack_accounts(self, name: str) -> tuple[str, ...]:
+        """The member IDs of Slack that a user has proved to own."""
+        return await self._engine.readers.look(lambda reading: confirmed_accounts(reading.ask, name))
+
+    async def open_slack_link(self, name: str, member: str) -> str:
+        """Make the code with which a user proves to own a Slack account. Show it to that account only.
+
+        It works once, for that user, within ten minutes.
+
+        Raises:
+            UserNotFoundError: there is no such person.
+        """
+        code = self._ids.secret()
+
+        def add(transaction: Transaction) -> None:
+            key, until = find(transaction.rows, name)[0], transaction.now + _SLACK_LINK_US
+            transaction.change("forget_links", transaction.now)
+            transaction.change("add_link", hash_of(code), key, until, _SLACK_LINK + member)
+
+        await self._write(add)
+        return code
+
+    async def is_slack_link(self, name: str, member: str, code: str) -> bool:
+        """Whether `confirm_slack` would accept a code."""
+        now = self._engine.clock.now()
+        return await self._engine.readers.look(lambda reading: _is_slack_link(reading.ask, name, member, code, now))
+
+    async def confirm_slack(self, name: str, member: str, code: str) -> bool:
+        """Let a Slack account vote for a user from now on; False if the code is not valid for both.
+
+        Survives a crash: it is done, with its audit record, or not.
+        """
+
+        def confirm(transaction: Transaction) -> bool:
+            if not _is_slack_link(transaction.rows, name, member, code, transaction.now):
+                return False
+            transaction.change("use_link", hash_of(code), transaction.now)
+            set_confirmed(transaction, name, {*confirmed_accounts(transaction.rows, name), member}, by=name)
+            return True
+
+        return await self._write(confirm)
 
     async def unreached_approvers(self) -> list[str]:
         """Those users, and perhaps `EVERYBODY`, who are notified of no request. Without channels, none."""
@@ -156,8 +212,8 @@ class Addresses(Webhooks):
 
     async def unreached(self, request: Request) -> list[str]:
         """Those approvers of an open request who are notified nowhere; nobody if the server has no channels."""
-        answered = {identity(owner_of(one.to_wire())) for one in request.responses}
-        names = [name for name in request.approvers or (EVERYBODY,) if identity(name) not in answered]
+        answered = {identity(name) for one in request.responses for name in (one.by, one.on_behalf_of) if name}
+        names = [name for name in now_asked(request) or (EVERYBODY,) if identity(name) not in answered]
 
         def look(reading: Reading) -> list[str]:
             recipients = Recipients(reading, self._engine.clock.now())
@@ -167,7 +223,7 @@ class Addresses(Webhooks):
 
 
 def is_member(address: Address | Place) -> bool:
-    """Whether it belongs to one person in Slack, whose votes there count for the user who chose it."""
+    """Whether it belongs to one person in Slack, and not to a channel."""
     return address.channel == SLACK and address.to[:1] in ("U", "W")
 
 
@@ -183,6 +239,14 @@ def _people_at(ask: Ask, member: str) -> list[str]:
         if _is_person(owner)
         if any((one["channel"], one["to"]) == (SLACK, member) for one in decode_or(text, list, []))
     ]
+
+
+def _is_slack_link(ask: Ask, name: str, member: str, code: str, now: int) -> bool:
+    """The account has to be an address of the user already, so nobody can be talked into confirming another one."""
+    if not _SLACK.fullmatch(member) or _people_at(ask, member) != [identity(name)]:
+        return False
+    key, user = find(ask, name)
+    return not user.disabled and ask("find_link", hash_of(code), _SLACK_LINK + member, now) == [(key,)]
 
 
 def _check(address: Address, channels: dict[str, Kind]) -> None:
@@ -236,4 +300,12 @@ def _shown(reading: Reading, recipients: Recipients, known_as: str, name: str) -
         for one in places
     ]
     channels = tuple(recipients.channels)
-    return Reach(owner=name, addresses=tuple(addresses), failing=tuple(failing), channels=channels)
+    confirmed = confirmed_accounts(reading.ask, known_as)
+    unconfirmed = [one.to for one in places if is_member(one) and _is_person(known_as) and one.to not in confirmed]
+    return Reach(
+        owner=name,
+        addresses=tuple(addresses),
+        failing=tuple(failing),
+        channels=channels,
+        unconfirmed=tuple(unconfirmed),
+    )

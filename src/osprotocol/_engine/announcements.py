@@ -11,6 +11,7 @@ from osprotocol._engine.deliveries import AT_ONCE, LISTED_US, Delivery, Found, W
 from osprotocol._engine.port import Reading
 from osprotocol._engine.queries import ALL_ROWS
 from osprotocol._engine.transaction import Transaction
+from osprotocol._error_log import ErrorLog, is_outage
 from osprotocol._json import decode, decode_or, encode
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.events import EventType
@@ -48,7 +49,7 @@ def types_of(events: str) -> frozenset[str]:
     return frozenset(kind for kind in TYPES if any(_fits(kind, one) for one in wanted))
 
 
-def read_on(reading: Reading, webhook: Webhook, after: int, address: str) -> Found:
+def read_on(reading: Reading, webhook: Webhook, after: int, address: str, errors: ErrorLog) -> Found:
     """What a webhook wants of the next events.
 
     Args:
@@ -56,12 +57,14 @@ def read_on(reading: Reading, webhook: Webhook, after: int, address: str) -> Fou
         webhook: it.
         after: an event up to which nothing is left to find.
         address: of the server, for links.
+        errors: gets the error of an event that cannot be announced, and is left out.
     """
     types, new = types_of(webhook.events), list[Delivery]()
     for event, run, number, _, kind in reading.rows("heads_since", (after, LOOKED_AT)):
         after = event
         if kind in types:
-            new += _announce(reading, event, run, number, address)
+            with errors.guard(f"webhook {webhook.name} leaves out event {event}", unless=is_outage):
+                new += _announce(reading, event, run, number, address)
             if len(new) == AT_ONCE:
                 break
     return Found(webhook.place, after, new)

@@ -4,22 +4,28 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
-from osprotocol._json import decode, encode
+from osprotocol._changes import changes_between
+from osprotocol._clock import to_datetime
+from osprotocol._json import decode, decode_or, encode
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.state import RequestState
+from osprotocol._lifecycle.edits import payload_of
+from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol.engine import Acting
 from osprotocol.errors import CorruptDatabaseError
+from osprotocol.protocol.http import AuditEntry
 
 LOCAL = "local"
 """Known by having opened the database: the library, the terminal."""
+_CHANGES = 20
 
 
 class AuditRecord(NamedTuple):
     """One change that a person made; it gets its number and hash when it is written.
 
-    `detail` is JSON and holds no payload: those are in the run, here is their digest.
+    `detail` is JSON and holds no payload: those are in the run, here is their digest. Of an edit it has the changed
+    fields, shortened and without secrets.
     """
 
     at: int
@@ -39,11 +45,14 @@ _ACTIONS: dict[type[tuple[object, ...]], str] = {
     c.Vote: "request.vote",
     c.Respond: "request.respond",
     c.Delegate: "request.delegate",
+    c.Reassign: "request.reassign",
 }
 
 
-def record_of(now: int, command: c.Command, run: str, reply: object, who: Acting | None) -> AuditRecord | None:
-    """What a command that changed something leaves in the log; None for what no person did."""
+def record_of(
+    now: int, command: c.Command, run: str, reply: object, who: Acting | None, before: RunState | None
+) -> AuditRecord | None:
+    """What a command leaves in the log, given the run `before` it; None for what no person did."""
     action = _ACTIONS.get(type(command))
     if action is None and isinstance(command, c.OpenRequest) and command.epoch is None and who is not None:
         action = "request.open"
@@ -60,7 +69,7 @@ def record_of(now: int, command: c.Command, run: str, reply: object, who: Acting
         action,
         run,
         request.id if request is not None else None,
-        encode(_detail(command, request)),
+        encode(_detail(command, request) | _edit(command, request, before)),
     )
 
 
@@ -76,6 +85,8 @@ def _detail(command: c.Command, request: RequestState | None) -> dict[str, objec
             detail = {"answerDigest": hashlib.sha256(command.answer.encode()).hexdigest(), "seen": command.seen}
         case c.Delegate():
             detail = {"to": command.to, "reason": command.reason}
+        case c.Reassign():
+            detail = {"from": command.old, "to": command.to, "reason": command.reason}
         case c.Cancel():
             detail = {"reason": command.reason, "graceful": command.graceful}
         case c.Pause():
@@ -88,6 +99,17 @@ def _detail(command: c.Command, request: RequestState | None) -> dict[str, objec
         detail |= {"digest": request.digest, "revision": request.revision, "outcome": request.status}
         detail["onBehalfOf"] = decode(request.responses)[-1].get("onBehalfOf")
     return {name: value for name, value in detail.items() if value is not None}
+
+
+def _edit(command: c.Command, request: RequestState | None, before: RunState | None) -> dict[str, object]:
+    """What a vote changed in the payload, compared with the version before it."""
+    if not isinstance(command, c.Vote) or command.value is None or request is None or before is None:
+        return {}
+    earlier = next((one for one in before.requests if one.id == request.id), request)
+    changes = changes_between(decode(payload_of(earlier)), decode(payload_of(request)), decode(request.schema))
+    named = [{"field": one.field, "from": one.old, "to": one.new} for one in changes[:_CHANGES]]
+    more = {"moreChanges": len(changes) - _CHANGES} if len(changes) > _CHANGES else {}
+    return {"changes": named, **more} if named else {}
 
 
 def chained(previous: str, number: int, record: AuditRecord) -> str:
@@ -111,3 +133,19 @@ def first_break(rows: Iterable[tuple[object, ...]]) -> int | None:
     except (UnicodeDecodeError, CorruptDatabaseError):
         return expected  # bytes that are no text were put there
     return None
+
+
+def entry_of_row(row: tuple[Any, ...]) -> AuditEntry:
+    """A row of ``audit`` as it goes out."""
+    number, at, by, via, action, run, request, detail, hashed = row
+    return AuditEntry(
+        number=number,
+        at=to_datetime(at),
+        by=by,
+        via=via,
+        action=action,
+        run_id=run,
+        request_id=request,
+        detail=decode_or(detail, dict, {"damaged": True}),
+        hash=hashed,
+    )

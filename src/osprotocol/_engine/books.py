@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Collection
 from contextlib import suppress
 from datetime import datetime
 from typing import Any, NamedTuple
@@ -10,15 +11,16 @@ from typing import Any, NamedTuple
 from osprotocol import _limits
 from osprotocol._clock import US_PER_S, from_datetime, to_datetime
 from osprotocol._engine.accounts import hash_of
-from osprotocol._engine.audit import first_break
+from osprotocol._engine.audit import entry_of_row, first_break
 from osprotocol._engine.counting import Decisions, count_decisions
-from osprotocol._engine.devices import Devices
+from osprotocol._engine.deadlocks import Holder, all_cycles
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.finding import find_run
+from osprotocol._engine.pages import one_of
 from osprotocol._engine.port import Reading
+from osprotocol._engine.staffing import Staffing
 from osprotocol._engine.transaction import REPLY_KEPT_US, Transaction
 from osprotocol._engine.users import find, seat_in, user_of_row
-from osprotocol._json import decode_or
 from osprotocol._lifecycle.seats import Bar, Seat
 from osprotocol.engine import Acting, acting
 from osprotocol.errors import InvalidOptionError, RequestNotFoundError, RunNotFoundError
@@ -72,7 +74,7 @@ class Reply(NamedTuple):
     body: str | None
 
 
-class Books(Devices):
+class Books(Staffing):
     """What a server keeps besides runs. Instants are aware datetimes.
 
     Example:
@@ -217,6 +219,10 @@ class Books(Devices):
         """How people keep up with what they are asked."""
         return await self._engine.readers.ask(lambda reading: count_decisions(reading, self._engine.clock.now()))
 
+    async def deadlocks(self) -> list[tuple[Holder, ...]]:
+        """The cycles of runs that wait for each other's places."""
+        return await self._engine.readers.ask(all_cycles)
+
     # ------------------------------------------------------------------ replies
 
     async def find_reply(self, key: str) -> Reply | None:
@@ -249,12 +255,14 @@ class Books(Devices):
         by: str | None = None,
         run: str | None = None,
         request: str | None = None,
+        workflows: Collection[str] | None = None,
         before: int | None = None,
         limit: int = _limits.PAGE_SIZE_DEFAULT,
     ) -> list[AuditEntry]:
         """Records with a number below `before`, newest first: of a person, a run, a request.
 
-        Names are found however they are spelled, and ids of what is still there may be shortened.
+        Names are found however they are spelled, and ids of what is still there may be shortened. With
+        `workflows`, only records about the existing runs of these are found.
         """
         start = _NO_NUMBER if before is None else before
         person = None if by is None else await self.find_user(by)
@@ -267,11 +275,16 @@ class Books(Devices):
                 asking, _, number = request.rpartition("-")
                 asking = _whole_id(reading, asking)
                 asked, about = f"{asking}-{number}", about or asking
-            if about is None:
+            if about is None and workflows is None:
                 return reading.shown("audit_page", (start, by, limit))
+            if about is None:
+                return _audit_of_workflows(reading, workflows or (), start, by, limit)
+            if workflows is not None and ((found := reading.find(about)) is None or found.workflow not in workflows):
+                return []
             return reading.shown("audit_of_run", (start, about, by, asked, limit))
 
-        return [_entry(row) for row in await self._engine.readers.look(read)]
+        readers = self._engine.readers
+        return [entry_of_row(row) for row in await (readers.look(read) if workflows is None else readers.ask(read))]
 
     async def audit_head(self) -> tuple[int, str]:
         """Number and hash of the newest record; noted elsewhere, they show later whether the end was cut off."""
@@ -314,6 +327,17 @@ def first_wrong(reading: Reading, head: tuple[int, str] | None) -> int | None:
     return broken
 
 
+def _audit_of_workflows(
+    reading: Reading, workflows: Collection[str], before: int, by: str | None, limit: int
+) -> list[tuple[Any, ...]]:
+    is_theirs = one_of("(SELECT workflow FROM runs WHERE id = a.run)", workflows)
+    sql = (
+        "SELECT id, at, by, via, action, run, request, detail, hash FROM audit a "  # noqa: S608 - fixed
+        f"WHERE id < ? AND by = coalesce(?, by) AND {is_theirs} ORDER BY id DESC LIMIT ?"
+    )
+    return reading.shown(sql, (before, by, *workflows, limit))
+
+
 def _whole_id(reading: Reading, run: str) -> str:
     with suppress(RunNotFoundError):  # the log also tells of runs that are gone
         return find_run(reading, run).id
@@ -330,18 +354,3 @@ def _enabled(transaction: Transaction, name: str) -> int:
 def _plain(text: str) -> str:
     """What somebody sent as a name, so that it can be stored."""
     return text[: _limits.NAME_CHARACTERS].encode("utf-8", "replace").decode() or "unknown"
-
-
-def _entry(row: tuple[Any, ...]) -> AuditEntry:
-    number, at, by, via, action, run, request, detail, hashed = row
-    return AuditEntry(
-        number=number,
-        at=to_datetime(at),
-        by=by,
-        via=via,
-        action=action,
-        run_id=run,
-        request_id=request,
-        detail=decode_or(detail, dict, {"damaged": True}),
-        hash=hashed,
-    )

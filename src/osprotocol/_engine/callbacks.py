@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
@@ -15,7 +14,7 @@ from osprotocol._large import at_hand, found_in, is_away, opened
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._outcome import failed_error
 from osprotocol._values.codec import codec
-from osprotocol.errors import InvalidOptionError, OSProtocolError
+from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo
 from osprotocol.workflow import Workflow, known_workflows
@@ -74,10 +73,10 @@ class Callbacks:
         if runner is not None and runner is not asyncio.current_task():
             await asyncio.shield(runner)
 
-    async def close(self) -> None:
-        """Call what is queued, within reason."""
+    async def close(self, timeout_s: float) -> None:
+        """Call what is queued, until the time is over."""
         if self._runners:
-            await asyncio.wait(list(self._runners.values()), timeout=5.0)
+            await asyncio.wait(list(self._runners.values()), timeout=timeout_s)
         for runner in self._runners.values():
             runner.cancel()
 
@@ -88,8 +87,10 @@ class Callbacks:
                 call = queue.popleft()
                 try:
                     await call()
-                except Exception:
-                    logging.getLogger("osprotocol").exception("could not call a callback of run %s", run_id)
+                except (Exception, asyncio.CancelledError) as error:
+                    if self._runners[run_id].cancelling():
+                        raise
+                    self._worker.errors.report("cannot call a callback", error)
         finally:
             del self._queues[run_id], self._runners[run_id]
 
@@ -99,7 +100,7 @@ class Callbacks:
         if options.on_complete is not None and event.value is not None and is_away(event.value):
             event = event._replace(value=await self._read(event.value))
         for name, function, args in _calls(options, state, event):
-            await self._worker.call_back(state.key, name, function, *args)
+            await self._worker.call_back(state.key, name, function, *args, run=state)
 
     async def _read(self, text: str) -> str:
         """The text of a record whose run ended in another process, with its large value at hand."""
@@ -114,10 +115,7 @@ class Callbacks:
         def claim(transaction: Transaction) -> bool:
             return transaction.change("claim_hook", key, number) == 1
 
-        try:
-            return await self._worker.writer.execute(claim)
-        except OSProtocolError:
-            return False
+        return await self._worker.writer.execute(claim)
 
 
 def _functions_of(workflow: Workflow[..., Any] | None) -> RunOptions | None:

@@ -6,8 +6,9 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING, Any
 
 from osprotocol import _limits
-from osprotocol._clock import US_PER_S
+from osprotocol._attachments import digests_in
 from osprotocol._engine.announcements import is_unread, readers_of
+from osprotocol._engine.message_scope import KEPT_US
 from osprotocol._engine.transaction import Transaction, event_of_row
 from osprotocol._json import decode
 from osprotocol._large import LARGE_BYTES, found_in, stand_in
@@ -25,8 +26,6 @@ if TYPE_CHECKING:
 _ASKING = ("request.opened", "request.reused")
 _AT_ONCE = 1_000
 """Events of earlier chapters are deleted so many at a time: looking for them costs more than they do."""
-_KNOWN_US = 7 * 86_400 * US_PER_S
-"""How long a message counts once, however often it is sent."""
 
 
 def end(worker: Worker, attempt: Attempt, ended: ChapterEnded) -> None:
@@ -91,13 +90,14 @@ def _forget(transaction: Transaction, state: RunState, before: int) -> None:
     transaction.change("forget_events", key, max(first, 2), last)
     transaction.change("forget_requests", key, len(state.id) + 2, last)
     own = f'%,"{state.root_of_keys}"]'
-    if transaction.change("forget_read_messages", key, transaction.now - _KNOWN_US, own):
+    if transaction.change("forget_read_messages", key, transaction.now - KEPT_US, own):
         transaction.release_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
     transaction.change("forget_taken", key)
     used = {digest for (digest,) in transaction.rows("uses_of", key)}
     if used:
         texts = [text for (text,) in transaction.rows("large_texts", key)]
         unused = used - {found[0] for text in texts if (found := found_in(text))}
+        unused = unused.difference(*(digests_in(text) for (text,) in transaction.rows("payloads_with_files", key)))
         for digest in unused:
             transaction.change("delete_use", key, digest)
         transaction.release_values(unused)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
-from osprotocol._engine import chapters, decisions, messages
+from osprotocol._engine import chapters, decisions, messages, places
 from osprotocol._engine.transaction import Change, Transaction
 from osprotocol._json import decode, encode
 from osprotocol._lifecycle import commands as c
@@ -55,9 +55,10 @@ def take_over(transaction: Transaction, key: int, new: NewRun) -> Change:
     origin = {"kind": new.kind, "runId": transaction.state(key).id, "afterStep": new.after_step, "repeats": repeats}
     origin |= chapters.named_after(transaction.state(key), repeats=repeats)
     state = _named_successor(transaction, key, new)
-    living = transaction.keys("children", key) if new.kind == "retry" else []
+    family = transaction.rows("family", key) if new.kind == "retry" else []
+    living = [run_id for member, run_id, ended_at in family if ended_at is None and member != key]
     if living:
-        advice = f"its child run {transaction.state(living[0]).id} has not ended; try again when it has"
+        advice = f"its child run {living[0]} has not ended; try again when it has"
         raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
     events = transaction.journal(key)
     last = state.event if new.kind == "retry" else _last_kept(events, new.after_step)
@@ -68,6 +69,7 @@ def take_over(transaction: Transaction, key: int, new: NewRun) -> Change:
     judge = decisions.judge_of(transaction, new.by, new.who) if repeats else None
     if judge is not None:
         decisions.ask_again(transaction, kept, judge)
+    is_early = new.kind == "retry" and state.wake_at is not None and state.wake_at > transaction.now
     start = c.Start(
         key=transaction.next_run_key(),
         id=new.id,
@@ -81,7 +83,9 @@ def take_over(transaction: Transaction, key: int, new: NewRun) -> Change:
         judged=bool(state.judged),
         origin=encode(origin if repeats else {**origin, "keys": state.root_of_keys}),
         seed=state.seed,
-        line=state.line,
+        start_at=state.wake_at if is_early else None,
+        line=state.line and places.main_line(state.line),
+        limit_source=state.limit_source,
         head_start=state.head_start,
     )
     begun = transaction.apply(None, start)
@@ -191,7 +195,8 @@ def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
         advice = "its cleanup steps have run; use fork(after_step=...) with an earlier step"
         raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
     # What ended after the cancel had begun before it: cleanup was refused above.
-    replay = read_journal([*events[:delivered], *(event for event in events[delivered:] if event.type == LATE)])
+    before = _without_cancelled_children(events[:delivered])
+    replay = read_journal([*before, *(event for event in events[delivered:] if event.type == LATE)])
     details = (decode(state.error) or {}).get("details") or {}
     if "position" in details:
         replay.set_aside(*replay.after_failure((details["position"], *details.get("others", ()))))
@@ -210,6 +215,18 @@ def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
         elif one.completed is None and not one.is_in_doubt:
             del replay.recorded[position]
     return replay
+
+
+def _without_cancelled_children(events: list[Event]) -> list[Event]:
+    """The events without the ends of child runs that followed the cancel of this run, which releases recorded."""
+    cancelled = next((event.number for event in events if event.type == "run.cancelling"), None)
+    if cancelled is None:
+        return events
+    return [
+        event
+        for event in events
+        if event.number < cancelled or event.type != "child.completed" or decode(event.value)["status"] != "cancelled"
+    ]
 
 
 def _rejected(replay: Replay) -> str | None:

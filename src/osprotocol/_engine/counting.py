@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import statistics
-from collections import defaultdict
-from collections.abc import Iterable
+from collections import Counter, defaultdict
+from collections.abc import Callable, Container, Iterable
 from typing import Any, NamedTuple
 
 from osprotocol._clock import US_PER_S, to_datetime
@@ -17,15 +17,25 @@ _NEWEST = 1_000
 """Of so many decisions, and of the completed ones of so many runs, medians are told."""
 
 
-def count(reading: Reading, now: int) -> Statistics:
-    """How many runs and open requests there are at an instant, and how long people take."""
-    counts = reading.rows("count_runs")
-    waiting, oldest, expiring = reading.rows("count_requests", (now + _HOUR_US,))[0]
-    waits, lengths = reading.rows("newest_waits", (_NEWEST,)), reading.rows("newest_lengths", (_NEWEST,))
+def count(reading: Reading, now: int, workflows: Container[str] | None = None) -> Statistics:
+    """How many runs and open requests there are at an instant, and how long people take; of some workflows, or all."""
+
+    def rows(query: str, *arguments: int) -> list[tuple[Any, ...]]:
+        return [row for row in reading.rows(query, arguments) if workflows is None or row[0] in workflows]
+
+    counts, waits, lengths = rows("count_runs"), rows("newest_waits", _NEWEST), rows("newest_lengths", _NEWEST)
+    if workflows is None:  # without looking up the run of each
+        [(waiting, oldest, expiring)] = rows("count_requests", now + _HOUR_US)
+        [(failed,)] = rows("count_failed", now - 24 * _HOUR_US)
+    else:
+        asked = rows("count_requests_by_workflow", now + _HOUR_US)
+        waiting, expiring = sum(number for _, number, _, _ in asked), sum(number for *_, number in asked)
+        oldest = min((opened_at for _, _, opened_at, _ in asked), default=None)
+        failed = sum(number for _, number in rows("count_failed_by_workflow", now - 24 * _HOUR_US))
     return Statistics(
         at=to_datetime(now),
         runs={status.value: sum(n for _, found, n, _ in counts if found == status) for status in RunStatus},
-        failed_last_day=reading.rows("count_failed", (now - 24 * _HOUR_US,))[0][0],
+        failed_last_day=failed,
         open_requests=waiting,
         oldest_request_at=None if oldest is None else to_datetime(oldest),
         expiring_within_hour=expiring,
@@ -52,6 +62,11 @@ def _by_workflow(
             median_ms=_median(lengths, workflow),
             median_wait_ms=_median(waits, workflow),
         )
+
+
+def count_owned(reading: Reading, is_counted: Callable[[str], bool]) -> Counter[str]:
+    """How many runs of some workflows each worker holds, by the worker's id."""
+    return Counter(worker_id for worker_id, workflow in reading.rows("owned_workflows") if is_counted(workflow))
 
 
 class Decisions(NamedTuple):

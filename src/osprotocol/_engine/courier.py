@@ -16,7 +16,8 @@ from osprotocol._engine.deliveries import READ_AHEAD, Answer, Delivery, Found, W
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.port import Reading
 from osprotocol._engine.queries import ALL_ROWS
-from osprotocol.errors import EngineClosedError, OSProtocolError
+from osprotocol._error_log import ErrorLog
+from osprotocol.errors import EngineClosedError
 
 Send = Callable[[Webhook, list[Delivery]], Awaitable[list[Answer]]]
 """Tries deliveries of different runs, all at the same time; gives what came of each."""
@@ -72,6 +73,7 @@ class Courier:
         self._address = address
         self._seen_from: tuple[int, str] | None = None
         self._seen = 0
+        self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
 
     async def work(self) -> int | None:
         """Do what can be done now; gives when there is more to do if nothing happens before."""
@@ -109,7 +111,7 @@ class Courier:
         found, has_more = None, False
         if reading.rows("count_deliveries", (self.name,))[0][0] < READ_AHEAD:
             start = self._seen if self._seen_from == (webhook.place, webhook.events) else webhook.place
-            found = read_on(reading, webhook, start, self._address)
+            found = read_on(reading, webhook, start, self._address, self._errors)
             has_more = found.upto - start >= LOOKED_AT
             if not found.new and found.upto - webhook.place < FAR:
                 self._seen_from, self._seen = (webhook.place, webhook.events), found.upto
@@ -138,7 +140,7 @@ async def _employ(engine: EmbeddedEngine, send: Send, address: str) -> None:
         await asyncio.sleep(0)  # where an answer takes no time, a long journal would hold up everybody
         return await engine.readers.look(question)
 
-    employed = set[str]()
+    employed, errors = set[str](), ErrorLog("osprotocol.server")
     async with asyncio.TaskGroup() as couriers:
         with _bell(engine) as bell:
             while True:
@@ -147,8 +149,9 @@ async def _employ(engine: EmbeddedEngine, send: Send, address: str) -> None:
                     rows = await ask(lambda reading: reading.rows("all_webhooks"))
                 except EngineClosedError:
                     return
-                except OSProtocolError:
-                    rows = []  # asked again with the next event
+                except Exception as error:  # noqa: BLE001 - asked again with the next event
+                    errors.report("cannot read the webhooks", error)
+                    rows = []
                 for name in [row[0] for row in rows if row[0] not in employed]:
                     employed.add(name)
                     courier = Courier(
@@ -176,20 +179,16 @@ async def keep_at_it(
         what: it is, for the log.
         pause_s: how long to wait after each time, so that what happens meanwhile is seen to together.
     """
-    is_troubled = False
+    errors = ErrorLog("osprotocol.server", handles_credentials=True)
     with _bell(engine) as bell:
         while True:
             bell.clear()
             try:
-                due_at, is_troubled = await work(), False
+                due_at = await work()
             except EngineClosedError:
                 return
-            except OSProtocolError as error:
-                if not is_troubled:
-                    _log.warning("%s: waiting for the database: %s", what, error)
-                due_at, is_troubled = engine.clock.now() + _AGAIN_US, True
-            except Exception:  # noqa: BLE001 - a mistake of ours must not end it for good
-                _log.exception("%s: sending failed", what)
+            except Exception as error:  # noqa: BLE001 - nothing must end it for good
+                errors.report(f"{what}: failed, trying again", error)
                 due_at = engine.clock.now() + _AGAIN_US
             timer = None if due_at is None else engine.clock.call_at(due_at, bell.set)
             try:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from osprotocol._engine.files import payload_to_copy
 from osprotocol._engine.transaction import Transaction
+from osprotocol._engine.users import standing_of
 from osprotocol._json import decode
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
@@ -28,7 +30,8 @@ def judge_of(transaction: Transaction, by: str, who: Acting | None) -> Judge:
         rules = parse_rules(request.rules)
         rules = rules._replace(starters=(by, *rules.starters), handed=())
         asked = request._replace(rules=text_of(rules), responses="[]")
-        seat = seat_of(asked, by, transaction.standing(by, [asked], who)._replace(covers=frozenset()))
+        standing = standing_of(transaction.rows, by, [asked], transaction.now, strict=who is not None and who.strict)
+        seat = seat_of(asked, by, standing._replace(covers=frozenset()))
         return isinstance(seat, Seat)
 
     return judge
@@ -87,7 +90,7 @@ def put_gates(transaction: Transaction, source: RunState, key: int, last: int, j
                 kind=gate.kind,
                 position=None,
                 prompt=gate.prompt,
-                payload=gate.payload,
+                payload=payload_to_copy(transaction, gate),
                 digest=shown_digest(gate.prompt, gate.payload),
                 timeout_ms=_after_ms(gate, gate.expires_at),
                 approvers=tuple(approvers),

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from osprotocol import _limits
 from osprotocol._clock import US_PER_MS, to_datetime
-from osprotocol._engine.pages import Words, conditions, ended_bounds
+from osprotocol._engine.pages import Words, conditions, ended_bounds, one_of
 from osprotocol._engine.port import Reading
 from osprotocol._lifecycle.snapshot import reason_in
 from osprotocol.engine import Filter, page_size, to_retry
@@ -72,9 +72,8 @@ def histogram(reading: Reading, chosen: Filter, columns: int, words: Words, now:
     if chosen.failure is not None:
         return _of_failure(reading, chosen, period, words, now)
     # No child, and no failure that another run continues, is counted anyway.
-    rest = replace(
-        chosen, workflow=None, status=(), children=chosen.children or None, continued=chosen.continued or None
-    )
+    rest = replace(chosen, workflow=None, workflows=None, status=())
+    rest = replace(rest, children=chosen.children or None, continued=chosen.continued or None)
     where, values = _besides(rest, words)
     counts = _count(reading, period, chosen, [], [])
     if where:
@@ -105,6 +104,8 @@ def _count(
     is_meant, names = f"status IN ({', '.join('?' * len(statuses))})", statuses
     if chosen.workflow is not None:
         is_meant, names = f"{is_meant} AND workflow = ?", (*statuses, chosen.workflow)
+    if chosen.workflows is not None:
+        is_meant, names = f"{is_meant} AND {one_of('workflow', chosen.workflows)}", (*names, *chosen.workflows)
     # Only fixed text is joined here; what a caller gives is in the values.
     ended = " AND ".join(
         (

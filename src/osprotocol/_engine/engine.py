@@ -14,29 +14,39 @@ from typing import Any, TypeVar
 
 from osprotocol import _limits
 from osprotocol._clock import Clock, SystemClock, from_datetime, to_datetime
-from osprotocol._engine import continuing, endings, listing, maintenance, messages, places, schedules
+from osprotocol._engine import admission, continuing, endings, listing, maintenance, messages, schedule_views, schedules
 from osprotocol._engine.callbacks import Callbacks, refuse_functions
 from osprotocol._engine.counting import count
 from osprotocol._engine.due_timers import DueTimers
+from osprotocol._engine.files import brings_files, read_file
 from osprotocol._engine.finding import find_request, find_run
 from osprotocol._engine.listeners import Listeners
 from osprotocol._engine.logs import RunLogs
 from osprotocol._engine.machine import Machine
-from osprotocol._engine.membership import Membership, bury, bury_dead
+from osprotocol._engine.membership import Membership, bury_dead, evict
 from osprotocol._engine.pages import RequestPage, RunPage
 from osprotocol._engine.parts import PartsReader
 from osprotocol._engine.polling import Poll
 from osprotocol._engine.port import Group, Reading
 from osprotocol._engine.readers import Readers
 from osprotocol._engine.reporter import Reporter
-from osprotocol._engine.starting import accept, accept_many
+from osprotocol._engine.shutdown import Shutdown
+from osprotocol._engine.starting import (
+    accept,
+    accept_many,
+    accept_within,
+    add_starters_within,
+    check_same_input,
+    joining,
+)
 from osprotocol._engine.step_records import read_steps, with_running
-from osprotocol._engine.transaction import Change, LogRow, Transaction, event_of_row, run_of_row
+from osprotocol._engine.transaction import Change, LogRow, Transaction, run_of_row
 from osprotocol._engine.views import StoredUpdate, shown_request, whole_update, with_whole_value
 from osprotocol._engine.worker import Worker
+from osprotocol._engine.worker_views import worker_info
 from osprotocol._engine.writer import Writer
 from osprotocol._ids import Ids, derived_id
-from osprotocol._large import found_in, is_large, opened, stand_in
+from osprotocol._large import is_large, stand_in
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.people import check_person
 from osprotocol._lifecycle.schedules import Schedule
@@ -55,20 +65,16 @@ from osprotocol.engine import (
     operating_system_user,
 )
 from osprotocol.errors import (
-    AmbiguousRunIdError,
     CorruptDatabaseError,
     EngineClosedError,
-    IdempotencyConflictError,
     InvalidOptionError,
     InvalidTransitionError,
-    InvalidValueError,
     LimitExceededError,
     OSProtocolError,
     RequestNotFoundError,
     RunNotFoundError,
     StoreError,
     ValueNotFoundError,
-    WorkerNotFoundError,
 )
 from osprotocol.protocol._previews import Holder, whole_bytes
 from osprotocol.protocol.events import Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
@@ -131,7 +137,7 @@ class EmbeddedEngine:
         self.clock: Clock = clock or SystemClock()
         self.ids = ids or Ids()
         self.person = operating_system_user()
-        self._closed, self._grace_ms = False, grace_ms
+        self._closed = False
         self._closing = asyncio.Lock()
         self._options_by_run: dict[str, RunOptions] = {}
         self._listeners = Listeners()
@@ -154,6 +160,7 @@ class EmbeddedEngine:
             linger_s=linger_ms / 1_000,
             options_by_run=self._options_by_run,
         )
+        self.shutdown = Shutdown(self.worker, grace_ms / 1_000)
         self.callbacks = Callbacks(self.worker, self._options_by_run)
         self.worker.call_in_turn = self.callbacks.call_in_turn
         self.store.concerned = self._concerned
@@ -167,8 +174,9 @@ class EmbeddedEngine:
 
     async def begin(self, *, worker: bool, log_level: int) -> None:
         """Start working (or only listening)."""
+        admit = self.worker.claim_touched if worker else admission.let_in
+        self.store.after = partial(self._before_commit, admit)
         if worker:
-            self.store.after = self.worker.claim_touched
             self._unattend = self._machine.attend(self.worker, log_level)
             self._membership = Membership(
                 self.store, self.writer, self.readers, self.worker, self.clock, self.ids, self._look_at_schedules
@@ -177,10 +185,15 @@ class EmbeddedEngine:
             self.worker.on_joined = self.timers.sweep
             await self._membership.join()
         else:
-            self.store.after = places.let_in
             with contextlib.suppress(OSProtocolError):  # who only reads may not be able to write
                 await bury_dead(self.store, self.writer, self.readers, None)
         self._poll.ensure()
+
+    def _before_commit(self, admit: Callable[[Transaction], None], transaction: Transaction) -> None:
+        admit(transaction)
+        messages.log_unread(transaction)
+        for problem, error in transaction.item_errors:
+            self.writer.errors.report(problem, error)
 
     # -------------------------------------------------------------- distribution
 
@@ -310,8 +323,10 @@ class EmbeddedEngine:
         defined = find_workflow(workflow) if isinstance(workflow, str) else workflow
         if self._membership is None:
             refuse_functions(options)
+        else:
+            self._membership.before_start(defined.name)
         who = acting.get()
-        start = self.worker.start_command(defined, data, options, self.person if who is None else who.person)
+        start = self.worker.start_command(defined, data, options, None if who is None else who.person, self.person)
         if start.idempotency_key is not None:
             start = start._replace(id=derived_id(defined.name, start.idempotency_key))
 
@@ -320,22 +335,24 @@ class EmbeddedEngine:
                 what = f"input of workflow {defined.name!r} in your own transaction"
                 raise LimitExceededError(what, len(data), "PAYLOAD_BYTES", _limits.PAYLOAD_BYTES)
             start = start._replace(input=data.decode())  # all of it in the one statement
-            return await self._start_within(options.connection, defined, start, listener)
+            return await self._start_within(options, defined, start, listener)
         # Watched the moment that it is stored, so that no change is missed.
         state, is_new = await self.writer.execute(
             lambda transaction: accept(transaction, self.worker, start, options, who),
             human=True,
             at_once=lambda stored: self._watch(stored[0].key, listener),
         )
-        if start.idempotency_key is not None and not is_new:
-            # It may have ended in the same commit.
-            state = await self.find(state.id)
-            await self._check_same_input(defined, start, state)
+        if not is_new:
+            state = await self.find(state.id)  # it may have ended in the same commit
+        if not is_new and start.idempotency_key is not None:
+            await check_same_input(self.readers, defined, start, state)
+        if not is_new and (command := joining(start, state)) is not None:
+            state = (await self.writer.execute(lambda one: one.apply(state.key, command), human=True)).state
         self._known(state)
         return StoredUpdate(self.store.here, self.store.owned.get(state.key, state), reply=state.id)
 
     async def _start_within(
-        self, connection: Any, workflow: Workflow[Any, Any], start: c.Start, listener: Listener | None
+        self, options: RunOptions, workflow: Workflow[Any, Any], start: c.Start, listener: Listener | None
     ) -> Update:
         """Start a run in the transaction of a connection; who awaits it looks whether that was committed."""
         known = None
@@ -344,10 +361,10 @@ class EmbeddedEngine:
             rows = await self.readers.look(lambda reading: reading.rows("load_run_by_key", keyed))
             known = run_of_row(rows[0]) if rows else None
         if known is not None:
-            await self._check_same_input(workflow, start, known)
-        elif start.line is not None and start.start_at is None:
-            start = start._replace(start_at=self.clock.now())  # whoever wakes it puts it into its line
-        state = known or await self.store.start_within(connection, start)
+            await check_same_input(self.readers, workflow, start, known)
+        state, is_new = (known, False) if known else await accept_within(self.worker, start, options)
+        if not is_new:
+            await add_starters_within(self.worker, start, state.key, options)
         self._watch(state.key, listener)
         return StoredUpdate(self.store.here, self._known(state), reply=state.id)
 
@@ -357,10 +374,12 @@ class EmbeddedEngine:
         self._check_open()
         refuse_functions(options)
         refuse_connection(options)
+        if self._membership is not None:
+            self._membership.before_start(workflow.name)
         who, key, ids = acting.get(), options and options.idempotency_key, []
         for at in range(0, len(inputs), _STARTS_AT_ONCE):
-            given, by = inputs[at : at + _STARTS_AT_ONCE], self.person if who is None else who.person
-            some = [self.worker.start_command(workflow, data, options, by) for data in given]
+            given, by = inputs[at : at + _STARTS_AT_ONCE], None if who is None else who.person
+            some = [self.worker.start_command(workflow, data, options, by, self.person) for data in given]
             if key is not None:
                 keys = [f"{key}/{number}" for number in range(first + at, first + at + len(some))]
                 some = [
@@ -369,24 +388,6 @@ class EmbeddedEngine:
                 ]
             ids += await self.writer.execute(partial(accept_many, starts=some, who=who), human=True)
         return ids
-
-    async def _check_same_input(self, workflow: Workflow[..., Any], start: c.Start, known: RunState) -> None:
-        """Refuse a key that was used with another input, as today's type reads it: a new default makes no other one."""
-        if known.input_digest == start.input_digest:
-            return
-        problem = ""
-        stored = (await self.readers.look(lambda reading: reading.rows("events_of_run", (known.key, 0, 1))))[0]
-        try:
-            text, given = event_of_row(stored[2:-1]).value or "null", opened(start.input or "")
-            found, first = found_in(text), text.encode()
-            if found is not None:
-                first = await self.readers.ask(lambda reading: reading.value(found[0]))
-            data = given if isinstance(given, bytes) else given.encode()
-            if workflow.parameters.is_same(first, known.input_digest, data):
-                return
-        except InvalidValueError as error:
-            problem = "; ".join(f"{path} {message}" for path, message in error.problems[:1])
-        raise IdempotencyConflictError(known.id, start.workflow, start.idempotency_key or "", problem)
 
     async def _commit(self, run: Callable[[Transaction], Change], listener: Listener | None, *, human: bool) -> Update:
         def committed(change: Change) -> None:
@@ -427,7 +428,7 @@ class EmbeddedEngine:
         key = await self._key_of(run_id)
         request_id, who = getattr(command, "request_id", None), acting.get()
         refused: list[Exception] = []
-        if isinstance(command, c.Respond) and is_large(command.answer):
+        if (isinstance(command, c.Respond) and is_large(command.answer)) or brings_files(command):
             self.writer.has_large = True
 
         def do(transaction: Transaction) -> tuple[RunState, Any]:
@@ -472,8 +473,7 @@ class EmbeddedEngine:
 
     async def schedules(self) -> list[ScheduleInfo]:
         await self._take_turn()
-        now, rows = self.clock.now(), await self.readers.look(lambda reading: reading.rows("all_schedules"))
-        return [schedules.shown(Schedule._make(row), now) for row in rows]
+        return await self.readers.look(partial(schedule_views.all_schedules, now=self.clock.now()))
 
     async def set_schedule(self, schedule: NewSchedule, by: str | None) -> ScheduleInfo:
         return await self._schedule(schedules.put, schedules.new_schedule(schedule, self.clock.now()), by)
@@ -488,7 +488,7 @@ class EmbeddedEngine:
         done = await self.writer.execute(lambda transaction: act(transaction, about, by=by, who=who), human=True)
         if self._membership is not None:
             self.timers.note(done.next_at)
-        return schedules.shown(done, self.clock.now())
+        return await self.readers.look(partial(schedule_views.info_of, schedule=done, now=self.clock.now()))
 
     async def backfill(self, name: str, start: datetime, end: datetime, by: str | None) -> list[str]:
         self._check_open()
@@ -633,6 +633,9 @@ class EmbeddedEngine:
         if read.hexdigest() != digest:
             raise CorruptDatabaseError(f"large value {digest[:12]}", "it is damaged, or was deleted meanwhile")
 
+    async def read_file(self, request_id: str, digest: str) -> bytes:
+        return await read_file(self, request_id, digest)
+
     async def settled(self, run_id: str) -> None:
         await self.callbacks.settled(run_id)
 
@@ -665,7 +668,7 @@ class EmbeddedEngine:
         await asyncio.to_thread(self.store.backup, target, self.clock.now())
 
     def workflows(self) -> list[WorkflowInfo]:
-        return [known_workflows()[name].info for name in sorted(known_workflows())]
+        return [known_workflows()[name].info for name in sorted(self.worker.selected or known_workflows())]
 
     async def statistics(self) -> Statistics:
         self._check_open()
@@ -693,26 +696,11 @@ class EmbeddedEngine:
     async def workers(self) -> list[WorkerInfo]:
         await self._take_turn()
         rows = await self.readers.look(lambda reading: reading.shown("all_workers", (_limits.PAGE_SIZE,)))
-        return [listing.worker_info(row) for row in rows]
+        return [worker_info(row, self.clock.now()) for row in rows]
 
     async def evict(self, worker_id: str) -> int:
         self._check_open()
-        rows = await self.readers.look(lambda reading: reading.rows("worker_by_id", (worker_id,)) if worker_id else [])
-        if len(rows) > 1:
-            raise AmbiguousRunIdError(worker_id, tuple(row[1] for row in rows))
-        if not rows:
-            raise WorkerNotFoundError(worker_id)
-        key, _, seen_at = rows[0]
-        who = acting.get()
-
-        def take_away(transaction: Transaction) -> int:
-            transaction.check_reply(who)
-            count = bury(transaction, key, seen_at, "evicted")
-            self.store.others_wrote = True  # it may be this process's own worker, which has to notice
-            transaction.note("worker.evict", who, None, {"worker": rows[0][1], "runs": count}, by=self.person)
-            return count
-
-        return await self.writer.execute(take_away, human=True)
+        return await evict(self.store, self.writer, self.readers, worker_id, self.person)
 
     async def close(self) -> None:
         async with self._closing:  # a signal may come while the program closes its client
@@ -720,16 +708,15 @@ class EmbeddedEngine:
                 await self._close()
 
     async def _close(self) -> None:
-        self.store.hurry(self._grace_ms / 1_000)
-        self._poll.stop()
         self.timers.stop()
         if self._membership is not None:
             self._membership.rest()
-        await self.worker.stop(self._grace_ms / 1_000)
-        await self.callbacks.close()
+        await self.shutdown.finish()
+        self._poll.stop()
+        await self.callbacks.close(self.shutdown.left_s)
         self.notices.close()
         self.run_logs.flush()
-        if self._membership is not None:
+        if self._membership is not None and not self.shutdown.keeps_runs:
             await self._membership.leave()
         self._unattend()
         try:
@@ -737,7 +724,7 @@ class EmbeddedEngine:
             await self.writer.close()
         finally:
             self._closed = True
-            self.store.close()
+            self.shutdown.close_store()
             self.wake_readers()
             for key in self._listeners:
                 self._listeners.end(key)

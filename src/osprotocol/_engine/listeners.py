@@ -6,6 +6,7 @@ import weakref
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from osprotocol._error_log import ErrorLog
 from osprotocol.engine import Listener, Update
 
 
@@ -41,6 +42,7 @@ class Listeners:
 
     def __init__(self) -> None:
         self._by_run: dict[int, list[_Watching]] = {}
+        self._errors = ErrorLog()
 
     def __bool__(self) -> bool:
         return bool(self._by_run)
@@ -62,9 +64,15 @@ class Listeners:
     def tell(self, key: int, update: Update) -> None:
         """Something happened to the run."""
         for watching in list(self._by_run.get(key, ())):
-            watching.tell(update)
+            try:
+                watching.tell(update)
+            except Exception as error:  # noqa: BLE001 - the other listeners are told all the same
+                self._errors.report("cannot update the handle of a run", error)
 
     def end(self, key: int) -> None:
         """Nothing more will be heard of the run: it was deleted, or the engine is closed."""
         for watching in self._by_run.pop(key, ()):
-            watching.tell(None)
+            try:
+                watching.tell(None)
+            except Exception as error:  # noqa: BLE001 - the other listeners are told all the same
+                self._errors.report("cannot update the handle of a run", error)

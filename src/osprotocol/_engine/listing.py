@@ -59,6 +59,11 @@ def event_heads(reading: Reading, key: int, after: int, limit: int) -> list[Even
     return found
 
 
+def events_with_value(reading: Reading, run_id: str, digest: str) -> list[tuple[str, str]]:
+    """Type and name of the events of a run that hold a large value."""
+    return [(kind, name) for kind, name in reading.rows("events_with", (run_id, f"%{digest}%"))]
+
+
 def newest_events(reading: Reading, key: int | None, count: int) -> list[wire.Event]:
     """The last events of one run, or of all."""
     if key is None:
@@ -125,26 +130,6 @@ def log_lines(reading: Reading, key: int, after: int, limit: int) -> list[wire.L
     if limit < 0:
         return [log_line(row) for row in reading.shown("newest_logs", (key, -limit))[::-1]]
     return [log_line(row) for row in reading.shown("logs_of_run", (key, after, limit))]
-
-
-def workflows_of(known: str) -> tuple[str, ...]:
-    """The workflows that a worker knows, from its row: names with their code, or of an older version only names."""
-    found = decode_or(known, object, ())
-    return tuple(name for name in found if isinstance(name, str)) if isinstance(found, dict | list) else ()
-
-
-def worker_info(row: tuple[Any, ...]) -> wire.WorkerInfo:
-    """A row of ``workers`` as it goes out, with how many runs it holds."""
-    worker_id, name, status, started_at, seen_at, workflows, runs = row
-    return wire.WorkerInfo(
-        id=worker_id,
-        name=name,
-        status=status,
-        started_at=to_datetime(started_at),
-        seen_at=to_datetime(seen_at),
-        workflows=workflows_of(workflows),
-        runs=runs,
-    )
 
 
 @reads_stored

@@ -206,6 +206,8 @@ class RunHandler(logging.Handler):
                 message = record.getMessage()
                 if record.exc_info:
                     message += "\n" + logging.Formatter().formatException(record.exc_info)
+                elif record.exc_text:  # from a step process
+                    message += "\n" + record.exc_text
             except Exception:  # noqa: BLE001 - logging never raises into the code that logs
                 self.handleError(record)
                 return

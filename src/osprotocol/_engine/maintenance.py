@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from osprotocol._engine import deleted_ticks, message_scope, places
 from osprotocol._engine.announcements import is_unread, readers_of
+from osprotocol._engine.continuing import newest_of
 from osprotocol._engine.transaction import Transaction
 from osprotocol._json import decode
 from osprotocol._lifecycle import commands as c
@@ -12,6 +14,7 @@ from osprotocol.errors import (
     InvalidTransitionError,
     RunNotFoundError,
 )
+from osprotocol.protocol.run import RunStatus
 
 _PRUNE_AT_ONCE = 100
 _TOUCHED_CHARACTERS = 32_768
@@ -24,6 +27,7 @@ _ROWS_OF_A_RUN = (
     "delete_hook",
     "delete_taken",
     "delete_parts",
+    "delete_joined_keys",
 )
 
 
@@ -52,6 +56,8 @@ def delete(transaction: Transaction, key: int, run: str, who: Acting | None) -> 
 def prune(transaction: Transaction, before: int, who: Acting | None, after: int = 0) -> tuple[int, int | None]:
     """Remove some of the final runs that ended before an instant, but none that a webhook has yet to read.
 
+    A child run goes with its parent, or by itself once the parent has begun a later chapter.
+
     Gives how many, and after which row to go on, so that each is looked at once; None when there are none left.
     """
     keys = transaction.keys("prunable", after, before, _PRUNE_AT_ONCE)
@@ -59,7 +65,7 @@ def prune(transaction: Transaction, before: int, who: Acting | None, after: int 
     ended = [{key for key, _, _ in one} for one in families if all(at is not None for _, _, at in one)]
     webhooks = readers_of(transaction)
     ended = [family for family in ended if not any(is_unread(transaction, key, webhooks) for key in family)]
-    members = {key for family in ended if _used_by(transaction, family) is None for key in family}
+    members = {key for family in ended if _used_by(transaction, family, before) is None for key in family}
     removed = len(members)
     if removed:
         _remove(transaction, members)
@@ -67,21 +73,45 @@ def prune(transaction: Transaction, before: int, who: Acting | None, after: int 
     return removed, keys[-1] if len(keys) == _PRUNE_AT_ONCE else None
 
 
-def _used_by(transaction: Transaction, family: set[int]) -> str | None:
-    """An unfinished run outside the family that continues one of it, or began it; it looks there for what is done."""
+def _used_by(transaction: Transaction, family: set[int], before: int | None = None) -> str | None:
+    """An unfinished run outside the family that continues one of it, or began it; it looks there for what is done.
+
+    For a prune of what ended `before` an instant, also a younger run whose retry would continue a child in the family.
+    """
     for state in map(transaction.state, family):
         parent = None if state.parent is None else transaction.state(state.parent)
+        if parent is not None and not parent.is_final and transaction.rows("in_past_chapter", state.key):
+            parent = None
         successor = transaction.find(state.successor) if state.successor else None
         for other in (parent, successor):
             if other is not None and not other.is_final:  # the family has ended
                 return other.id
-    return None
+    return _later_retry(transaction, family, before)
+
+
+def _later_retry(transaction: Transaction, family: set[int], before: int | None) -> str | None:
+    """The newest retry of a family, if it may still need a child run: those in between may never have reached it."""
+    states = list(map(transaction.state, family))
+    children = [state for state in states if state.parent in family and not state.successor]
+    successor = next((state.successor for state in states if state.parent not in family), None)
+    newest = newest_of(transaction.find, successor) if children and successor else None
+    if newest is None or newest.status is RunStatus.COMPLETED:
+        return None
+    if newest.ended_at is None:
+        return newest.id
+    stays = before is not None and newest.ended_at >= before
+    return newest.id if stays and any(child.status is not RunStatus.COMPLETED for child in children) else None
 
 
 def _remove(transaction: Transaction, members: set[int]) -> None:
     _forget_successors(transaction, members)
-    values = set[str]()
+    states = [transaction.state(member) for member in members]
+    deleted_ticks.record(transaction, states)
+    message_scope.detach(transaction, states)
+    values, quotas = set[str](), places.Quotas(places.rows_in(transaction))
+    transaction.change("forget_deleted_starts", transaction.now)
     for member in members:
+        places.remember_start(transaction, transaction.state(member), quotas)
         _delete_rows(transaction, member)
         values.update(digest for (digest,) in transaction.rows("delete_uses", member))
     transaction.release_values(values)

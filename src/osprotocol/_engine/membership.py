@@ -3,25 +3,29 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import os
 import socket
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
-from osprotocol._clock import US_PER_S, Clock
+from osprotocol import _limits
+from osprotocol._clock import US_PER_MS, US_PER_S, Clock
 from osprotocol._engine import restored
+from osprotocol._engine.deployed_limits import DeployedLimits
 from osprotocol._engine.port import Store
 from osprotocol._engine.readers import Readers
 from osprotocol._engine.transaction import Transaction
-from osprotocol._engine.versions import known_code, reconsider
+from osprotocol._engine.versions import columns_for, own_definitions, reconsider
 from osprotocol._engine.worker import Worker
 from osprotocol._engine.writer import Writer
+from osprotocol._error_log import is_outage
 from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.commits import FunctionOperation
-from osprotocol.errors import OSProtocolError
+from osprotocol._runtime.versions import Definition, Peer, definitions_in
+from osprotocol.engine import acting
+from osprotocol.errors import AmbiguousRunIdError, WorkerNotFoundError
 
 _TAKEOVER_S = 0.5
 _ALONE_S = 1.0
@@ -56,9 +60,12 @@ class Membership:
         self._enlisted: int | None = None
         self._handle: asyncio.TimerHandle | None = None
         self._seen_at = 0
-        self._names = ""
+        self._abandoned = 0
+        self._definitions: dict[str, Definition] = {}
         self._neighbours: list[Any] = []
         self._has_neighbours = True
+        self._limits = DeployedLimits(writer)
+        self._is_rolling = False
         self._stopped = False
         worker.on_evicted = self._evicted
 
@@ -66,13 +73,16 @@ class Membership:
         """Register this process and take over what dead ones held."""
         worker_id = self.worker_id = self._ids.run_id(self._clock.now())
         name = f"{socket.gethostname()}:{os.getpid()}"
-        names = self._names = known_code()
-        now = self._clock.now()
-        self._seen_at = now
+        self._definitions = own_definitions()
+        names, accepts = columns_for(self._definitions, self._worker.selected)
+        now = self._seen_at = self._clock.now()
+        abandoned = self._abandoned = len(self._worker.threads.abandoned)
 
         def register(transaction: Transaction) -> int:
             transaction.change("forget_workers")
             key = int(transaction.rows("add_worker", worker_id, name, now, now, names)[0][0])
+            transaction.change("describe_worker", key, names, accepts)
+            transaction.change("touch_worker", key, now, abandoned)
             self._dismiss()
             self._store.living.enlist(key)  # before anybody can see the row and ask who lives
             self._enlisted = key
@@ -111,35 +121,62 @@ class Membership:
     async def _look_once(self) -> None:
         try:
             self._store.check_file()
-            now = self._clock.now()
-            if self._worker.executing and now - self._seen_at > _LIFE_SIGN_US:
-                self._seen_at = now
-                self._touch(now)
-            elif self._names != known_code():
-                # A workflow was defined since: there may be runs that wait for just that.
-                self._touch(now)
-                self._worker.backlog = True
-                self._worker.claim_more()
-                reconsider(self._worker)
-            await self._bury_dead()
+            self._beat()
+            self._describe()
+            with self._worker.errors.guard("cannot take over the runs of dead workers"):
+                await self._bury_dead()
             await self._on_look()
-        except OSProtocolError:
-            pass  # the store is in trouble; we look again
+        except Exception as error:  # noqa: BLE001 - we look again
+            self._worker.errors.report("cannot look for other workers and schedules", error)
         finally:
             self._next()
 
-    def _touch(self, now: int) -> None:
-        self._names = known_code()
-        arguments = (self._worker.key, now, self._names)
-        self._writer.put(FunctionOperation(lambda transaction: transaction.change("touch_worker", *arguments)))
+    def _beat(self) -> None:
+        """Show that the event loop turns. When this stops, others report the worker as blocked."""
+        now, abandoned = self._clock.now(), len(self._worker.threads.abandoned)
+        pause_us = _LIFE_SIGN_US if self._worker.attempts else _limits.IDLE_HEARTBEAT_MS * US_PER_MS
+        if abs(now - self._seen_at) > pause_us or abandoned != self._abandoned:
+            self._seen_at, self._abandoned = now, abandoned
+            self._write("touch_worker", now, abandoned)
+
+    def _describe(self) -> None:
+        """Tell of workflows that were defined since the last time: there may be runs that wait for just those."""
+        definitions = own_definitions()
+        if definitions != self._definitions:
+            self._definitions = definitions
+            self._write("describe_worker", *columns_for(definitions, self._worker.selected))
+            self._worker.look_for_work()
+            reconsider(self._worker)
+
+    def _write(self, query: str, *values: int | str) -> None:
+        key = self._worker.key
+        self._writer.put(FunctionOperation(lambda transaction: transaction.change(query, key, *values)))
 
     async def _bury_dead(self) -> None:
         living = await bury_dead(self._store, self._writer, self._readers, self._worker.key)
         self._has_neighbours = len(living) > 1
-        neighbours = [(key, workflows) for key, _, _, workflows in living if key != self._worker.key]
+        now = self._clock.now()
+        peers = [peer for peer in map(Peer._make, living) if peer.key != self._worker.key]
+        neighbours = [(peer.key, peer.workflows, peer.accepts, peer.takes_runs(now)) for peer in peers]
         if neighbours != self._neighbours:
             self._neighbours = neighbours
+            self._is_rolling = any(self._has_other_versions(peer) for peer in peers)
             self._worker.others_changed()
+        elif self._is_rolling:
+            # A run that we skipped because another worker had locked it may have been left to us, without a commit.
+            self._worker.look_for_work()
+        if self._worker.key is not None and not self._stopped:
+            await self._limits.update(self._worker.key, [(row[0], row[3]) for row in living])
+
+    def _has_other_versions(self, peer: Peer) -> bool:
+        theirs = definitions_in(peer.workflows, peer.accepts)[1]
+        return any(one.version != theirs[name].version for name, one in self._definitions.items() if name in theirs)
+
+    def before_start(self, workflow: str) -> None:
+        """A limit that was defined after the last look applies to the run that this process starts now."""
+        if self._worker.key is not None and self._limits.is_outdated(workflow):
+            self._describe()
+            self._limits.publish(self._worker.key)
 
     def _evicted(self) -> None:
         """Another process took our runs: what we execute is fenced; we go on as a new worker."""
@@ -155,8 +192,9 @@ class Membership:
         while not self._stopped:
             try:
                 return await self.join()
-            except OSProtocolError:
-                await asyncio.sleep(_TAKEOVER_S)  # the store is in trouble; we try again
+            except Exception as error:  # noqa: BLE001 - we try again
+                self._worker.errors.report("cannot register this worker again", error)
+                await asyncio.sleep(_TAKEOVER_S)
 
     def rest(self) -> None:
         """Look after nobody any more: what nobody waits for would keep a store that hangs busy for ever."""
@@ -169,7 +207,7 @@ class Membership:
         self.rest()
         key = self._worker.key
         if key is not None:
-            with contextlib.suppress(OSProtocolError):  # the lock tells it too
+            with self._worker.errors.guard("cannot record that this worker stopped"):  # the lock tells it too
                 await self._writer.execute(lambda transaction: bury(transaction, key, self._clock.now(), "stopped"))
         self._dismiss()
 
@@ -180,25 +218,47 @@ async def bury_dead(store: Store, writer: Writer, readers: Readers, me: int | No
     Gives the rows of those who live.
     """
     orphans, workers = await readers.look(lambda reading: (reading.rows("orphans"), reading.shown("living_workers")))
-    for (key,) in orphans:
-        await writer.execute(partial(bury, key=key, last_seen=0, status="dead"))
-    living = []
+    living, dead = [], [(key, 0) for (key,) in orphans]
     for row in workers:
         if row[0] == me or store.living.is_alive(row[0]):
             living.append(row)
         else:
-            await writer.execute(partial(bury, key=row[0], last_seen=row[2], status="dead"))
+            dead.append((row[0], row[2]))
+    for key, last_seen in dead:
+        with writer.errors.guard(f"cannot take over the runs of the worker in row {key}", unless=is_outage):
+            await writer.execute(partial(bury, key=key, last_seen=last_seen, status="dead"))
     return living
+
+
+async def evict(store: Store, writer: Writer, readers: Readers, worker_id: str, by: str) -> int:
+    """Take all runs away from the worker with this id, which may be shortened. Gives how many they were."""
+    rows = await readers.look(lambda reading: reading.rows("worker_by_id", (worker_id,)) if worker_id else [])
+    if len(rows) > 1:
+        raise AmbiguousRunIdError(worker_id, tuple(row[1] for row in rows))
+    if not rows:
+        raise WorkerNotFoundError(worker_id)
+    key, _, seen_at = rows[0]
+    who = acting.get()
+
+    def take_away(transaction: Transaction) -> int:
+        transaction.check_reply(who)
+        count = bury(transaction, key, seen_at, "evicted")
+        store.others_wrote = True  # it may be this process's own worker, which has to notice
+        transaction.note("worker.evict", who, None, {"worker": rows[0][1], "runs": count}, by=by)
+        return count
+
+    return await writer.execute(take_away, human=True)
 
 
 def bury(transaction: Transaction, key: int, last_seen: int, status: str) -> int:
     """A worker is gone: mark it, and make its runs claimable. Gives how many they were."""
+    was_stopping = bool(transaction.rows("stopping_worker", key))
     if transaction.rows("worker_status", key) == [("alive",)]:
-        transaction.change("end_worker", key, status)
+        transaction.change("end_worker", key, "stopped" if was_stopping and status == "dead" else status)
     claimed = [state.key for state in transaction.states() if state.owner == key]
     transaction.change("forget_parts", key)
     held = list(dict.fromkeys((*transaction.keys("owned_runs", key), *claimed)))
     for run in held:
         worked = max(last_seen, next(iter(transaction.keys("last_at", run)), 0))
-        transaction.try_apply(run, c.WorkerDied(key, worked, transaction.next_request_key()))
+        transaction.try_apply(run, c.WorkerDied(key, worked, transaction.next_request_key(), was_stopping))
     return len(held)

@@ -2,22 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import Counter
 
-from osprotocol._clock import US_PER_S
+from osprotocol._engine.message_scope import forget_old, scope_of
 from osprotocol._engine.queries import ALL_ROWS
 from osprotocol._engine.transaction import LogRow, Transaction
-from osprotocol._json import decode, encode
+from osprotocol._json import decode, digest, encode
 from osprotocol._large import is_away, opened
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.asking import topic_of
-from osprotocol._lifecycle.schema import problems_in
+from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol.engine import Acting, Message
 from osprotocol.errors import InvalidAnswerError, InvalidTransitionError
 
-_KEPT_US = 7 * 86_400 * US_PER_S
-"""A message is kept this long, and as long as there is an unfinished run that is older."""
+_NAMES_LOGGED = 10
 _EVENTS_BACK = 200
 """Among so many of a run's last events a message finds its place; that decides only between equal instants."""
 
@@ -25,42 +24,72 @@ _EVENTS_BACK = 200
 def send(transaction: Transaction, message: Message, by: str, who: Acting | None) -> int:
     """Keep a message and give it to every run that waits for it; gives how many those are.
 
-    The same one again, by the name that its sender gave to it, changes nothing.
+    The same one again, by its name, key and id, changes nothing.
     """
     transaction.check_reply(who)
     topic, now = topic_of(message.name, message.key), transaction.now
     transaction.lock(topic)
-    if transaction.change("forget_messages", now - _KEPT_US):
-        transaction.release_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
-    sent_as = None if message.id is None else encode([message.name, message.id])
-    newest = transaction.rows("last_event")[0][0]
-    rows = transaction.rows("add_message", sent_as, topic, message.value, by, now, newest)
-    if not rows:
+    if _was_sent(transaction, message):
         return 0
-    transaction.use_value(-rows[0][0], message.value)
+    forget_old(transaction)
+    number = _store(transaction, message, by)
+    transaction.use_value(-number, message.value)
     detail = {"name": message.name, "key": message.key}
     transaction.note("message.send", who, None, detail, by=by)
     transaction.keep()  # whatever happens to one run, the message is there for the others
     oldest = {request.run: request for request in reversed(transaction.waits_for(topic)) if not _is_over(request, now)}
-    return sum(_give(transaction, request, rows[0][0], message.value, by) for request in oldest.values())
+    return sum(_give(transaction, request, number, message.value, by) for request in oldest.values())
+
+
+def _ids_of(message: Message) -> tuple[str, str]:
+    """The two values that the unique column ``sent_as`` can have for a message with an id.
+
+    The first is the one that earlier releases write, and by which they recognize a repetition. It lacks the key, so the
+    second is used when a message with another key has the first.
+    """
+    return encode([message.name, message.id]), digest(encode([message.name, message.key, message.id]).encode())
+
+
+def _was_sent(transaction: Transaction, message: Message, until: int = ALL_ROWS) -> bool:
+    if message.id is None:
+        return False
+    return bool(transaction.rows("sent_message", *_ids_of(message), topic_of(message.name, message.key), until))
+
+
+def _store(transaction: Transaction, message: Message, by: str) -> int:
+    row = topic_of(message.name, message.key), message.value, by, transaction.now, transaction.keys("last_event")[0]
+    first, second = (None, None) if message.id is None else _ids_of(message)
+    return (transaction.keys("add_message", first, *row) or transaction.keys("add_message", second, *row))[0]
 
 
 def send_to(transaction: Transaction, key: int, message: Message, by: str, who: Acting | None) -> int:
     """As `send`, to one run; `message.key` is not looked at.
 
     Raises:
-        InvalidTransitionError: it has ended.
+        InvalidTransitionError: it has ended, and the message is no repetition.
         InvalidAnswerError: it waits for a message of that name, and this is none of the form that it wants.
     """
     state = transaction.state(key)
-    if state.is_final:
-        raise InvalidTransitionError(state.id, "receive a message", state.status.value)
     message = message._replace(key=state.root_of_keys)
+    if state.is_final:
+        if _is_repetition(transaction, state, message):
+            return 0  # the first one may have ended the run
+        raise InvalidTransitionError(state.id, "receive a message", state.status.value)
     waiting = [one for one in transaction.waits_for(topic_of(message.name, message.key)) if one.run == key]
     problems = [_problems(one, message.value) for one in waiting]
     if problems and all(problems):
         raise InvalidAnswerError(state.id, waiting[0].id, problems[0])
+    if state.origin is not None and _is_repetition(transaction, state, message):
+        return 0
     return send(transaction, message, by, who)
+
+
+def _is_repetition(transaction: Transaction, state: RunState, message: Message) -> bool:
+    """Whether a message with this id was sent to a run, or to one whose messages it inherits."""
+    if message.id is None:
+        return False
+    sources = ((state.root_of_keys, ALL_ROWS), *scope_of(transaction, state).inherited)
+    return any(_was_sent(transaction, message._replace(key=source), until) for source, until in sources)
 
 
 def wait_for(transaction: Transaction, key: int, command: c.OpenRequest) -> None:
@@ -103,38 +132,45 @@ def hand_over(transaction: Transaction, source: int, key: int, kept: set[str]) -
             transaction.change("take_message", key, message, None)
 
 
+def log_unread(transaction: Transaction) -> None:
+    """Add a warning to the log of each run that ends in this transaction with messages that it has not had."""
+    ended = {
+        one.state.key: one.state
+        for one in transaction.altered
+        if one.state.ended_at is not None and one.before is not None and one.before.ended_at is None
+    }
+    if not ended:
+        return
+    for key in transaction.keys("runs_with_messages", encode(list(ended))):
+        state = ended[key]
+        with transaction.isolated(f"cannot count the unread messages of run {state.id}"):
+            unread = _unread(transaction, state)
+            if unread:
+                names = ", ".join(f"{count} {name!r}" for name, count in unread.most_common(_NAMES_LOGGED))
+                text = f"ended with unread messages: {names}{', and more' if len(unread) > _NAMES_LOGGED else ''}"
+                transaction.log(LogRow(key, transaction.now, "warning", text, state.attempt, None, None))
+
+
+def _unread(transaction: Transaction, state: RunState) -> Counter[str]:
+    """How many of each name: of the messages to the run itself, and of those with a name and key that it waited for."""
+    scope, own, unread = scope_of(transaction, state), state.root_of_keys, Counter[str]()
+    awaited = {topic for (topic,) in transaction.rows("topics_of_run", state.key)}
+    for awaited_key in {own, *(decode(topic)[1] for topic in awaited)}:
+        for key, until in scope.keys(state, awaited_key):
+            for topic, count in transaction.rows("count_unread", f",{encode(key)}]", scope.since, until, state.key):
+                if awaited_key == own or topic in awaited:
+                    unread[decode(topic)[0]] += count
+    return unread
+
+
 def _give_next(transaction: Transaction, state: RunState, request: RequestState) -> None:
-    since = _accepted(transaction, _oldest(transaction, state))
-    for topic, until in _topics(transaction, state, request):
+    scope, (name, awaited_key) = scope_of(transaction, state), decode(request.topic)
+    for key, until in scope.keys(state, awaited_key):
+        topic, since = topic_of(name, key), scope.since
         while rows := transaction.rows("next_message", topic, since, until, state.key, state.event - _EVENTS_BACK):
             message, value, by, at, event = rows[0]
             if _give(transaction, request, message, value, by, (at, event or 0)) or not _problems(request, value):
                 return
-
-
-def _oldest(transaction: Transaction, state: RunState) -> RunState:
-    """The run whose work a run continues or is part of: what came since that one began is for it."""
-    state = transaction.find(state.seed) or state
-    return state if state.parent is None else _oldest(transaction, transaction.state(state.parent))
-
-
-def _accepted(transaction: Transaction, state: RunState) -> int:
-    """Where in the order of all events a run was accepted: clocks may be set, this order stays."""
-    event: int = transaction.rows("first_event", state.key)[0][0]
-    return event
-
-
-def _topics(transaction: Transaction, state: RunState, request: RequestState) -> Iterator[tuple[str, int]]:
-    """What the run may be given, each until an event: messages to the run that it was forked from are for it too."""
-    name, key = decode(request.topic)
-    yield topic_of(name, key), ALL_ROWS
-    while state.origin is not None and key == state.root_of_keys:
-        source = transaction.find(decode(state.origin)["runId"])
-        if source is None:
-            return
-        until = _accepted(transaction, state)
-        state, key = source, source.root_of_keys
-        yield topic_of(name, key), until
 
 
 def _is_over(request: RequestState, now: int) -> bool:
@@ -166,7 +202,7 @@ def _problems(request: RequestState, value: str) -> tuple[tuple[str, str], ...]:
     """What is wrong with a message for those who wait for it; the code judges a large one that was sent before."""
     if is_away(value):
         return ()
-    return tuple(problems_in(decode(opened(value)), decode(request.schema)))
+    return problems_in(decode(opened(value)), decode(request.schema), Strictness.TYPE)
 
 
 def _note_passed(transaction: Transaction, request: RequestState, message: int, problem: str) -> None:

@@ -15,6 +15,7 @@ from osprotocol._engine.deliveries import pause_us
 from osprotocol._engine.port import Reading
 from osprotocol._engine.recipients import Place, Recipients
 from osprotocol._engine.transaction import Transaction
+from osprotocol._error_log import ErrorLog, is_outage
 from osprotocol._json import decode_or
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.seats import Seat
@@ -26,6 +27,8 @@ LEAST_GAP_US: Final = 60 * US_PER_S
 MOST_GAP_US: Final = 3_600 * US_PER_S
 PATIENCE_US: Final = 86_400 * US_PER_S
 """How long a message is tried."""
+LISTED: Final = 10
+"""So many questions, and so many outcomes, are named in one message."""
 COUNTED: Final = 1_000
 """So much is told together at most; the rest follows in the next message."""
 
@@ -139,24 +142,30 @@ def claim(transaction: Transaction, address: str) -> Claim | None:
     return Claim(address, until, pace)
 
 
-def read_news(reading: Reading, place: Place, now: int, *, strict: bool) -> tuple[News, list[Settled]]:
+def read_news(
+    reading: Reading, place: Place, now: int, *, strict: bool, errors: ErrorLog
+) -> tuple[News, list[Settled]]:
     """What is due at an address, as far as its owner can do something about it now; and what becomes of each."""
     rows = reading.rows("due_notifications", (place.id, now, COUNTED))
     requests = {row[1]: RequestState._make(row[9:]) for row in rows if row[9] is not None}
-    recipients = Recipients(reading, now, strict=strict, about=tuple(requests.values()))
+    recipients = Recipients(reading, now, strict=strict, about=tuple(requests.values()), errors=errors)
     questions, outcomes, settled = list[Question](), list[Outcome](), list[Settled]()
     for run, key, revision, since, told_at, run_id, workflow, labels, status, *_ in rows:
         request, again_at, was_told = requests.get(key), None, told_at is not None
         if revision == 0:
             is_over = key == 0 or (request is not None and not request.is_open)  # it may have been opened again
-            if is_over:
+            is_told = is_over and recipients.sees(place.owner, workflow)
+            if is_told:
                 title = decode_or(labels, dict, {}).get(TITLE)
+                request = request and _with_edit(reading, request, len(outcomes))
                 outcomes.append(Outcome(run_id, workflow, title, status, request, was_told))
-            settled.append(Settled(run, key, revision, since, None, is_over))
+            settled.append(Settled(run, key, revision, since, None, is_told))
         elif request is not None and request.is_open and request.revision == revision:
-            turn = recipients.turn_of(place.owner, request)
+            turn: Seat | int | None = now + MOST_GAP_US
+            with errors.guard(f"cannot find who may answer request {request.id}", unless=is_outage):
+                turn = recipients.turn_of(place.owner, request, workflow)
             if isinstance(turn, Seat):
-                questions.append(Question(request, workflow, turn, was_told))
+                questions.append(Question(_with_edit(reading, request, len(questions)), workflow, turn, was_told))
                 remind_ms = parse_rules(request.rules).remind_ms
                 again_at = None if remind_ms is None else now + remind_ms * US_PER_MS
             elif turn is not None:
@@ -164,6 +173,14 @@ def read_news(reading: Reading, place: Place, now: int, *, strict: bool) -> tupl
             settled.append(Settled(run, key, revision, since, again_at, isinstance(turn, Seat)))
         # Others are seen to with the next look at all requests.
     return News(place, recipients.name_of(place.owner), now, tuple(questions), tuple(outcomes)), settled
+
+
+def _with_edit(reading: Reading, request: RequestState, position: int) -> RequestState:
+    """The request with both versions of its payload, if it may have been edited and a message will name it."""
+    if request.kind != "approval" or request.revision == 1 or position >= LISTED:
+        return request
+    rows = reading.ask("request_by_id", request.id)
+    return RequestState._make(rows[0]) if rows else request
 
 
 def settle(transaction: Transaction, address: str, settled: Sequence[Settled]) -> None:

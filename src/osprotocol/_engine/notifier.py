@@ -18,7 +18,7 @@ from osprotocol._engine.outcomes import Found, note_outcomes, read_outcomes
 from osprotocol._engine.port import Reading
 from osprotocol._engine.recipients import Place, Recipients
 from osprotocol._engine.transaction import Transaction
-from osprotocol.errors import EngineClosedError, OSProtocolError
+from osprotocol._error_log import ErrorLog, is_outage
 
 Tell = Callable[[News], Awaitable[str | None]]
 """Sends a message; gives why it did not arrive, or None."""
@@ -86,6 +86,7 @@ class Notifier:
         self._rooms = {name: asyncio.Semaphore(AT_ONCE) for name in channels}
         self._telling: dict[str, asyncio.Task[None]] = {}
         self._troubled = set[str]()
+        self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
         self._seen = 0
         self._took_s = 0.0
 
@@ -127,7 +128,7 @@ class Notifier:
     def _look(self, reading: Reading) -> Work:
         """Compare whom the open requests ask with whom they were told."""
         now = self._now()
-        recipients = Recipients(reading, now)
+        recipients = Recipients(reading, now, errors=self._errors)
         known, due_at = dict[tuple[int, str], int](), dict[str, int]()
         rows = [Notification._make(row) for row in reading.rows("all_notifications")]
         for row in rows:
@@ -135,7 +136,14 @@ class Notifier:
         new, open_requests = list[Notification](), {0}
         for run, key, revision, approvers, rules in reading.rows("open_questions"):
             open_requests.add(key)
-            for owner in recipients.asked(approvers, rules):
+            try:
+                owners = recipients.asked(approvers, rules)
+            except Exception as error:
+                if is_outage(error):
+                    raise
+                self._errors.report(f"cannot find whom the request in row {key} asks", error)
+                continue
+            for owner in owners:
                 for place in recipients.places_of(owner):
                     if place.channel in self._rooms and known.get((key, place.id), 0) < revision:
                         new.append(Notification(run, key, place.id, revision, now + place.after_us))
@@ -144,7 +152,7 @@ class Notifier:
             if row.due_at is not None:
                 due_at[row.address] = min(row.due_at, due_at.get(row.address, row.due_at))
         due, later = self._due(reading, recipients.everywhere(), due_at, now)
-        outcomes = read_outcomes(reading, recipients, self._seen, now)
+        outcomes = read_outcomes(reading, recipients, self._seen, now, self._errors)
         return Work(new, bool(closed), outcomes, due, min(later))
 
     def _due(
@@ -183,10 +191,12 @@ class Notifier:
             claimed = await self._commit(partial(notifications.claim, address=place.id))
             if claimed is None:
                 return
-            read = partial(notifications.read_news, place=place, now=self._now(), strict=self._strict)
+            read = partial(
+                notifications.read_news, place=place, now=self._now(), strict=self._strict, errors=self._errors
+            )
             news, settled = await self._ask(read)
             sent = bool(news.questions or news.outcomes)
-            problem = await self._tell(news) if sent else None
+            problem = await self._send(news) if sent else None
             if sent:
                 self._report(place.channel, problem)
             if problem is not None:
@@ -196,6 +206,15 @@ class Notifier:
             await self._commit(
                 partial(notifications.release, claimed=claimed, problem=problem, sent=sent, chance=self._chance)
             )
+
+    async def _send(self, news: News) -> str | None:
+        try:
+            return await self._tell(news)
+        except Exception as error:
+            if is_outage(error):
+                raise
+            self._errors.report(f"cannot send a notification by {news.place.channel}", error)
+            return f"unexpected {type(error).__name__}; see the server's log"
 
     async def _settle(self, address: str, settled: list[Settled]) -> None:
         for start in range(0, len(settled), _ROWS):
@@ -213,11 +232,8 @@ class Notifier:
     def _finished(self, address: str, task: asyncio.Task[None]) -> None:
         del self._telling[address]
         error = None if task.cancelled() else task.exception()
-        if isinstance(error, OSProtocolError):
-            if not isinstance(error, EngineClosedError):
-                _log.warning("notifications: %s", error)
-        elif error is not None:
-            _log.error("notifications: a message failed", exc_info=error)
+        if error is not None:
+            self._errors.report("cannot send a notification", error)
         self._wake()
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import Final, NamedTuple
 
 from osprotocol._engine.announcements import FAR, LOOKED_AT
@@ -10,11 +9,10 @@ from osprotocol._engine.notifications import Notification
 from osprotocol._engine.port import Reading
 from osprotocol._engine.recipients import Recipients
 from osprotocol._engine.transaction import Transaction
+from osprotocol._error_log import ErrorLog, is_outage
 from osprotocol._json import decode_or
 from osprotocol._lifecycle.policy import parse_policy
-from osprotocol._lifecycle.seats import identity
 from osprotocol._lifecycle.state import RequestState
-from osprotocol.errors import CorruptDatabaseError
 
 PLACE: Final = "outcomes"
 """The setting that says up to which event the journal was read; there is none as long as nobody wants to know."""
@@ -37,7 +35,7 @@ class Found(NamedTuple):
         return bool(self.new) or self.upto - self.place >= FAR
 
 
-def read_outcomes(reading: Reading, recipients: Recipients, seen: int, now: int) -> Found | None:
+def read_outcomes(reading: Reading, recipients: Recipients, seen: int, now: int, errors: ErrorLog) -> Found | None:
     """What somebody wants to know of the next events; None if nobody wants to know anything.
 
     Args:
@@ -45,6 +43,7 @@ def read_outcomes(reading: Reading, recipients: Recipients, seen: int, now: int)
         recipients: who wants to know.
         seen: an event up to which nothing is left to find.
         now: when it is to be told.
+        errors: gets the error of an event that cannot be read, and is left out.
     """
     rows = reading.rows("find_setting", (PLACE,))
     if not rows:
@@ -55,7 +54,7 @@ def read_outcomes(reading: Reading, recipients: Recipients, seen: int, now: int)
     for event, run, number, _, kind in heads:
         after = event
         if kind in _ENDS or kind == "request.closed":
-            with suppress(CorruptDatabaseError):  # one that is damaged hides no other
+            with errors.guard(f"notifications leave out event {event}", unless=is_outage):
                 new += _outcome(reading, recipients, run, number, kind, now)
     return Found(place, after, new, len(heads) == LOOKED_AT)
 
@@ -66,7 +65,8 @@ def _outcome(
     """Whom an event is told: those who started the run, but for the one who made it happen."""
     rows = reading.rows("started_run", (run,))
     starters = parse_policy(rows[0][1]).starters if rows else ()
-    wanted = [place for name in starters for place in recipients.places_of(identity(name)) if place.outcomes]
+    owners = dict.fromkeys(map(recipients.owner_called, starters))
+    wanted = [place for owner in owners for place in recipients.places_of(owner) if place.outcomes]
     if not wanted or (kind in _ENDS and rows[0][0] is not None):  # a child run is part of its parent
         return []
     events = reading.shown("events_of_run", (run, number - 1, 1)) if kind in _BY_PEOPLE else []
@@ -78,7 +78,7 @@ def _outcome(
         if request is None or request.kind not in ("approval", "input") or told.get("outcome") not in _DECIDED:
             return []
         key = request.key
-    by = identity(told.get("by") or "")
+    by = recipients.owner_called(told.get("by") or "")
     return [Notification(run, key, place.id, 0, now) for place in dict.fromkeys(wanted) if place.owner != by]
 
 

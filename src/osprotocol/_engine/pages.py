@@ -6,7 +6,7 @@ between which others are answered and who asked may go away.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
 
@@ -28,6 +28,7 @@ from osprotocol.protocol.snapshot import RunSnapshot
 ROWS_AT_ONCE = 10_000
 """How many rows a slice looks at: some hundredths of a second for the slowest filter."""
 _RUNS_BEFORE = "SELECT min(key), max(key) FROM (SELECT key FROM runs WHERE key < ? ORDER BY key DESC LIMIT ?) s"
+_RUNS_BETWEEN = "SELECT min(key), max(key) FROM (SELECT key FROM runs WHERE key > ? AND key < ? ORDER BY key LIMIT ?) s"
 _REQUESTS_AFTER = "SELECT max(key) FROM (SELECT key FROM requests WHERE key > ? ORDER BY key LIMIT ?) s"
 _UNFINISHED = "r.ended_at IS NULL"
 _UNSUCCESSFUL = "r.ended_at IS NOT NULL AND r.status <> 'completed'"
@@ -65,14 +66,16 @@ class Words(NamedTuple):
 
 
 class RunPage:
-    """A page of runs, newest first. `read` it until it says that it is complete."""
+    """A page of runs, newest first unless the filter says otherwise. `read` it until it says that it is complete."""
 
     def __init__(self, filter: Filter, limit: int, cursor: str | None, words: Words) -> None:
         self._limit = page_size(limit)
         self._runs = words.runs
         self._where, self._values = conditions(filter, words)
         self._failure = filter.failure
-        self._before = _read_cursor(cursor, ALL_ROWS)
+        self._oldest_first = filter.oldest_first
+        after, _, before = cursor.partition("-") if self._oldest_first and cursor is not None else (None, "", cursor)
+        self._after, self._before = _read_cursor(after, 0), _read_cursor(before, ALL_ROWS)
         is_narrow = filter.parent_id is not None or not _NARROW.isdisjoint(self._where)
         self._is_quick = is_narrow or self._where in ([], [_OF_WORKFLOW])
         self._keys = _keys(filter)
@@ -93,26 +96,36 @@ class RunPage:
 
     def read(self, reading: Reading) -> bool:
         """Look at the next slice."""
+        if self._oldest_first and self._before == ALL_ROWS:
+            # All pages end with the run that is the newest now, or a bulk retry would go on with its own retries.
+            self._before = (reading.rows(_RUNS_BEFORE, (ALL_ROWS, 1))[0][1] or 0) + 1
         if self._keys is not None:
             self._narrow(reading, *self._keys)
             self._keys = None
-        first, last = 0, self._before - 1
+        first, last = self._after + 1, self._before - 1
         if not self._is_quick:
-            first, last = reading.rows(_RUNS_BEFORE, (self._before, ROWS_AT_ONCE))[0]
+            if self._oldest_first:
+                first, last = reading.rows(_RUNS_BETWEEN, (self._after, self._before, ROWS_AT_ONCE))[0]
+            else:
+                first, last = reading.rows(_RUNS_BEFORE, (self._before, ROWS_AT_ONCE))[0]
             if first is None:
                 return True
         condition = " AND ".join(("r.key BETWEEN ? AND ?", *self._where))
         left = self._limit + 1 - len(self._found)
         most = left if self._failure is None else _FAILURES_AT_ONCE
+        order = "ASC" if self._oldest_first else "DESC"
         # Only fixed text is joined here; what a caller gives is in the values.
-        sql = f"SELECT {self._runs} FROM runs r WHERE {condition} ORDER BY r.key DESC LIMIT {most}"  # noqa: S608
+        sql = f"SELECT {self._runs} FROM runs r WHERE {condition} ORDER BY r.key {order} LIMIT {most}"  # noqa: S608
         rows = reading.shown(sql, (first, last, *self._values))
         found = rows if self._failure is None else [row for row in rows if self._has_failed_so(row)][:left]
         reading.prepare(found)
         for row in found:
             self._found.append((row[0], _shown_run(reading, row)))
         is_whole = len(rows) < most
-        self._before = first if is_whole else rows[-1][0]
+        if self._oldest_first:
+            self._after = last if is_whole else rows[-1][0]
+        else:
+            self._before = first if is_whole else rows[-1][0]
         return len(self._found) > self._limit or (is_whole and self._is_quick)
 
     def _has_failed_so(self, row: tuple[Any, ...]) -> bool:
@@ -120,7 +133,10 @@ class RunPage:
 
     def page(self) -> Page[RunSnapshot]:
         """What was found."""
-        return _page(self._found, self._limit)
+        page = _page(self._found, self._limit)
+        if self._oldest_first and page.next_cursor is not None:
+            return Page(items=page.items, next_cursor=f"{page.next_cursor}-{self._before}")
+        return page
 
 
 def _shown_run(reading: Reading, row: tuple[Any, ...]) -> RunSnapshot:
@@ -162,6 +178,9 @@ def conditions(filter: Filter, words: Words) -> tuple[list[str], list[Any]]:
     if filter.workflow is not None:
         where.append(_OF_WORKFLOW)
         values.append(filter.workflow)
+    if filter.workflows is not None:
+        where.append(one_of("r.workflow", filter.workflows))
+        values += filter.workflows
     if len(filter.labels) > _limits.LABELS_PER_RUN:
         raise InvalidOptionError(
             "labels", f"{len(filter.labels)} labels are over the limit LABELS_PER_RUN = {_limits.LABELS_PER_RUN}"
@@ -185,6 +204,11 @@ def conditions(filter: Filter, words: Words) -> tuple[list[str], list[Any]]:
     if filter.children is not None:
         where.append("r.parent IS NOT NULL" if filter.children else "r.parent IS NULL")
     return where, values
+
+
+def one_of(column: str, values: Collection[str]) -> str:
+    """The condition that a column has one of some values, with a placeholder for each."""
+    return f"{column} IN ({', '.join('?' * len(values))})" if values else "1 = 0"
 
 
 def _statuses(filter: Filter) -> tuple[RunStatus, ...]:
@@ -267,6 +291,10 @@ class RequestPage:
         if filter.run_id is not None:
             self._where.append("q.run = (SELECT key FROM runs WHERE id = ?)")
             self._values.append(filter.run_id)
+        if filter.workflows is not None:
+            # As an expression, or the database would begin with all runs of these workflows.
+            self._where.append(one_of("r.workflow || ''", filter.workflows))
+            self._values += filter.workflows
         self._is_quick = filter.open or filter.run_id is not None or not self._where
         self._found: list[tuple[int, Request]] = []
 
@@ -283,9 +311,13 @@ class RequestPage:
         rows = reading.shown(sql, (self._after + 1, last, *self._values))
         found = [(RequestState._make(columns), run_id, workflow) for *columns, run_id, workflow in rows]
         if self._person is not None:
-            states = [state for state, _, _ in found]
-            standing = standing_of(reading.ask, self._person, states, self._now, strict=self._strict)
-            found = [one for one in found if may_answer(one[0], self._person, standing)]
+            person, standings = self._person, {}
+            for workflow in {one[2] for one in found}:
+                states = [one[0] for one in found if one[2] == workflow]
+                standings[workflow] = standing_of(
+                    reading.ask, person, states, self._now, strict=self._strict, workflow=workflow
+                )
+            found = [one for one in found if may_answer(one[0], person, standings[one[2]])]
         self._found += [(state.key, shown_request(state, run_id, workflow)) for state, run_id, workflow in found]
         is_whole = len(rows) <= self._limit
         self._after = last if is_whole else rows[-1][0]

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from osprotocol._engine.reading import Reading as Reading
 from osprotocol._engine.transaction import Change, Transaction
 from osprotocol._lifecycle.commands import Start
+from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.commits import Operation
 
@@ -52,6 +53,10 @@ def _add(known: dict[int, Change], more: dict[int, Change]) -> None:
 
 class Living(Protocol):
     """Which workers live, whatever their clocks say."""
+
+    @property
+    def ends_with_process(self) -> bool:
+        """Whether others see at once that a worker's process has ended, without being told."""
 
     @property
     def is_late(self) -> bool:
@@ -121,8 +126,14 @@ class Store(Protocol):
     def commit(self, operations: list[Operation]) -> Group:
         """Do every operation in one transaction; those that are refused have their error."""
 
-    async def start_within(self, connection: Any, start: Start) -> RunState:
-        """Store a run in the transaction that a connection of the caller is in."""
+    async def join_within(self, connection: Any, start: Start, quota: Quota) -> tuple[int, str] | None:
+        """Row and id of the run that a start joins, as a connection of the caller sees the line."""
+
+    async def start_within(self, connection: Any, start: Start) -> tuple[RunState, bool]:
+        """Store a run in the transaction that a connection of the caller is in; False if its id was there."""
+
+    async def add_starters_within(self, connection: Any, key: int, names: tuple[str, ...]) -> None:
+        """Add starters to a run that only the transaction of that connection has so far."""
 
     def begin_at_once(self, operations: list[Operation]) -> bool:
         """Begin the transaction of the commit that follows; False if it would wait for another process."""

@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 
 from osprotocol._engine.port import Reading, Store
 from osprotocol._engine.thread import DatabaseThread
+from osprotocol._error_log import ErrorLog, is_refusal
 from osprotocol.errors import EngineClosedError, OSProtocolError
 
 T = TypeVar("T")
@@ -31,6 +32,7 @@ class Readers:
         self._own = threading.local()
         self._asked: set[asyncio.Future[Any]] = set()
         self._closed = False
+        self._errors = ErrorLog()
         self.answered = 0
 
     @property
@@ -60,9 +62,17 @@ class Readers:
         That may be before this returns.
         """
 
+        def failed(error: BaseException) -> None:
+            if not is_refusal(error):
+                self._errors.report("cannot read the database", error)
+            told(None, error)
+
         def done(answer: asyncio.Future[T]) -> None:
             error = answer.exception()
-            told(answer.result() if error is None else None, error)
+            if error is None:
+                told(answer.result(), None)
+            else:
+                failed(error)
 
         if is_long or not self._store.is_near:
             self._put_in_line(question).add_done_callback(done)
@@ -70,7 +80,7 @@ class Readers:
         try:
             found = question(self._store.here)
         except OSProtocolError as error:
-            told(None, error)
+            failed(error)
         else:
             told(found, None)
 

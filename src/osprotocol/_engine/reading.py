@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from typing import Any
 
 from osprotocol._engine.transaction import checksum, event_of_row, run_of_row
 from osprotocol._json import digest as digest_of
-from osprotocol._lifecycle.state import RequestState, RunState
+from osprotocol._large import Large, found_in
+from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol.errors import CorruptDatabaseError
+
+Rows = Callable[[str, tuple[Any, ...]], list[tuple[Any, ...]]]
+"""Returns the rows of a named query."""
 
 
 class Reading(ABC):
@@ -82,7 +86,26 @@ class Reading(ABC):
         Raises:
             CorruptDatabaseError: it is damaged or missing.
         """
-        data = b"".join([part for (part,) in self.rows("value_parts", (digest,))])
-        if digest_of(data) != digest:
-            raise CorruptDatabaseError(f"large value {digest[:12]}", "it is damaged or missing")
-        return data
+        return _read_value(self.rows, digest)
+
+
+def _read_value(rows: Rows, digest: str) -> bytes:
+    data = b"".join([part for (part,) in rows("value_parts", (digest,))])
+    if digest_of(data) != digest:
+        raise CorruptDatabaseError(f"large value {digest[:12]}", "it is damaged or missing")
+    return data
+
+
+def read_input(rows: Rows, key: int) -> bytes | None:
+    """JSON of what a stored run was started with; None if the run is gone."""
+    found = rows("events_of_run", (key, 0, 1))
+    return input_in(rows, event_of_row(found[0][2:-1])) if found else None
+
+
+def input_in(rows: Rows, started: Event) -> bytes:
+    """JSON of the input in the first event of a run."""
+    text = started.value or "null"
+    if isinstance(text, Large):
+        return text.data
+    large = found_in(text)
+    return text.encode() if large is None else _read_value(rows, large[0])

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from typing import Any, Final, Literal, NamedTuple
 
 from osprotocol._clock import US_PER_MS, from_datetime
 from osprotocol._engine.port import Reading
 from osprotocol._engine.users import standing_of, user_of_row
+from osprotocol._error_log import ErrorLog
 from osprotocol._json import decode_or, encode
 from osprotocol._lifecycle.rules import parse_rules
-from osprotocol._lifecycle.seats import GROUP, Seat, Standing, identity, is_group, seat_of
+from osprotocol._lifecycle.seats import GROUP, Seat, Standing, identity, is_group, name_key, required_of, seat_of
 from osprotocol._lifecycle.state import RequestState
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.http import Away, UserInfo
@@ -58,12 +59,24 @@ class Recipients:
         now: the instant.
         strict: nobody approves a run that they started, as long as somebody else could and they are not named.
         about: the requests of which `turn_of` is asked.
+        errors: with it, addresses that cannot be read are reported there and left out.
     """
 
-    def __init__(self, reading: Reading, now: int, *, strict: bool = True, about: Sequence[RequestState] = ()) -> None:
+    def __init__(
+        self,
+        reading: Reading,
+        now: int,
+        *,
+        strict: bool = True,
+        about: Sequence[RequestState] = (),
+        errors: ErrorLog | None = None,
+    ) -> None:
         self._ask, self._now, self._strict, self._about = reading.ask, now, strict, about
+        self._errors = errors
         people = map(user_of_row, reading.rows("all_users"))
         self._users = {identity(one.name): one for one in people if not one.disabled}
+        self._owners = {name_key(one.account): owner for owner, one in self._users.items() if one.account}
+        self._owners |= {name_key(owner): owner for owner in self._users}
         self._chosen = {owner: decode_or(text, list, []) for owner, text in reading.rows("all_reach")}
         self._devices = dict[str, list[str]]()
         for owner, device in reading.rows("all_devices"):
@@ -84,6 +97,13 @@ class Recipients:
         """The names of all users who can answer approvals."""
         return [user.name for user in self._users.values() if _is_approver(user)]
 
+    def owner_called(self, name: str) -> str:
+        """Under which the addresses of a person or group are kept; a user can also be called by their account."""
+        known_as = identity(name)
+        if known_as in self._users or known_as in self._members or known_as in self._chosen:
+            return known_as
+        return self._owners.get(name_key(name), name_key(name))
+
     def name_of(self, owner: str) -> str | None:
         """How a person writes their name; None for a group."""
         return self._users[owner].name if owner in self._users else None
@@ -100,7 +120,11 @@ class Recipients:
         found = self._places.get(owner)
         if found is None:
             devices = self._devices.get(owner, ()) if owner in self._users else ()
-            found = self._places[owner] = (*self._find_places(owner), *(Place(owner, PUSH, one) for one in devices))
+            chosen: tuple[Place, ...] = ()
+            problem = f"cannot read the addresses of {owner}"
+            with nullcontext() if self._errors is None else self._errors.guard(problem):
+                chosen = self._find_places(owner)
+            found = self._places[owner] = (*chosen, *(Place(owner, PUSH, one) for one in devices))
         return found
 
     def _find_places(self, owner: str) -> tuple[Place, ...]:
@@ -123,12 +147,12 @@ class Recipients:
         def is_reached(owner: str) -> bool:
             return bool(self.places_of(owner)) or any(map(self.places_of, self._members.get(owner, ())))
 
-        return [name for name in names if not is_reached(identity(name))]
+        return [name for name in names if not is_reached(self.owner_called(name))]
 
     def unknown(self, names: Iterable[str]) -> list[str]:
         """Those of some approvers for whom no user can answer."""
         known = {identity(name) for name in self.approvers} | self._members.keys()
-        return [name for name in names if identity(name) not in known]
+        return [name for name in names if self.owner_called(name) not in known]
 
     # ------------------------------------------------------------------ requests
 
@@ -145,7 +169,7 @@ class Recipients:
         return found
 
     def _find_asked(self, approvers: str, rules: str) -> dict[str, None]:
-        names = list(map(identity, decode_or(approvers, list, [])))
+        names = list(map(self.owner_called, decode_or(approvers, list, [])))
         owners: dict[str, None] = {} if names else {EVERYBODY: None}
         for name in names:
             away = self._absence_of(name)
@@ -156,11 +180,15 @@ class Recipients:
             if away is not None:
                 owners[identity(away.deputy)] = None
         with suppress(CorruptDatabaseError):
-            owners.update(dict.fromkeys(identity(one.to) for one in parse_rules(rules).handed))
+            owners.update(dict.fromkeys(self.owner_called(one.to) for one in parse_rules(rules).handed))
         return owners
 
-    def turn_of(self, owner: str, request: RequestState) -> Seat | int | None:
-        """From which seat the owner of an address can answer an open request.
+    def sees(self, owner: str, workflow: str) -> bool:
+        """Whether the owner of an address may be told of a workflow. Only users can be limited."""
+        return owner not in self._users or self._users[owner].sees(workflow)
+
+    def turn_of(self, owner: str, request: RequestState, workflow: str) -> Seat | int | None:
+        """From which seat the owner of an address can answer an open request of a workflow.
 
         Gives None if they cannot, or have let another person do it; and an instant if somebody else does it until then.
         """
@@ -169,31 +197,34 @@ class Recipients:
         if is_group(owner):
             members = self._members.get(owner, ())
             # People may join it with their first sign-in.
-            is_theirs = not members or any(self._seat(one, request) is not None for one in members)
+            is_theirs = not members or any(self._seat(one, request, workflow) is not None for one in members)
             return Seat(owner, owner) if is_theirs else None
-        seat, away = self._seat(owner, request), self._absence_of(owner)
-        if seat is None or any(identity(one.by) == owner for one in parse_rules(request.rules).handed):
+        seat, away = self._seat(owner, request, workflow), self._absence_of(owner)
+        handed = () if seat is None else parse_rules(request.rules).handed
+        if seat is None or owner in (self.owner_called(one.by) for one in handed if not one.reassigned):
             return None
-        return seat if away is None or not self._is_replaced(owner, away, request, seat) else from_datetime(away.until)
+        if away is not None and self._is_replaced(owner, away, request, workflow, seat):
+            return from_datetime(away.until)
+        return seat
 
-    def _is_replaced(self, owner: str, away: Away, request: RequestState, seat: Seat) -> bool:
+    def _is_replaced(self, owner: str, away: Away, request: RequestState, workflow: str, seat: Seat) -> bool:
         """Whether others can decide a request while somebody is away."""
         if seat.group is None:
             deputy = identity(away.deputy)
-            return bool(self.places_of(deputy)) and self._seat(deputy, request) is not None
+            return bool(self.places_of(deputy)) and self._seat(deputy, request, workflow) is not None
         present = [one for one in self._members.get(identity(seat.group), ()) if self._absence_of(one) is None]
-        able = [one for one in present if one != owner and self._seat(one, request) is not None]
-        return len(able) >= request.required
+        able = [one for one in present if one != owner and self._seat(one, request, workflow) is not None]
+        return len(able) >= required_of(request)
 
     def _absence_of(self, owner: str) -> Away | None:
         user = self._users.get(owner)
         away = None if user is None else user.away
         return away if away is not None and from_datetime(away.until) > self._now else None
 
-    def _seat(self, person: str, request: RequestState) -> Seat | None:
+    def _seat(self, person: str, request: RequestState, workflow: str) -> Seat | None:
         """What the function that judges votes says of a person; nobody votes without the role for it."""
         user = self._users.get(person)
-        if user is None or not _is_approver(user):
+        if user is None or not _is_approver(user) or not user.sees(workflow):
             return None
         if person not in self._standings:
             self._standings[person] = standing_of(self._ask, user.name, self._about, self._now, strict=self._strict)

@@ -3,56 +3,54 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import datetime
 from itertools import islice
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from osprotocol import _limits
-from osprotocol._clock import to_datetime, to_iso
+from osprotocol._clock import US_PER_MS, to_datetime, to_iso
+from osprotocol._engine import deleted_ticks
 from osprotocol._engine.transaction import Transaction
-from osprotocol._ids import derived_id
+from osprotocol._error_log import describe
 from osprotocol._json import decode, encode
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle import schedules
-from osprotocol._lifecycle.policy import with_starters
-from osprotocol._lifecycle.schedules import Schedule
+from osprotocol._lifecycle.policy import parse_policy, text_of, with_starters
+from osprotocol._lifecycle.schedules import LABEL, TICK, Schedule, Tick, tick_of
+from osprotocol._lifecycle.state import OWN_LIMIT
 from osprotocol._lifecycle.ticks import check_rule, ticks_between
-from osprotocol._runtime.failures import summary_of
 from osprotocol.engine import Acting, NewSchedule
 from osprotocol.errors import InvalidOptionError, LimitExceededError, ScheduleNotFoundError
 from osprotocol.protocol.run import RunOptions
-from osprotocol.protocol.schedule import Overlap, ScheduleInfo
 from osprotocol.workflow import find_workflow, known_workflows
 
 if TYPE_CHECKING:
     from osprotocol._engine.worker import Worker
 
-_SHOWN = 5
 _log = logging.getLogger("osprotocol")
-LABEL, TICK = "schedule", "scheduled-at"
-"""The labels of its runs: by the first they are found, the second says for which tick one is."""
 
 
-def start_due(transaction: Transaction, worker: Worker) -> int | None:
-    """Start what schedules are due to start, of the workflows that this process knows; gives when the next is due."""
+def start_due(transaction: Transaction, worker: Worker, take: Callable[[str], bool]) -> int | None:
+    """Start what schedules are due to start, of the workflows that this process knows; gives when the next is due.
+
+    A due schedule for whose name `take` returns False is left as it is.
+    """
     coming = []
     for next_at, name in known(transaction.rows("coming_schedules")):
         if next_at > transaction.now:
             coming.append(next_at)
             break
+        if not take(name):
+            continue
         transaction.lock(f"schedule {name}")
-        schedule, tick = schedules.settle(_find(transaction, name), transaction.now)
-        if tick is not None:
-            try:
-                start = _command(worker, schedule, tick)
-            except Exception as error:  # noqa: BLE001 - the key of a limit is a function of the user
-                _log.error("schedule %s cannot start its run: %s", name, summary_of(error))
-                schedule = schedule._replace(missed=schedule.missed + 1)
-            else:
-                schedule = _start(transaction, schedule, start)
-        transaction.change("put_schedule", *schedule)
-        coming += [] if schedule.next_at is None else [schedule.next_at]
+        for row in transaction.rows("find_schedule", name):  # none if it was deleted meanwhile
+            before = Schedule._make(row)
+            schedule = _advance(transaction, worker, before)
+            if schedule != before:
+                transaction.change("put_schedule", *schedule)
+            if schedule.next_at is not None and schedule.next_at > transaction.now:
+                coming.append(schedule.next_at)
     return min(coming, default=None)
 
 
@@ -61,29 +59,65 @@ def known(coming: list[tuple[Any, ...]]) -> list[tuple[int, str]]:
     return [(next_at, name) for next_at, name, workflow in coming if workflow in known_workflows()]
 
 
+def _advance(transaction: Transaction, worker: Worker, schedule: Schedule) -> Schedule:
+    """The schedule after its due tick. An error is logged and stored with it, and affects no other schedule."""
+    try:
+        schedule, tick = schedules.settle(schedule, transaction.now)
+    except Exception as error:  # noqa: BLE001 - it stays due, for a worker that has its time zone
+        worker.errors.report(f"cannot compute the times of schedule {schedule.name}", error)
+        return schedule._replace(error=schedule.error or describe(error))  # or workers would take turns to write theirs
+    if tick is None:
+        return schedule
+    try:
+        schedule = _start(transaction, worker, schedule._replace(error=None), tick)
+    except transaction.failures:
+        raise
+    except Exception as error:  # noqa: BLE001 - the key of a limit is a function of the user
+        transaction.drop()
+        worker.errors.report(f"schedule {schedule.name} cannot start its run", error)
+        return schedule._replace(missed=schedule.missed + 1, error=describe(error))
+    transaction.keep()
+    return schedule
+
+
 def _command(worker: Worker, schedule: Schedule, tick: int) -> c.Start:
-    """What starts the run of a tick. Its id is the same however often somebody wants to start it."""
+    """What starts the run of a tick."""
     options = RunOptions.from_json(schedule.options)
     start = worker.start_command(find_workflow(schedule.workflow), schedule.input.encode(), options, schedule.set_by)
     labels = {**decode(start.labels), LABEL: schedule.name, TICK: to_iso(tick)}
-    return start._replace(id=derived_id(LABEL, schedule.name, str(tick)), labels=encode(labels))
+    return start._replace(id=Tick(schedule.name, tick).run_id, labels=encode(labels))
 
 
-def _start(transaction: Transaction, schedule: Schedule, start: c.Start) -> Schedule:
-    """Start the run of a tick, unless the last one is in its way."""
-    last = transaction.find(schedule.run) if schedule.run is not None and schedule.overlap != "allow" else None
-    if last is not None and not last.is_final:
+def _start(transaction: Transaction, worker: Worker, schedule: Schedule, tick: int) -> Schedule:
+    """Start the run of a tick, unless it had one or another run of the schedule is in its way."""
+    start = _command(worker, schedule, tick)
+    if not _exists(transaction, start.id) and not deleted_ticks.among(transaction, schedule.name, [tick]):
         if schedule.overlap == "skip":
-            return schedule._replace(skipped=schedule.skipped + 1, skipped_for=last.id)
-        transaction.try_apply(last.key, c.Cancel(f"schedule:{schedule.name}", "the next run of the schedule started"))
-    return schedule._replace(run=_start_once(transaction, start))
-
-
-def _start_once(transaction: Transaction, start: c.Start) -> str:
-    """The id of the run, which may have been started before."""
-    if transaction.find(start.id) is None:
+            for _, run_id, _ in _unfinished(transaction, schedule.name):
+                in_a_row = schedule.skipped_in_a_row + 1
+                return schedule._replace(skipped=schedule.skipped + 1, skipped_for=run_id, skipped_in_a_row=in_a_row)
+        elif schedule.overlap == "cancel":
+            cancel = c.Cancel(f"schedule:{schedule.name}", "the next run of the schedule started")
+            for key, _, seed in _unfinished(transaction, schedule.name):
+                if seed == schedule.run:
+                    transaction.try_apply(key, cancel)
         transaction.apply(None, start)
-    return start.id
+    return schedule._replace(run=start.id, skipped_in_a_row=0)
+
+
+def _unfinished(transaction: Transaction, name: str) -> Iterator[tuple[int, str, str]]:
+    """Key, id and seed of a schedule's runs that have not ended, with their retries and forks."""
+    staged = {state.key: state for state in transaction.states()}
+    rows = [row for row in transaction.rows("unfinished_scheduled_runs", f'%"{name}"%') if row[0] not in staged]
+    rows += [(state.key, state.id, state.seed, state.labels) for state in staged.values() if not state.is_final]
+    for key, run_id, seed, labels in rows:
+        tick = tick_of(seed, labels)
+        if tick is not None and tick.schedule == name:
+            yield key, run_id, seed
+
+
+def _exists(transaction: Transaction, run_id: str) -> bool:
+    return transaction.find(run_id) is not None or any(state.id == run_id for state in transaction.states())
 
 
 def new_schedule(new: NewSchedule, now: int) -> Schedule:
@@ -103,6 +137,7 @@ def new_schedule(new: NewSchedule, now: int) -> Schedule:
         what = f"input of schedule {new.name!r}"
         raise LimitExceededError(what, len(new.data), "PAYLOAD_BYTES", _limits.PAYLOAD_BYTES)
     rule, zone, since = check_rule(new.rule, new.zone, now)
+    since -= since % US_PER_MS  # labels and HTTP have milliseconds
     told = encode(options.to_wire())
     return Schedule(new.name, new.workflow, rule, zone, new.data.decode(), told, new.overlap, since, now, None)
 
@@ -146,22 +181,45 @@ def change(transaction: Transaction, name: str, action: str, by: str, who: Actin
 def backfill(
     transaction: Transaction, worker: Worker, name: str, start: datetime, end: datetime, by: str, who: Acting | None
 ) -> list[str]:
-    """Start the runs of all ticks between two moments, both included, that were not started; gives the ids of all.
+    """Start the runs of all past ticks between two moments, both included, that never had one.
+
+    Returns:
+        The ids of the runs of that period, also of those that were there before.
 
     Raises:
         ScheduleNotFoundError: there is none of that name. LimitExceededError: it would be too many.
     """
     transaction.check_reply(who)
-    schedule = _find(transaction, name)
-    ticks = list(islice(ticks_between(schedule.timing, start, end), _limits.BACKFILLED_RUNS + 1))
+    transaction.lock(f"schedule {name}")
+    schedule, end = _find(transaction, name), min(end, to_datetime(transaction.now))
+    ticks = (
+        list(islice(ticks_between(schedule.timing, start, end), _limits.BACKFILLED_RUNS + 1)) if start <= end else []
+    )
     if len(ticks) > _limits.BACKFILLED_RUNS:
         what = f"runs of schedule {name} in this period"
         raise LimitExceededError(what, len(ticks), "BACKFILLED_RUNS", _limits.BACKFILLED_RUNS)
     transaction.note("schedule.backfill", who, None, {"schedule": name, "runs": len(ticks)}, by=by)
-    starter, starts = by if who is None else who.person, [_command(worker, schedule, tick) for tick in ticks]
-    return [
-        _start_once(transaction, start._replace(policy=with_starters(start.policy, (starter,)))) for start in starts
-    ]
+    starter, deleted = by if who is None else who.person, deleted_ticks.among(transaction, name, ticks)
+    ids = []
+    for tick in ticks:
+        command = _command(worker, schedule, tick)
+        if not _exists(transaction, command.id):
+            if tick in deleted:
+                continue
+            command = command._replace(policy=with_starters(command.policy, (starter,)))
+            transaction.apply(None, _queued(schedule, command))
+        ids.append(command.id)
+    if len(ids) < len(ticks):
+        _log.warning("backfill of schedule %s left out %d times whose runs were deleted", name, len(ticks) - len(ids))
+    return ids
+
+
+def _queued(schedule: Schedule, start: c.Start) -> c.Start:
+    """Backfilled runs that must not overlap take turns, as under ``Limit(1)``, unless they have their own limit."""
+    if schedule.overlap == "allow" or start.line is not None:
+        return start
+    policy = text_of(parse_policy(start.policy)._replace(runs=1))
+    return start._replace(line=encode([f"backfill of {schedule.name}", None]), policy=policy, limit_source=OWN_LIMIT)
 
 
 def _find(transaction: Transaction, name: str) -> Schedule:
@@ -169,24 +227,3 @@ def _find(transaction: Transaction, name: str) -> Schedule:
     if not rows:
         raise ScheduleNotFoundError(name)
     return Schedule._make(rows[0])
-
-
-def shown(schedule: Schedule, now: int) -> ScheduleInfo:
-    """A schedule as it looks from outside."""
-    ticks = () if schedule.next_at is None else islice(schedule.timing.after(max(now, schedule.settled_at)), _SHOWN)
-    return ScheduleInfo(
-        name=schedule.name,
-        workflow=schedule.workflow,
-        rule=schedule.rule,
-        zone=schedule.zone,
-        input=decode(schedule.input),
-        overlap=cast(Overlap, schedule.overlap),
-        next_ticks=tuple(map(to_datetime, ticks)),
-        last_run=schedule.run,
-        skipped=schedule.skipped,
-        skipped_for=schedule.skipped_for,
-        missed=schedule.missed,
-        paused_at=None if schedule.paused_at is None else to_datetime(schedule.paused_at),
-        paused_by=schedule.paused_by,
-        created_at=to_datetime(schedule.created_at),
-    )

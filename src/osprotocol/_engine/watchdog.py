@@ -21,29 +21,34 @@ class Watchdog:
     def __init__(self, worker: Worker) -> None:
         self._worker = worker
         self._stop = threading.Event()
+        self._told = 0.0
         self._loop_thread = threading.get_ident()
         self._thread = threading.Thread(target=self._watch, name="osprotocol-watchdog", daemon=True)
         self._thread.start()
 
     def _watch(self) -> None:
-        stall, told = self._worker.stall, 0.0
         limit_s = _limits.BLOCKED_LOOP_MS / 1_000
         while not self._stop.wait(limit_s):
-            branch, since = stall.branch, stall.since
-            step = None if branch is None else branch.step
-            if branch is None or since == told or monotonic_s() - since < limit_s:
-                continue
-            told = since
-            attempt = next((a for a in list(self._worker.attempts.values()) if branch in a.branches.values()), None)
-            if attempt is None:
-                continue
-            what = f"step {step[0]!r}" if step else f"code of workflow {attempt.workflow.name!r}"
-            message = (
-                f"{what} has blocked the event loop for over {limit_s:g} s at {self._where()}; "
-                f"move the blocking code to a plain 'def' step, which runs in a thread"
-            )
-            _log.warning("run %s: %s", attempt.id, message)
-            self._worker.on_loop(self._worker.log, attempt, "warning", message, step, {})
+            with self._worker.errors.guard("cannot tell what blocks the event loop"):
+                self._look(limit_s)
+
+    def _look(self, limit_s: float) -> None:
+        stall = self._worker.stall
+        branch, since = stall.branch, stall.since
+        step = None if branch is None else branch.step
+        if branch is None or since == self._told or monotonic_s() - since < limit_s:
+            return
+        self._told = since
+        attempt = next((a for a in list(self._worker.attempts.values()) if branch in a.branches.values()), None)
+        if attempt is None:
+            return
+        what = f"step {step[0]!r}" if step else f"code of workflow {attempt.workflow.name!r}"
+        message = (
+            f"{what} has blocked the event loop for over {limit_s:g} s at {self._where()}; "
+            f"move the blocking code to a plain 'def' step, which runs in a thread"
+        )
+        _log.warning("run %s: %s", attempt.id, message)
+        self._worker.on_loop(self._worker.log, attempt, "warning", message, step, {})
 
     def _where(self) -> str:
         frame: Any = sys._current_frames().get(self._loop_thread)

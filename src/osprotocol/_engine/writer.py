@@ -8,7 +8,6 @@ for it. What would hold the loop for longer is made on the writer thread, while 
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import Callable
 from typing import Any, TypeVar
 
@@ -16,6 +15,7 @@ from osprotocol._clock import loop_s
 from osprotocol._engine.port import Group, Store
 from osprotocol._engine.thread import DatabaseThread
 from osprotocol._engine.transaction import Transaction
+from osprotocol._error_log import ErrorLog, is_refusal
 from osprotocol._runtime.commits import Operation
 from osprotocol.errors import EngineClosedError, WrongLoopError
 
@@ -51,7 +51,6 @@ class _Awaited(Operation):
             future.set_result(self.result)
 
 
-_log = logging.getLogger("osprotocol")
 _QUICK_COMMIT_S = 0.0025
 """How long a commit may hold the loop."""
 _SMALL = 4
@@ -66,6 +65,7 @@ class Writer:
 
     Attributes:
         has_large: something that is queued brings a large value. Set by who queues it, in the same round.
+        errors: the log of the engine's background work. It gets the errors of all operations that nobody awaits.
 
     Args:
         store: where to.
@@ -84,6 +84,7 @@ class Writer:
         self._thread = thread
         self._stopping = False
         self._idle: asyncio.Future[None] | None = None
+        self.errors = ErrorLog()
         self.round = 0
         self.has_large = False
 
@@ -187,13 +188,15 @@ class Writer:
     def _finish(self, group: Group) -> None:
         try:
             self._on_group(group)
-        except BaseException:  # noqa: BLE001 - its mistake must not keep the others from being told
-            _log.exception("telling what was committed failed")
+        except BaseException as error:  # noqa: BLE001 - its mistake must not keep the others from being told
+            self.errors.report("cannot handle a commit", error)
         for operation in group.operations:
+            if operation.error is not None and not isinstance(operation, _Awaited) and not is_refusal(operation.error):
+                self.errors.report("cannot store a change", operation.error)
             try:
                 operation.finished()
-            except BaseException:  # noqa: BLE001 - nor its neighbours'
-                _log.exception("telling what was committed failed")
+            except BaseException as error:  # noqa: BLE001 - nor its neighbours'
+                self.errors.report("cannot handle a commit", error)
         self._schedule()
         if self._idle is not None and self.is_idle:
             self._idle.set_result(None)

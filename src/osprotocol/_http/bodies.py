@@ -9,8 +9,10 @@ from typing import Any
 from urllib.parse import quote
 
 from osprotocol import _limits
+from osprotocol._attachments import contents_of, inline
 from osprotocol._json import decode, encode
 from osprotocol._lifecycle import commands as c
+from osprotocol._values.annex import annex_of
 from osprotocol.engine import Filter, Message, NewSchedule, RequestFilter, page_size
 from osprotocol.errors import InvalidOptionError, NotSupportedError, RequestNotFoundError, RunNotFoundError
 from osprotocol.protocol._wire import Wire
@@ -183,8 +185,12 @@ def _gate(command: c.OpenRequest) -> bytes:
     on_reject: Any = command.on_reject
     schema = decode(command.schema)
     gate = GateBody(kind="approval", prompt=command.prompt, config=config, schema=schema, on_reject=on_reject)
-    shown = b"" if command.payload is None else b',"payload":' + command.payload.encode()
+    shown = b"" if command.payload is None else b',"payload":' + _with_contents(command.payload).encode()
     return body_of(gate)[:-1] + shown + b"}"
+
+
+def _with_contents(payload: str) -> str:
+    return encode(inline(payload)) + annex_of(payload) if contents_of(payload) else payload
 
 
 def runs_query(filter: Filter, limit: int, cursor: str | None) -> dict[str, Any]:

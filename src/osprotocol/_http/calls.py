@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import ssl
-from collections.abc import AsyncIterable, AsyncIterator, Callable, Mapping
-from contextlib import aclosing, asynccontextmanager
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterator, Mapping
+from contextlib import aclosing, asynccontextmanager, contextmanager
 from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json
@@ -80,7 +80,7 @@ class Calls:
         self._new_source = httpx2.EventSource
         self._closed = False
         self._new_scope = anyio.CancelScope
-        self._sending: set[anyio.CancelScope] = set()
+        self._scopes: set[anyio.CancelScope] = set()
         self._ended = asyncio.Event()
         # A plain connection verifies nothing, and reading the machine's certificates takes a while.
         verify = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if address.is_plain else ssl.create_default_context()
@@ -117,6 +117,10 @@ class Calls:
             UnreachableError: nobody answers. Any error of ours: what the server answered.
         """
         return bytes(await self._call("GET", path, again=True, read=self._read_bytes))
+
+    async def download_file(self, path: str) -> bytes:
+        """As `download`, for bytes of any type."""
+        return bytes(await self._call("GET", path, again=True, read=self._read_file))
 
     async def post(self, path: str, body: bytes = b"{}", *, token: Token | None = None) -> Any:
         """Do something, once, however often it has to be sent; gives the JSON of the answer.
@@ -171,18 +175,29 @@ class Calls:
 
     async def _send(self, method: str, path: str, *, stream: bool = False, **what: Any) -> httpx2.Response:
         """Send a request that `stop` can end, also while its connection is being made."""
+        with self.cancel_scope():
+            return await self._http.send(self._http.build_request(method, path, **what), stream=stream)
+        raise EngineClosedError()
+
+    @contextmanager
+    def cancel_scope(self) -> Iterator[anyio.CancelScope]:
+        """A scope around the use of connections, which `stop` cancels and waits for.
+
+        Cancel this scope instead of the task. The pool closes dead connections one after another, and shields that
+        from scopes only: a cancelled task leaves the rest of them open.
+
+        Raises:
+            EngineClosedError: the client is closed.
+        """
         if self._closed:
             raise EngineClosedError()
-        request = self._http.build_request(method, path, **what)
-        # A scope and not a task: cancelling a task leaves connections open that the pool is just about to close.
         with self._new_scope() as scope:
-            self._sending.add(scope)
+            self._scopes.add(scope)
             try:
-                return await self._http.send(request, stream=stream)
+                yield scope
             finally:
-                self._sending.discard(scope)
+                self._scopes.discard(scope)
                 self._ended.set()
-        raise EngineClosedError()
 
     def _signed(self, token: Token | None) -> dict[str, str]:
         chosen = token or self.token
@@ -201,6 +216,9 @@ class Calls:
     def _read_bytes(self, response: httpx2.Response) -> Any:
         is_json = response.headers.get("content-type", "").partition(";")[0] == _JSON
         return response.content if response.is_success and is_json else self._read(response)
+
+    def _read_file(self, response: httpx2.Response) -> Any:
+        return response.content if response.is_success else self._read(response)
 
     def _read(self, response: httpx2.Response) -> Any:
         status, kind = response.status_code, response.headers.get("content-type", "").partition(";")[0]
@@ -249,9 +267,9 @@ class Calls:
     async def stop(self) -> None:
         """End what is under way, and send nothing more; who waits is told that the client is closed."""
         self._closed = True
-        for scope in self._sending:
+        for scope in self._scopes:
             scope.cancel()
-        while self._sending:
+        while self._scopes:
             self._ended.clear()
             await self._ended.wait()
 

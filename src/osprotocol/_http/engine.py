@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import wraps
 from pathlib import Path
@@ -13,6 +14,7 @@ from urllib.parse import quote
 
 from osprotocol import _limits
 from osprotocol._clock import Clock, SystemClock, to_datetime
+from osprotocol._error_log import ErrorLog, is_refusal
 from osprotocol._http import bodies
 from osprotocol._http.address import Address, Token
 from osprotocol._http.calls import Calls
@@ -26,14 +28,24 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.people import check_person, identity
 from osprotocol._notices import Notices
 from osprotocol._tasks import cancel_all
-from osprotocol.engine import EventHead, Filter, Listener, Message, NewSchedule, RequestFilter, ScheduleAction, Update
+from osprotocol.engine import (
+    EventHead,
+    Filter,
+    Listener,
+    Message,
+    NewSchedule,
+    RequestFilter,
+    ScheduleAction,
+    Update,
+    inherited_starters,
+)
 from osprotocol.errors import (
     EngineClosedError,
     EngineError,
     ForkedProcessError,
+    InvalidValueError,
     NotPermittedError,
     NotSupportedError,
-    OSProtocolError,
     UnreachableError,
     WorkerNotFoundError,
     WrongLoopError,
@@ -44,7 +56,7 @@ from osprotocol.protocol.events import Event, LogLine, Page, Part, StepRecord, W
 from osprotocol.protocol.failures import Failures, Histogram
 from osprotocol.protocol.http import BackfillBody, Me, PruneBody
 from osprotocol.protocol.request import Request
-from osprotocol.protocol.run import RunOptions
+from osprotocol.protocol.run import RunOptions, no_options
 from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.protocol.statistics import Statistics
@@ -102,6 +114,7 @@ class HttpEngine:
         self._workflows: list[WorkflowInfo] = []
         self._logs = RecentLogs()
         self._reading: dict[str, asyncio.Task[None]] = {}
+        self._errors = ErrorLog()
         self._bells: dict[asyncio.Event, str | None] = {}
         self._loop = asyncio.get_running_loop()
         self._process = os.getpid()
@@ -178,18 +191,37 @@ class HttpEngine:
         name = workflow if isinstance(workflow, str) else workflow.name
         if options is not None and not isinstance(workflow, str):
             options = workflow._keyed(options, data)
-        body, mark = bodies.start_body(name, data, options), self.watches.mark()
-        detail = await self.calls.post("/runs", body)
+        mark = self.watches.mark()
+        detail = await self._as_starters(
+            options, lambda sent: self.calls.post("/runs", bodies.start_body(name, data, sent))
+        )
         return self._updated(detail, listener, mark, reply=detail["id"])
 
     @_asking
     async def start_many(
         self, workflow: Workflow[..., Any], inputs: Sequence[bytes], options: RunOptions | None, first: int = 0
     ) -> list[str]:
-        ids: list[str] = []
-        for body in bodies.start_many_bodies(workflow.name, inputs, options, first):
-            ids += (await self.calls.post("/runs/many", body))["runIds"]
-        return ids
+        async def post(sent: RunOptions | None) -> list[str]:
+            ids: list[str] = []
+            for body in bodies.start_many_bodies(workflow.name, inputs, sent, first):
+                ids += (await self.calls.post("/runs/many", body))["runIds"]
+            return ids
+
+        return await self._as_starters(options, post)
+
+    async def _as_starters(self, options: RunOptions | None, post: Callable[[RunOptions | None], Awaitable[T]]) -> T:
+        """Post a start, in a step or callback with the starters of its run."""
+        given, inherited = options or no_options(), inherited_starters()
+        if not inherited:
+            return await post(options)
+        try:
+            return await post(replace(given, by=tuple(dict.fromkeys((*given.starters, *inherited)))))
+        except InvalidValueError as error:
+            if given.by is not None or [path for path, _ in error.problems] != ["$.options.by"]:
+                raise
+        problem = NotSupportedError("RunOptions.by", "http", "upgrade the server, so that four_eyes excludes them")
+        self._errors.report("a run that a step starts does not get the starters of the step's run", problem)
+        return await post(options)
 
     @_asking
     async def take_over(
@@ -290,8 +322,9 @@ class HttpEngine:
         last = self._logs.last(run_id)
         try:
             await self.logs(run_id, last, _limits.PAGE_SIZE if last else -_limits.LOG_LINES_IN_MEMORY)
-        except OSProtocolError:
-            pass  # the next one who wants them asks again
+        except Exception as error:  # noqa: BLE001 - the next one who wants them asks again
+            if not is_refusal(error):
+                self._errors.report("cannot read the log of a run", error)
         finally:
             del self._reading[run_id]
 
@@ -382,6 +415,10 @@ class HttpEngine:
         self._check_open()
         path = bodies.run_path(run_id, f"/values/{quote(digest, safe='')}")
         yield await self.calls.download(path)
+
+    async def read_file(self, request_id: str, digest: str) -> bytes:
+        self._check_open()
+        return await self.calls.download_file(bodies.request_path(request_id, f"/files/{quote(digest, safe='')}"))
 
     async def settled(self, run_id: str) -> None:
         """Nothing to wait for: callbacks live in the server's processes."""

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json
 
+from osprotocol._error_log import ErrorLog, describe
 from osprotocol._http.calls import Calls
 from osprotocol._tasks import cancel_all
 from osprotocol.errors import (
     EngineClosedError,
     NotPermittedError,
     NotSignedInError,
-    OSProtocolError,
     UnreachableError,
 )
 
@@ -59,6 +59,7 @@ class Stream:
         self._on_open = on_open
         self._on_refused = on_refused
         self._task: asyncio.Task[None] | None = None
+        self._errors = ErrorLog()
         self._resumes = False
         self.is_open = False
         self.position = 0
@@ -85,8 +86,9 @@ class Stream:
                 self._on_refused()
             except UnreachableError as error:
                 told = str(error)
-            except (OSProtocolError, ValueError, TypeError, LookupError, AttributeError) as error:
-                told = str(error)
+            except Exception as error:  # noqa: BLE001 - nothing must end it for good
+                told = describe(error)
+                self._errors.report("cannot read live events, trying again", error)
                 self._on_open()  # there is a server, so it can be asked
             finally:
                 was_open, self.is_open = self.is_open, False
@@ -102,23 +104,22 @@ class Stream:
             newest = await self._calls.get("/events", {"newest": "true", "limit": 1}, patient=False)
             self.position = int(newest["nextCursor"] or 0)
         headers = {"Last-Event-ID": str(self.position)}
-        async with self._calls.stream("/events", headers) as messages:
-            self.is_open = self._resumes = True
-            self._on_open()
-            leaving = asyncio.create_task(self._leave_when_unwanted())
-            reading = asyncio.create_task(self._read(messages))
-            try:
-                await asyncio.wait((leaving, reading), return_when=asyncio.FIRST_COMPLETED)
-                if reading.done():
-                    await reading
-            finally:
-                await cancel_all(leaving, reading)
+        with self._calls.cancel_scope() as scope:
+            async with self._calls.stream("/events", headers) as messages:
+                self.is_open = self._resumes = True
+                self._on_open()
+                leaving = asyncio.create_task(self._leave_when_unwanted(scope.cancel))
+                try:
+                    await self._read(messages)
+                finally:
+                    leaving.cancel()
 
-    async def _leave_when_unwanted(self) -> None:
+    async def _leave_when_unwanted(self, leave: Callable[[], None]) -> None:
         unwanted = 0
         while unwanted < 2:
             await asyncio.sleep(_LINGER_S / 2)
             unwanted = 0 if self._is_wanted() else unwanted + 1
+        leave()
 
     async def _read(self, messages: AsyncIterable[ServerSentEvent]) -> None:
         async for message in messages:

@@ -8,6 +8,7 @@ import weakref
 from collections.abc import Callable
 from typing import Any
 
+from osprotocol._error_log import ErrorLog, describe
 from osprotocol._http.bodies import run_path
 from osprotocol._http.calls import Calls
 from osprotocol._http.updates import ReceivedUpdate, load
@@ -17,7 +18,6 @@ from osprotocol.errors import (
     EngineClosedError,
     NotPermittedError,
     NotSignedInError,
-    OSProtocolError,
     RunNotFoundError,
 )
 from osprotocol.protocol.events import Event
@@ -65,6 +65,8 @@ class Watches:
         self._watch_by_run: dict[str, _Watch] = {}
         self._newest: dict[str, int] = {}
         self._forgotten = 0
+        self._errors = ErrorLog()
+        self._tasks: set[asyncio.Task[None]] = set()
         self._questions = asyncio.Semaphore(_AT_ONCE)
 
     def __bool__(self) -> bool:
@@ -93,7 +95,7 @@ class Watches:
             if reference in watch.listeners:
                 watch.listeners.remove(reference)
                 if not watch.listeners and self._watch_by_run.get(run_id) is watch:
-                    self._drop(run_id)
+                    del self._watch_by_run[run_id]
 
         reference = weakref.WeakMethod(listener, end)
         watch.listeners.append(reference)
@@ -101,11 +103,6 @@ class Watches:
         if self._newest.get(run_id, 0) > told or mark != self._forgotten:
             self.ask(run_id)  # it went on while it was being read
         return lambda: end(reference)
-
-    def _drop(self, run_id: str) -> None:
-        watch = self._watch_by_run.pop(run_id, None)
-        if watch is not None and watch.asking is not None:
-            watch.asking.cancel()
 
     def on_event(self, event: dict[str, Any]) -> None:
         """Something happened on the server."""
@@ -132,12 +129,16 @@ class Watches:
         watch.is_stale = True
         if watch.asking is None:
             watch.asking = asyncio.get_running_loop().create_task(self._ask(run_id, watch))
+            self._tasks.add(watch.asking)
+            watch.asking.add_done_callback(self._tasks.discard)
 
     async def _ask(self, run_id: str, watch: _Watch) -> None:
         is_answered = True
         try:
             while watch.is_stale:
                 async with self._questions:
+                    if self._watch_by_run.get(run_id) is not watch:
+                        return  # nobody watches it any more
                     watch.is_stale = False
                     is_answered = await self._ask_once(run_id, watch, is_first=is_answered)
                 if not is_answered:
@@ -156,9 +157,9 @@ class Watches:
             pass
         except (NotSignedInError, NotPermittedError) as error:
             _log.warning("no longer watching run %s: %s", run_id, error)
-        except OSProtocolError as error:
+        except Exception as error:  # noqa: BLE001 - its handles would wait for ever
             if is_first:
-                _log.warning("cannot read run %s, trying again: %s", run_id, error)
+                _log.warning("cannot read run %s, trying again: %s", run_id, describe(error))
             return False
         else:
             self.tell(detail)
@@ -181,19 +182,20 @@ class Watches:
 
     def _end(self, run_id: str, watch: _Watch, last: Any) -> None:
         """Nothing happens to the run any more."""
-        self._watch_by_run.pop(run_id, None)
+        if self._watch_by_run.get(run_id) is watch:
+            del self._watch_by_run[run_id]
         self._call(watch, last)
 
     def _call(self, watch: _Watch, update: Any) -> None:
         for reference in list(watch.listeners):
             listener = reference()
             if listener is not None:
-                listener(update)
+                with self._errors.guard("cannot update the handle of a run"):
+                    listener(update)
 
     async def close(self) -> None:
         """Ask nothing any more, and let nobody wait for an answer."""
-        tasks = [watch.asking for watch in self._watch_by_run.values()]
         for watch in self._watch_by_run.values():
             self._call(watch, None)
         self._watch_by_run.clear()
-        await cancel_all(*tasks)
+        await cancel_all(*self._tasks)

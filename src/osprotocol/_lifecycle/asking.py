@@ -6,13 +6,16 @@ from collections.abc import Sequence
 from typing import Any
 
 from osprotocol import _limits
+from osprotocol._attachments import with_files
 from osprotocol._json import encode
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, shown_digest
+from osprotocol._lifecycle.schema import from_type
 from osprotocol._lifecycle.seats import GROUP, check_quorum, identity, is_group
 from osprotocol._values.codec import Codec
 from osprotocol._values.given import given_text
 from osprotocol._values.problems import find_problem
+from osprotocol.documents import contents_in
 from osprotocol.errors import InvalidOptionError, LimitExceededError
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.request import Approval, Request
@@ -57,6 +60,14 @@ def payload_text(payload: Any, what: str, *, is_read: bool = False) -> str | Non
     return None if payload is None else given_text(payload, what, "PAYLOAD_BYTES", is_read=is_read)
 
 
+def approval_text(payload: Any, what: str, *, is_read: bool) -> str | None:
+    """As `payload_text`, for an approval: the contents of its files are beside the JSON, not in it."""
+    contents: dict[str, bytes] = {}
+    with contents_in(contents):
+        text = payload_text(payload, what, is_read=is_read)
+    return text and with_files(text, contents)
+
+
 def check_prompt(prompt: str, what: str) -> str:
     """A question that can be shown.
 
@@ -89,7 +100,7 @@ def approval_request(
         prompt=message,
         payload=payload,
         digest=shown_digest(message, payload),
-        schema=None if editable is None else encode(editable.schema),
+        schema=None if editable is None else encode(editable.stored_schema),
         timeout_ms=config.timeout_ms,
         required=config.required_approvals,
         threshold=config.reject_threshold,
@@ -116,7 +127,7 @@ def input_request(
     key: int, epoch: int | None, position: str | None, prompt: str, answer: Codec[Any], timeout_ms: int | None
 ) -> c.OpenRequest:
     """The command that asks for an input."""
-    schema = encode(answer.schema())
+    schema = answer.schema()
     return c.OpenRequest(
         epoch=epoch,
         key=key,
@@ -124,8 +135,8 @@ def input_request(
         position=position,
         prompt=prompt,
         payload=None,
-        digest=shown_digest(prompt, schema),
-        schema=schema,
+        digest=shown_digest(prompt, encode(schema)),
+        schema=encode(from_type(schema)),
         timeout_ms=timeout_ms,
     )
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.seats import Standing
 from osprotocol.protocol.approval import Channel
 
@@ -57,14 +58,26 @@ class Start(NamedTuple):
     line: str | None = None
     head_start: int = 0
     claim: Claim | None = None
+    limit_source: str | None = None
+    when_full: str | None = None
 
 
 class TakePlace(NamedTuple):
-    """The run has a place in its line."""
+    """The run has a place in its line. `quota` is what it was admitted under, if that may differ from its own."""
+
+    quota: Quota | None = None
+
+
+class ChangeLimit(NamedTuple):
+    """The limit of the run's workflow has changed. A run that has not begun queues again; any other has a place."""
+
+    line: str | None
+    source: str | None
+    quota: Quota
 
 
 class WaitInLine(NamedTuple):
-    """Nobody of its line may begin before then."""
+    """Nobody of its line may begin before then. A run that has a place and has not begun gives it back."""
 
     until: int
 
@@ -272,6 +285,23 @@ class Delegate(NamedTuple):
     standing: Standing = Standing()
 
 
+class Reassign(NamedTuple):
+    """An admin, `by`, gives the answer that a request expects of `old` to another person."""
+
+    by: str
+    old: str
+    to: str
+    request_id: str
+    reason: str | None = None
+    standing: Standing = Standing()
+
+
+class AddStarters(NamedTuple):
+    """These people asked for the run too: their start had its idempotency key, or joined it."""
+
+    names: tuple[str, ...]
+
+
 class Deliver(NamedTuple):
     """A message came for which the code waits; `number` is its row.
 
@@ -298,11 +328,15 @@ class TimerDue(NamedTuple):
 
 
 class WorkerDied(NamedTuple):
-    """The worker that held the run is gone. `last_seen` is the last instant it is known to have worked."""
+    """The worker that held the run is gone. `last_seen` is the last instant it is known to have worked.
+
+    If it `was_stopping`, its end was planned: the run is parked, and is not suspected of having caused it.
+    """
 
     owner: int
     last_seen: int
     request_key: int
+    was_stopping: bool = False
 
 
 class Reconsider(NamedTuple):
@@ -383,6 +417,7 @@ Command = (
     | Claim
     | TakePlace
     | WaitInLine
+    | ChangeLimit
     | Pause
     | Resume
     | Cancel
@@ -390,6 +425,8 @@ Command = (
     | Vote
     | Respond
     | Delegate
+    | Reassign
+    | AddStarters
     | Deliver
     | TimerDue
     | WorkerDied

@@ -6,14 +6,24 @@ from collections.abc import Mapping
 from typing import Any
 
 from osprotocol import _limits
-from osprotocol._json import decode
+from osprotocol._attachments import contents_of, file_of, has_other_files, link_of
+from osprotocol._json import decode, encode
 from osprotocol._json import digest as digest_of
 from osprotocol._lifecycle.commands import Vote
-from osprotocol._lifecycle.schema import problems_in, problems_of
+from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, from_type, problems_in, problems_of
 from osprotocol._lifecycle.state import RequestState
+from osprotocol._values.annex import annex_of
 from osprotocol._values.codec import Codec
+from osprotocol._values.computed import without_stale
 from osprotocol._values.content import canonical
+from osprotocol._values.copies import Copier
+from osprotocol._values.edited import with_notes_of
 from osprotocol._values.problems import find_problem
+from osprotocol._values.replacing import replace_parts
+from osprotocol._values.schemas import COMPUTED
+from osprotocol._values.survey import classes_in
+from osprotocol._values.untouched import with_untouched
+from osprotocol.documents import FILE, Link, contents_in
 from osprotocol.errors import InvalidAnswerError, InvalidOptionError, InvalidValueError, LimitExceededError
 
 _EDIT, _PAYLOAD = "wait_for_approval.edit", "payload of wait_for_approval"
@@ -25,6 +35,7 @@ class Editable:
     Args:
         edit: a type, a `TypeAdapter`, or a JSON Schema where there is no type.
         payload: JSON of the payload.
+        given: the payload as the code passed it.
 
     Attributes:
         schema: JSON Schema of the payload.
@@ -33,34 +44,67 @@ class Editable:
         InvalidOptionError: there is no payload, or the schema is none. InvalidValueError: the payload does not fit.
     """
 
-    __slots__ = ("_codec", "schema")
+    __slots__ = ("_asked", "_codec", "_contents", "_given", "_has_links", "_payload", "schema")
 
-    def __init__(self, edit: Any, payload: str | None) -> None:
+    def __init__(self, edit: Any, payload: str | None, given: Any = None) -> None:
         if payload is None:
             raise InvalidOptionError(_EDIT, "needs a payload, the value that approvers may change")
         is_schema = isinstance(edit, Mapping)
+        self._contents, self._has_links = contents_of(payload), Link in classes_in(given)
         self._codec: Codec[Any] = Codec(Any if is_schema else edit, _PAYLOAD)
         self.schema: dict[str, Any] = dict(edit) if is_schema else self._codec.schema()
         problem = find_problem(self.schema) or next(iter(problems_of(self.schema)), None) if is_schema else None
         if problem is not None:
             raise InvalidOptionError(_EDIT, f"is not a JSON Schema: {problem[0]} {problem[1]}")
-        self.load(payload)
+        self._payload, self._asked = payload, self.load(payload)
+        is_stable = with_untouched(self._asked, self._asked, given) is self._asked
+        self._given = None if is_stable else Copier().copy(given)
+
+    @property
+    def has_type(self) -> bool:
+        """Whether a type reads the payload; otherwise there is only a schema."""
+        return self._codec.annotation is not Any
+
+    @property
+    def is_validated_twice(self) -> bool:
+        """Whether `load` changes a field that was validated before, so that `approved` differs from it."""
+        return self._given is not None
+
+    def approved(self, payload: str) -> Any:
+        """As `load`, with the fields that nobody touched exactly as the code gave them."""
+        if self._given is None:
+            return self.load(payload)
+        is_as_asked = canonical(decode(payload)) == canonical(decode(self._payload))
+        return with_untouched(self._asked if is_as_asked else self.load(payload), self._asked, self._given)
 
     @property
     def compared_schema(self) -> dict[str, Any]:
         """The schema as the journal has its digest."""
-        return self.schema if self._codec.annotation is Any else self._codec.schema(with_names=False)
+        return self._codec.schema(with_names=False) if self.has_type else self.schema
+
+    @property
+    def stored_schema(self) -> dict[str, Any]:
+        """The schema as the request has it."""
+        return from_type(self.schema) if self.has_type else self.schema
 
     def load(self, payload: str) -> Any:
-        """A payload as the type.
+        """A payload as the type. Only the shape counts of a schema: all of it was checked when the change was made.
 
         Raises:
             InvalidValueError: it does not fit.
         """
-        problems = problems_in(decode(payload), self.schema) if self._codec.annotation is Any else ()
+        problems = () if self.has_type else problems_in(decode(payload), self.schema, Strictness.SHAPE)
         if problems:
             raise InvalidValueError(_PAYLOAD, problems)
-        return self._codec.load(payload)
+        with contents_in(self._contents):
+            value = self._codec.load(payload)
+        if not (self._contents or self._has_links):
+            return value
+        return replace_parts(value, lambda cls: cls is dict, self._as_document, _PAYLOAD)
+
+    def _as_document(self, part: dict[str, Any], path: str) -> Any:
+        """A file or a link comes back as one even where the type does not declare it."""
+        return file_of(part, self._contents) or (self._has_links and link_of(part)) or part
 
 
 def shown_digest(prompt: str, payload: str | None) -> str:
@@ -76,6 +120,17 @@ def payload_of(request: RequestState) -> str | None:
 def is_changed(request: RequestState) -> bool:
     """Whether people vote on something else than the run asked about."""
     return request.kind == "approval" and request.answer is not None
+
+
+def with_current_fields(request: RequestState, vote: Vote) -> Vote:
+    """A vote whose value has no computed field that its changes have made wrong."""
+    if vote.value is None or request.schema is None or COMPUTED not in request.schema:
+        return vote
+    schema = decode(request.schema)
+    if FROM_TYPE not in schema:
+        return vote
+    value = without_stale(decode(vote.value), decode(request.payload), schema)
+    return vote._replace(value=encode(value) + annex_of(vote.value))
 
 
 def is_shown(request: RequestState, value: str) -> bool:
@@ -107,6 +162,8 @@ def change_to(request: RequestState, value: str) -> RequestState:
     if request.schema is not None:
         changed = decode(value)
         problems = (("$", "must not be null"),) if changed is None else problems_in(changed, decode(request.schema))
+        if FILE in value and has_other_files(changed, decode(request.payload)):
+            problems = (("$", "must not add or change a file; reject the request and ask for another one"),)
     if problems:
         raise InvalidAnswerError(request.id.rpartition("-")[0], request.id, problems)
     limit = _limits.CHANGES_PER_REQUEST
@@ -114,7 +171,7 @@ def change_to(request: RequestState, value: str) -> RequestState:
         raise LimitExceededError(f"changes of request {request.id}", request.revision, "CHANGES_PER_REQUEST", limit)
     is_as_asked = canonical(decode(value)) == canonical(decode(request.payload))
     return request._replace(
-        answer=None if is_as_asked else value,
+        answer=None if is_as_asked else with_notes_of(payload_of(request), value),
         digest=shown_digest(request.prompt, value),
         revision=request.revision + 1,
         responses="[]",

@@ -12,17 +12,31 @@ from osprotocol._large import is_large, stand_in
 from osprotocol._lifecycle import edits, spending
 from osprotocol._lifecycle.change import Change
 from osprotocol._lifecycle.commands import (
+    AddStarters,
     Cancel,
     Delegate,
     Deliver,
+    Reassign,
     Reconsider,
     RefuseAnswer,
     Respond,
     Vote,
 )
+from osprotocol._lifecycle.policy import with_starters
 from osprotocol._lifecycle.rules import Handed, escalates_at, parse_rules, text_of
-from osprotocol._lifecycle.schema import problems_in
-from osprotocol._lifecycle.seats import Bar, Seat, is_group, seat_of, verdict_of
+from osprotocol._lifecycle.schema import Strictness, problems_in
+from osprotocol._lifecycle.seats import (
+    Bar,
+    Seat,
+    Standing,
+    is_group,
+    name_key,
+    owner_of,
+    required_of,
+    seat_of,
+    seat_to_reassign,
+    verdict_of,
+)
 from osprotocol._lifecycle.seats import identity as identity
 from osprotocol._lifecycle.state import RequestState
 from osprotocol.errors import (
@@ -50,7 +64,7 @@ def check_person(by: str) -> str:
         InvalidNameError: the name is empty, too long or not printable.
     """
     person = identity(by)
-    if not person or len(by) > _limits.NAME_CHARACTERS or any(ord(character) < 32 for character in by):
+    if not name_key(by) or len(by) > _limits.NAME_CHARACTERS or any(ord(character) < 32 for character in by):
         raise InvalidNameError("name of the person", by[:40], "it is empty, too long or not printable")
     return person
 
@@ -61,7 +75,7 @@ def check_not_group(name: str) -> None:
     Raises:
         InvalidNameError: the name begins with ``@``.
     """
-    if is_group(name):
+    if is_group(name_key(name)):
         raise InvalidNameError("name of the person", name[:40], "it is the name of a group")
 
 
@@ -100,16 +114,17 @@ def _find(change: Change, request_id: str | None, kinds: tuple[str, ...]) -> Req
 
 
 def _ready_to_answer(
-    change: Change, request_id: str | None, kinds: tuple[str, ...], by: str, seen: str | None
+    change: Change, request_id: str | None, kinds: tuple[str, ...], by: str, seen: str | None, standing: Standing
 ) -> tuple[RequestState, str] | None:
-    """The request and the person's identity; None when the answer comes too late and `change.error` says so."""
-    person = check_person(by)
+    """The request and the person's key; None when the answer comes too late and `change.error` says so."""
+    check_person(by)
+    person = standing.key(by)
     request = _find(change, request_id, kinds)
     state = change.state
     if not request.is_open:
         responses = decode(request.responses)
         closer = closer_of(request.status, [response["by"] for response in responses])
-        if any(identity(response["by"]) == person for response in responses) and request.kind == "approval":
+        if any(standing.key(response["by"]) == person for response in responses) and request.kind == "approval":
             return request, person
         raise RequestClosedError(state.id, request.id, request.status, closer)
     if request.expires_at is not None and change.now >= request.expires_at:
@@ -151,8 +166,10 @@ def _given(change: Change, seat: Seat, by: str, approved: bool | None, reason: s
 
 
 def vote(change: Change, command: Vote) -> None:
-    meant = edits.version_meant(_find(change, command.request_id, ("approval",)), command)
-    ready = _ready_to_answer(change, command.request_id, ("approval",), command.by, meant)
+    found = _find(change, command.request_id, ("approval",))
+    command = edits.with_current_fields(found, command)
+    meant = edits.version_meant(found, command)
+    ready = _ready_to_answer(change, command.request_id, ("approval",), command.by, meant, command.standing)
     if ready is None:
         return
     request, person = ready
@@ -166,13 +183,13 @@ def vote(change: Change, command: Vote) -> None:
     # Votes for what was there before a change do not count, nor do they take a seat.
     seat = _seat(change, request if value is None else request._replace(responses="[]"), command)
     if value is not None:
-        request = _change_to(change, request, command.by, value)
+        request = _change_to(change, request, command, value)
     response = _given(change, seat, command.by, command.approved, command.reason)
     responses = [*decode(request.responses), response if value is None else {**response, "changed": True}]
     rules, word = parse_rules(request.rules), "approved" if command.approved else "rejected"
     asked = decode(request.approvers)
     asked = [*asked, *rules.escalate_to] if asked else []
-    verdict = verdict_of(responses, asked, request.required, request.threshold, rules.excluded, request.at_sign)
+    verdict = verdict_of(responses, asked, required_of(request), request.threshold, rules.excluded, request.at_sign)
     request = request._replace(responses=encode(responses))
     told = {"requestId": request.id, "by": command.by, "vote": word, "reason": command.reason}
     if verdict is not None:
@@ -189,25 +206,33 @@ def _has_voted(change: Change, request: RequestState, person: str, command: Vote
     Raises:
         VoteConflictError: they say something else now.
     """
-    given = next((one["approved"] for one in decode(request.responses) if identity(one["by"]) == person), None)
+    key = command.standing.key
+    given = next((one["approved"] for one in decode(request.responses) if key(one["by"]) == person), None)
     if given is not None and given is not command.approved:
         raise VoteConflictError(change.state.id, request.id, command.by, "approved" if given else "rejected")
     return given is not None
 
 
-def _change_to(change: Change, request: RequestState, by: str, value: str) -> RequestState:
+def _change_to(change: Change, request: RequestState, command: Vote, value: str) -> RequestState:
     """Something else is to be approved: everybody votes on that from here on."""
     if not request.is_open:
         voters = [response["by"] for response in decode(request.responses)]
         raise RequestClosedError(change.state.id, request.id, request.status, closer_of(request.status, voters))
     request = edits.change_to(request, value)
-    told = {"requestId": request.id, "by": by, "revision": request.revision, "digest": request.digest}
+    if command.standing.is_alone and edits.is_changed(request):
+        problem = (
+            "with four_eyes another person must approve a change, and nobody else can; approve or reject it as it is"
+        )
+        raise InvalidAnswerError(change.state.id, request.id, (("$", problem),))
+    told = {"requestId": request.id, "by": command.by, "revision": request.revision, "digest": request.digest}
     change.emit("request.changed", {**told, "payload": decode(value)}, request.position, request.kind)
     return request
 
 
 def respond(change: Change, command: Respond) -> None:
-    ready = _ready_to_answer(change, command.request_id, ("input", "attention"), command.by, command.seen)
+    ready = _ready_to_answer(
+        change, command.request_id, ("input", "attention"), command.by, command.seen, command.standing
+    )
     if ready is None:
         return
     request = _as_of_now(change, ready[0])
@@ -218,7 +243,9 @@ def respond(change: Change, command: Respond) -> None:
             raise LimitExceededError("answer to an attention request", size, "PAYLOAD_BYTES", _limits.PAYLOAD_BYTES)
         _check_attention(change, request, decode(command.answer))
     elif request.schema is not None:
-        problems = problems_in(decode(command.answer), decode(request.schema))
+        # Workflow code always has a type, even if a release stored its schema without saying so.
+        strictness = Strictness.WHOLE if request.position is None else Strictness.TYPE
+        problems = problems_in(decode(command.answer), decode(request.schema), strictness)
         if problems:
             raise InvalidAnswerError(change.state.id, request.id, problems)
     _answer(change, request, _given(change, seat, command.by, None, None), command.answer, {})
@@ -232,7 +259,7 @@ def respond(change: Change, command: Respond) -> None:
 
 def deliver(change: Change, command: Deliver) -> None:
     """The code gets a message that it waits for; nothing happens if its time is over."""
-    ready = _ready_to_answer(change, command.request_id, ("message",), command.by, None)
+    ready = _ready_to_answer(change, command.request_id, ("message",), command.by, None, Standing())
     if ready is not None:
         response = _given(change, Seat(command.by), command.by, None, None)
         sent = {} if command.sent is None else {"sent": {"at": command.sent[0], "afterEvent": command.sent[1]}}
@@ -241,11 +268,13 @@ def deliver(change: Change, command: Deliver) -> None:
 
 def delegate(change: Change, command: Delegate) -> None:
     """Let another person answer in somebody's place."""
-    ready = _ready_to_answer(change, command.request_id, ("approval", "input"), command.by, None)
+    ready = _ready_to_answer(change, command.request_id, ("approval", "input"), command.by, None, command.standing)
     if ready is None:
         return
     request, person = ready
-    run_id, to = change.state.id, check_person(command.to)
+    check_person(command.to)
+    run_id, key = change.state.id, command.standing.key
+    to = key(command.to)
     if request.at_sign != "person":
         check_not_group(command.to)
     if not request.is_open:
@@ -254,11 +283,14 @@ def delegate(change: Change, command: Delegate) -> None:
     approvers, seat = tuple(decode(request.approvers)), _seat(change, request, command)
     if not approvers:
         raise InvalidOptionError("to", f"request {request.id} names no approvers, so anyone may answer it already")
-    if identity(seat.name) != person:
+    if person in command.standing.disabled:
+        why = "does not have the role approver, so a delegate's answer would not count"
+        raise NotAnApproverError(run_id, request.id, command.by, approvers, why)
+    if not seat.is_own(command.by):
         why = f"answers for {seat.name}, and cannot hand that on"
         raise NotAnApproverError(run_id, request.id, command.by, approvers, why)
     rules = parse_rules(request.rules)
-    others = tuple(one for one in rules.handed if identity(one.by) != person)
+    others = tuple(one for one in rules.handed if one.reassigned or key(one.by) != person)
     known = request._replace(rules=text_of(rules._replace(handed=others)))
     theirs = seat_of(known, command.to, command.standing._replace(covers=frozenset()))
     if theirs is not Bar.NOT_NAMED or to == person:
@@ -270,6 +302,71 @@ def delegate(change: Change, command: Delegate) -> None:
     told = {"requestId": request.id, "by": command.by, "to": command.to, "reason": command.reason}
     change.emit("request.delegated", told, request.position, request.kind)
     change.reply = request
+
+
+def reassign(change: Change, command: Reassign) -> None:
+    """Give somebody's answer to another person. It is stored as a delegation, so the code's approvers still fit."""
+    ready = _ready_to_answer(change, command.request_id, ("approval", "input"), command.by, None, command.standing)
+    if ready is None:
+        return
+    request, key = ready[0], command.standing.key
+    for name in (command.old, command.to):
+        check_person(name)
+    check_not_group(command.to)
+    if not request.is_open:
+        raise RequestClosedError(change.state.id, request.id, request.status)
+    if key(command.old) == key(command.to):
+        raise InvalidOptionError("to", "must be another person")
+    if request.approvers == "[]":
+        raise InvalidOptionError("to", f"request {request.id} names no approvers, so anyone may answer it already")
+    request = _as_of_now(change, request)
+    rules = parse_rules(request.rules)
+    if any(
+        one.reassigned and (key(one.by), key(one.to)) == (key(command.old), key(command.to)) for one in rules.handed
+    ):
+        change.reply = request
+        return
+    seat = seat_to_reassign(request, command.old, command.standing)
+    if isinstance(seat, Bar):
+        why = "" if seat is Bar.NOT_NAMED else seat.value
+        raise NotAnApproverError(change.state.id, request.id, command.old, tuple(decode(request.approvers)), why)
+
+    def is_replaced(one: Handed) -> bool:
+        return identity(one.by) == identity(seat.name) if one.reassigned else key(one.by) == key(seat.name)
+
+    handed = tuple(one for one in rules.handed if not is_replaced(one))
+    if key(seat.name) != key(command.to):  # else it goes back to the person whom the request names
+        own = request._replace(rules=text_of(rules._replace(handed=handed)))
+        theirs = seat_of(own, command.to, command.standing._replace(covers=frozenset()))
+        if theirs not in (Bar.NOT_NAMED, Bar.REASSIGNED):
+            why = theirs.value if isinstance(theirs, Bar) else "may answer this already, and has only one answer"
+            raise InvalidOptionError("to", f"{command.to} {why}")
+        handed = (*handed, Handed(seat.name, command.to, command.reason, reassigned=True))
+    request = request._replace(rules=text_of(rules._replace(handed=handed)))
+    change.put(request)
+    told = {"requestId": request.id, "by": command.old, "to": command.to, "reason": command.reason}
+    change.emit("request.delegated", {**told, "reassignedBy": command.by}, request.position, request.kind)
+    change.reply = request
+
+
+def add_starters(change: Change, command: AddStarters) -> None:
+    """Exclude further people from what the run and its children ask, also from what is open."""
+    state = change.state
+    new = tuple(name for name in command.names if name not in change.policy.starters)
+    if not new or state.is_final:
+        return
+    change.set(policy=with_starters(state.policy, (*change.policy.starters, *new)))
+    change.emit("run.joined", {"by": list(new)})
+    for request in state.requests:
+        if request.is_open and request.topic is None:
+            rules = parse_rules(request.rules)._replace(starters=change.policy.starters)
+            gone = set(map(name_key, new if rules.four_eyes else ()))
+            votes = [
+                one for one in decode(request.responses) if gone.isdisjoint(map(name_key, (one["by"], owner_of(one))))
+            ]
+            change.put(request._replace(rules=text_of(rules), responses=encode(votes)))
+    if state.children_moving or state.children_waiting:
+        change.follow("children", command)
 
 
 def _answer(change: Change, request: RequestState, response: dict[str, Any], answer: str, told: dict[str, Any]) -> None:

@@ -13,6 +13,14 @@ from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.timeout import Timeout
 
 
+class Quota(NamedTuple):
+    """The numbers of a limit."""
+
+    runs: int | None = None
+    starts: int | None = None
+    per_ms: int = 0
+
+
 class Policy(NamedTuple):
     """What of the options is stored, and what the run has spent. Durations are milliseconds.
 
@@ -48,6 +56,10 @@ class Policy(NamedTuple):
     spent_usd: int = 0
     spent_tokens: int = 0
     starters: tuple[str, ...] = ()
+
+    @property
+    def quota(self) -> Quota:
+        return Quota(self.runs, self.starts, self.per_ms)
 
 
 _DEFAULT = Policy()
@@ -108,6 +120,11 @@ def with_starters(text: str, names: tuple[str, ...]) -> str:
     policy = parse_policy(text)
     starters = tuple(dict.fromkeys((*names, *policy.starters)))
     return text if starters == policy.starters else text_of(policy._replace(starters=starters))
+
+
+def with_quota(text: str, quota: Quota) -> str:
+    """The stored options of a run under another limit."""
+    return text_of(parse_policy(text)._replace(**quota._asdict()))
 
 
 def backoff_us(n: int, delay_ms: int, backoff: str, max_delay_ms: int | None, jitter: float, fraction: float) -> int:

@@ -15,11 +15,13 @@ class Handed(NamedTuple):
         by: whose answer it is.
         to: who may give it in their place.
         reason: why.
+        reassigned: an admin did it. Then `by` can no longer answer, and it holds although `by` is disabled.
     """
 
     by: str
     to: str
     reason: str | None = None
+    reassigned: bool = False
 
 
 class Rules(NamedTuple):
@@ -52,11 +54,18 @@ class Rules(NamedTuple):
 
 _DEFAULT = Rules()
 _DEFAULT_TEXT = "{}"
+_REASSIGNED = "\n"
+"""Ends the stored `Handed.by` of a reassignment; nobody can act under such a name.
+
+Workers of 62416b8 reject further fields, and ignore this character when they compare names.
+"""
 
 
 def text_of(rules: Rules) -> str:
     """The stored form: JSON of what differs from the defaults."""
     told = {name: value for name, value in rules._asdict().items() if value != getattr(_DEFAULT, name)}
+    if rules.handed:
+        told["handed"] = [(one.by + _REASSIGNED * one.reassigned, one.to, one.reason) for one in rules.handed]
     return encode(told) if told else _DEFAULT_TEXT
 
 
@@ -69,7 +78,10 @@ def parse_rules(text: str) -> Rules:
     told: dict[str, Any] = {
         name: tuple(value) if isinstance(value, list) else value for name, value in decode(text).items()
     }
-    told["handed"] = tuple(Handed(*one) for one in told.get("handed", ()))
+    told["handed"] = tuple(
+        Handed(by.removesuffix(_REASSIGNED), to, reason, by.endswith(_REASSIGNED))
+        for by, to, reason in told.get("handed", ())
+    )
     return Rules(**told)
 
 

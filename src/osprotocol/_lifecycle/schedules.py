@@ -2,12 +2,49 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+from functools import lru_cache
 from typing import NamedTuple
 
+from osprotocol._clock import US_PER_MS, from_datetime
+from osprotocol._ids import derived_id
+from osprotocol._json import decode
 from osprotocol._lifecycle.ticks import Rule
 
 MISSED = 1_000
 """Ticks that nobody could start are counted as far as this."""
+LABEL, TICK = "schedule", "scheduled-at"
+"""The labels of a schedule's runs: its name, and the tick in ISO 8601 with milliseconds."""
+
+
+class Tick(NamedTuple):
+    """A time at which a schedule is due, in microseconds."""
+
+    schedule: str
+    at: int
+
+    @property
+    def run_id(self) -> str:
+        """The id of its run, which is the same whoever starts it."""
+        return derived_id(LABEL, self.schedule, str(self.at))
+
+
+@lru_cache(maxsize=1_024)
+def tick_of(seed: str, labels: str) -> Tick | None:
+    """The tick of a run, from its columns of these names; None if no schedule started it.
+
+    Anybody can set labels, so they count only if they lead to the seed, which retries and forks inherit.
+    """
+    if TICK not in labels:
+        return None
+    try:
+        by_name = decode(labels)
+        name, at = str(by_name[LABEL]), from_datetime(datetime.fromisoformat(by_name[TICK]))
+    except (KeyError, TypeError, ValueError):
+        return None
+    # The ticks of an interval have microseconds, which the label lacks.
+    candidates = (Tick(name, at + microseconds) for microseconds in range(US_PER_MS))
+    return next((tick for tick in candidates if tick.run_id == seed), None)
 
 
 class Schedule(NamedTuple):
@@ -23,6 +60,8 @@ class Schedule(NamedTuple):
         skipped, skipped_for: how many ticks started nothing since then, because of which run.
         missed: how many ticks passed while nobody could start them.
         set_by: who set it last, and so starts its runs.
+        skipped_in_a_row: how many of the newest ticks were skipped.
+        error: why the newest tick could not be computed or started.
     """
 
     name: str
@@ -43,6 +82,8 @@ class Schedule(NamedTuple):
     paused_by: str | None = None
     created_at: int = 0
     set_by: str | None = None
+    skipped_in_a_row: int = 0
+    error: str | None = None
 
     @property
     def timing(self) -> Rule:
@@ -63,6 +104,7 @@ def replace(known: Schedule | None, new: Schedule, now: int) -> Schedule:
         run=known.run,
         skipped=known.skipped,
         skipped_for=known.skipped_for,
+        skipped_in_a_row=known.skipped_in_a_row if new.overlap == "skip" else 0,
         missed=known.missed,
         paused_at=known.paused_at,
         paused_by=known.paused_by,
@@ -70,7 +112,9 @@ def replace(known: Schedule | None, new: Schedule, now: int) -> Schedule:
     )
     if (known.rule, known.zone) != (new.rule, new.zone):
         return kept.settled(now)
-    return kept._replace(since=known.since, settled_at=known.settled_at, next_at=known.next_at)
+    is_same = (known.workflow, known.input, known.options) == (new.workflow, new.input, new.options)
+    error = known.error if is_same else None
+    return kept._replace(since=known.since, settled_at=known.settled_at, next_at=known.next_at, error=error)
 
 
 def pause(schedule: Schedule, by: str, now: int) -> Schedule:

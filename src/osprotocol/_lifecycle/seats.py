@@ -10,7 +10,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from enum import Enum
 from typing import Any, NamedTuple
 
-from osprotocol._json import decode, reads_stored
+from osprotocol._invisible import strip_invisible
+from osprotocol._json import decode, encode, reads_stored
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import RequestState
 from osprotocol.errors import InvalidOptionError
@@ -20,38 +21,16 @@ GROUP = "@"
 
 
 def identity(name: str) -> str:
-    """The form in which people are compared: two spellings of one name are one person."""
+    """The form in which a name is stored and signed in with, and in which recorded votes are checked.
+
+    Stored data depends on it, so it must not change. To decide about a new answer, compare with `Standing.key`.
+    """
     return unicodedata.normalize("NFKC", name).strip().casefold()
 
 
-class Standing(NamedTuple):
-    """What the users in the database say of somebody who answers. Everybody is named by their `identity`.
-
-    Attributes:
-        memberships: persons and groups, of them and of those who handed their answer on to them.
-        covers: who is away and has them as deputy.
-        disabled: who of these may not answer any more, so that nobody does for them.
-        restrained: who of these may not approve a run that they started, unless the request names them.
-        is_at_user: they are a user whose name begins with ``@``, which the first release allowed.
-    """
-
-    memberships: frozenset[tuple[str, str]] = frozenset()
-    covers: frozenset[str] = frozenset()
-    disabled: frozenset[str] = frozenset()
-    restrained: frozenset[str] = frozenset()
-    is_at_user: bool = False
-
-
-class Seat(NamedTuple):
-    """The right to give one of the answers that a request takes.
-
-    Attributes:
-        name: whose it is.
-        group: as a member of which group, as the approvers name it; None for those who are named themselves.
-    """
-
-    name: str
-    group: str | None = None
+def name_key(name: str) -> str:
+    """The form in which spellings are compared: the `identity` without invisible characters."""
+    return identity(strip_invisible(name))
 
 
 class Bar(Enum):
@@ -63,44 +42,167 @@ class Bar(Enum):
     OWN_RUN = "started the run, so another approver must answer, unless the server allows self-approval"
     ANSWERED = "has already answered"
     TAKEN = "has a deputy who has already answered"
+    REASSIGNED = "can no longer answer this; an admin reassigned it"
+    DISABLED = "is disabled"
+    OTHER_WORKFLOW = "is limited to other workflows"
+
+
+class Standing(NamedTuple):
+    """What the users in the database say of somebody who answers. Everybody is named by their `key`.
+
+    Attributes:
+        memberships: persons and groups, of them and of those who handed their answer on to them.
+        covers: who is away and has them as deputy.
+        disabled: who of these may not answer any more, so that nobody does for them.
+        restrained: who of these may not approve a run that they started, unless the request names them.
+        is_at_user: they are a user whose name begins with ``@``, which the first release allowed.
+        aliases: the account addresses of these people, each with the user's name.
+        barred: who of these cannot answer even with access to the database, and why.
+        is_alone: nobody else could approve what they change.
+    """
+
+    memberships: frozenset[tuple[str, str]] = frozenset()
+    covers: frozenset[str] = frozenset()
+    disabled: frozenset[str] = frozenset()
+    restrained: frozenset[str] = frozenset()
+    is_at_user: bool = False
+    aliases: frozenset[tuple[str, str]] = frozenset()
+    barred: frozenset[tuple[str, Bar]] = frozenset()
+    is_alone: bool = False
+
+    def key(self, name: str) -> str:
+        """What all names of one person have in common."""
+        spelled = name_key(name)
+        return next((user for address, user in self.aliases if address == spelled), spelled)
+
+
+class Seat(NamedTuple):
+    """The right to give one of the answers that a request takes.
+
+    Attributes:
+        name: whose it is.
+        group: as a member of which group, as the approvers name it; None for those who are named themselves.
+        is_alias: it is their own, and the approvers have another name for them, such as their account address.
+    """
+
+    name: str
+    group: str | None = None
+    is_alias: bool = False
+
+    def is_own(self, person: str) -> bool:
+        """Whether the person who got this seat answers for themselves."""
+        return self.is_alias or identity(self.name) == identity(person)
+
+
+class _Seating:
+    """The seats of one request, as far as a `Standing` tells of people."""
+
+    def __init__(self, request: RequestState, standing: Standing) -> None:
+        self._request, self._standing, self._key = request, standing, standing.key
+        self.rules = parse_rules(request.rules)
+        self.answers: list[dict[str, Any]] = decode(request.responses)
+        self._approvers: list[str] = decode(request.approvers)
+        self.named: dict[str, dict[str, str]] = {}
+        """For each person, their names among the approvers by `identity`. Mostly there is one."""
+        for name in self._approvers:
+            if request.at_sign != "group" or not is_group(name):
+                self.named.setdefault(self._key(name), {})[identity(name)] = name
+        self.reassigned = [one for one in self.rules.handed if one.reassigned]
+
+    def own(self, person: str, *, to_reassign: bool = False) -> Seat | Bar:
+        """A person's own seat, unless an admin gave it to another."""
+        owner, gone = self._key(person), {identity(one.by) for one in self.reassigned}
+        names = self.named.get(owner)
+        if names is None:
+            return Bar.REASSIGNED if owner in map(self._key, gone) else self.called(person)
+        left = sorted(names.keys() - gone, key=lambda name: (name != identity(person), name))
+        seats = [self.called(names[name], is_reassigned=to_reassign) for name in left]
+        return next((seat for seat in seats if isinstance(seat, Seat)), seats[0] if seats else Bar.REASSIGNED)
+
+    def called(self, name: str, *, is_reassigned: bool = False) -> Seat | Bar:
+        """The seat of that name, or why nobody may answer from it."""
+        key, rules, standing = self._key, self.rules, self._standing
+        owner = key(name)
+        if owner in map(key, rules.not_by):
+            return Bar.NOT_BY
+        if owner in map(key, rules.starters):
+            if rules.four_eyes:
+                return Bar.FOUR_EYES
+            if self._request.kind == "approval" and owner in standing.restrained and owner not in self.named:
+                return Bar.OWN_RUN
+        if self._is_taken(name, is_reassigned):
+            return Bar.TAKEN
+        if not self._approvers or owner in self.named:
+            return Seat(name)
+        for group in () if self._request.at_sign == "person" else filter(is_group, self._approvers):
+            if (owner, group_key(group)) in standing.memberships:
+                return Seat(name, group)
+        return Bar.NOT_NAMED
+
+    def _is_taken(self, name: str, is_reassigned: bool) -> bool:
+        """A person who is named twice has one answer; only an admin can give the second name to somebody else."""
+        owner = self._key(name)
+        used = {identity(one) for one in map(owner_of, self.answers) if self._key(one) == owner}
+        if len(self.named.get(owner, ())) < 2:
+            return bool(used)
+        return identity(name) in used if is_reassigned else bool(used - {identity(one.by) for one in self.reassigned})
+
+    def reassigned_to(self, person: str) -> list[Seat | Bar]:
+        """The seats that an admin gave to a person."""
+        theirs = (one.by for one in self.reassigned if self._key(one.to) == self._key(person))
+        return [self.called(name, is_reassigned=True) for name in theirs]
 
 
 @reads_stored
 def seat_of(request: RequestState, person: str, standing: Standing) -> Seat | Bar:
     """The seat from which somebody may answer a request now, or why they have none."""
-    me, rules = identity(person), parse_rules(request.rules)
-    approvers: list[str] = decode(request.approvers)
-    named = {identity(name): name for name in approvers if request.at_sign != "group" or not is_group(name)}
-    asked_groups = () if request.at_sign == "person" else filter(is_group, approvers)
-    groups = {identity(name).removeprefix(GROUP).strip(): name for name in asked_groups}
-    answers: list[dict[str, Any]] = decode(request.responses)
-    taken = {identity(owner_of(answer)) for answer in answers}
-    excluded, starters = set(map(identity, rules.not_by)), set(map(identity, rules.starters))
-
-    def own_seat(name: str) -> Seat | Bar:
-        owner = identity(name)
-        if owner in excluded:
-            return Bar.NOT_BY
-        if owner in starters and rules.four_eyes:
-            return Bar.FOUR_EYES
-        if owner in starters and request.kind == "approval" and owner in standing.restrained and owner not in named:
-            return Bar.OWN_RUN
-        if owner in taken:
-            return Bar.TAKEN
-        if not approvers or owner in named:
-            return Seat(named.get(owner, name))
-        group = next((asked for group, asked in groups.items() if (owner, group) in standing.memberships), None)
-        return Bar.NOT_NAMED if group is None else Seat(name, group)
-
-    if any(identity(answer["by"]) == me for answer in answers):
+    seating, me = _Seating(request, standing), standing.key(person)
+    if any(standing.key(answer["by"]) == me for answer in seating.answers):
         return Bar.ANSWERED
-    own = own_seat(person)
-    if own is not Bar.NOT_NAMED:
+    if request.kind != "attention" and me in (barred := dict(standing.barred)):
+        return barred[me]
+    own = seating.own(person)
+    if isinstance(own, Seat):
+        return own._replace(is_alias=identity(own.name) != identity(person))
+    if own not in (Bar.NOT_NAMED, Bar.REASSIGNED):
         return own
-    handed = [one.by for one in rules.handed if identity(one.to) == me]
-    covered = [name for owner, name in named.items() if owner in standing.covers]
-    others = (own_seat(name) for name in (*handed, *covered) if identity(name) not in standing.disabled)
-    return next((seat for seat in others if isinstance(seat, Seat)), own)
+    if own is Bar.REASSIGNED and (bar := seating.called(person)) in (Bar.NOT_BY, Bar.FOUR_EYES, Bar.OWN_RUN):
+        return bar
+    handed = [one.by for one in seating.rules.handed if not one.reassigned and standing.key(one.to) == me]
+    covered = [owner for owner in seating.named if owner in standing.covers]
+    others = [seating.own(name) for name in (*handed, *covered) if standing.key(name) not in standing.disabled]
+    return next((seat for seat in (*seating.reassigned_to(person), *others) if isinstance(seat, Seat)), own)
+
+
+@reads_stored
+def seat_to_reassign(request: RequestState, person: str, standing: Standing) -> Seat | Bar:
+    """The seat that waits for a person, now or after an escalation, whether or not they can still answer."""
+    seating = _Seating(with_later_approvers(request), standing)
+    own = seating.own(person, to_reassign=True)
+    if own is Bar.TAKEN and any(standing.key(answer["by"]) == standing.key(person) for answer in seating.answers):
+        return Bar.ANSWERED
+    return next((seat for seat in (own, *seating.reassigned_to(person)) if isinstance(seat, Seat)), own)
+
+
+def with_later_approvers(request: RequestState) -> RequestState:
+    """A request with the approvers that it has after its escalation."""
+    rules = parse_rules(request.rules)
+    if rules.escalated or not rules.escalate_to:
+        return request
+    return request._replace(approvers=encode([*decode(request.approvers), *rules.escalate_to]))
+
+
+def required_of(request: RequestState) -> int:
+    """How many people must approve. With four eyes, whoever changed the payload needs a second person."""
+    if request.required > 1 or request.kind != "approval" or request.answer is None:
+        return request.required
+    was_approved_alone = request.status == "approved" and len(decode(request.responses)) == 1  # in a release
+    return 2 if parse_rules(request.rules).four_eyes and not was_approved_alone else 1
+
+
+def group_key(name: str) -> str:
+    """The form in which groups are compared, with or without their ``@``."""
+    return name_key(name).removeprefix(GROUP).strip()
 
 
 def is_group(name: str) -> bool:

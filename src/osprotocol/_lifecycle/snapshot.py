@@ -10,6 +10,8 @@ from osprotocol._json import decode, reads_stored
 from osprotocol._lifecycle.change import timeout_at, timeout_left
 from osprotocol._lifecycle.edits import is_changed, payload_of
 from osprotocol._lifecycle.rules import escalates_at, parse_rules
+from osprotocol._lifecycle.schema import as_shown
+from osprotocol._lifecycle.seats import required_of
 from osprotocol._lifecycle.spending import account_of, is_for_budget
 from osprotocol._lifecycle.state import TITLE, RequestState, RunState
 from osprotocol._values.annex import annex_of
@@ -123,7 +125,7 @@ def snapshot_of(
         spending=None if spent.is_empty else Spending(**spent._asdict()),
         stuck=stuck,
         created_at=to_datetime(state.created_at),
-        start_at=None if state.attempt else _moment(state.wake_at),
+        start_at=None if state.attempt or state.is_final else _moment(state.wake_at or state.retry_at),
         started_at=_moment(state.started_at),
         updated_at=to_datetime(state.updated_at),
         ended_at=_moment(state.ended_at),
@@ -187,7 +189,7 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
         original=decode(state.payload) if is_changed(state) else None,
         digest=state.digest,
         revision=state.revision,
-        schema=decode(state.schema),
+        schema=as_shown(decode(state.schema)),
         approvers=tuple(decode(state.approvers)),
         not_by=rules.not_by,
         four_eyes=rules.four_eyes,
@@ -195,7 +197,7 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
         escalate_to=() if rules.escalated else rules.escalate_to,
         escalates_at=_moment(escalates_at(state.rules)),
         delegations=tuple(Delegation(**one._asdict()) for one in rules.handed),
-        required_approvals=state.required,
+        required_approvals=required_of(state),
         reject_threshold=state.threshold,
         auto_approve_on_timeout=bool(state.auto_approve),
         channels=tuple(decode(state.channels)),
@@ -208,6 +210,8 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
         message=state.message,
         gate=state.position is None and state.kind != "attention" and not is_for_budget(state),
     )
+    if state.kind == "approval" and state.schema is not None:
+        request._editable_annex = annex_of(payload_of(state))
     if request.gate:
         request._annex = annex_of(state.answer or state.payload)
     return request

@@ -74,6 +74,7 @@ class RunState:
         ready_at: since when a worker may claim it; None when there is nothing to claim. Derived.
         due_at: when a timer of it is due next. Derived.
         wake_at: when a sleep of the parked code ends; before the first attempt, when the run is to begin.
+        retry_at: when the next attempt begins; before the first, when the rate of its line allows the next start.
         active_us, active_since: the attempt's time on the active clock, and since when it runs.
         attempt_at: when the current attempt began; None between attempts.
         paused_us: how long it has been paused in all; what sleeps are prolonged by.
@@ -83,9 +84,13 @@ class RunState:
         open_requests: how many of its requests are open; those are loaded into `requests`, beside the last that closed.
         successor: id of the run that was made from it last, by retry or fork; "" if that one was deleted.
         labels: JSON of names and values; the title of the run has the name `TITLE`.
-        line: what it shares a limit with. It begins when it has a place there, since `placed_at`, and keeps it.
+        line: what it shares a limit with. It begins when it has a place there, and then keeps it.
+        placed_at: when it got its place; once it has begun, when it began. A rate counts it from then.
         head_start: by how much longer it counts as waiting than it has, in microseconds.
         chapter: number of the event with which its chapter began. Replay reads from there on.
+        limit_source: `OWN_LIMIT`, or a digest of the code that put it in its line. None without a limit, and in
+            runs that a release stored.
+        when_full: ``cancel`` or ``replace`` of a start in the caller's transaction, which applies after the commit.
     """
 
     key: int = 0
@@ -145,6 +150,8 @@ class RunState:
     placed_at: int | None = None
     head_start: int = 0
     chapter: int = 1
+    limit_source: str | None = None
+    when_full: str | None = None
     requests: tuple[RequestState, ...] = ()
 
     def copy(self) -> RunState:
@@ -245,12 +252,14 @@ class Decision(NamedTuple):
 RUN_COLUMNS: tuple[str, ...] = tuple(RunState.__annotations__)[:-1]
 _IMMUTABLE = frozenset(
     ("key", "id", "workflow", "version", "judged", "parent", "parent_id", "position", "depth", "labels")
-) | {"idempotency_key", "input_digest", "origin", "seed", "created_at", "line", "head_start"}
+) | {"idempotency_key", "input_digest", "origin", "seed", "created_at", "head_start", "when_full"}
 MUTABLE_COLUMNS = tuple(column for column in RUN_COLUMNS if column not in _IMMUTABLE)
 """What a change may leave different."""
 REQUEST_COLUMNS: tuple[str, ...] = RequestState._fields
 TITLE = ""
 """No label has this name, so the title of a run can be among them: it is searched, copied and kept as they are."""
+OWN_LIMIT = "start"
+"""The source of a limit that was given with the start of a run."""
 _new = object.__new__
 _BARE_DIGEST_CHARACTERS = 64
 """Later releases put a prefix before the SHA-256 of the input."""

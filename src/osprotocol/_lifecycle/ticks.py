@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import datetime
+from datetime import UTC, datetime, tzinfo
 from functools import lru_cache
 from itertools import islice, takewhile
 from typing import NamedTuple
@@ -50,7 +50,7 @@ class Rule(NamedTuple):
         from cronsim import CronSim  # only a process that has schedules pays for it
 
         last = instant
-        for moment in CronSim(_NAMED.get(self.text, self.text), to_datetime(instant).astimezone(_zone(self.zone))):
+        for moment in CronSim(_NAMED.get(self.text, self.text), to_datetime(instant).astimezone(zone_named(self.zone))):
             tick = from_datetime(moment)
             if tick > last:  # where an hour comes twice, it may name what is past
                 yield tick
@@ -76,8 +76,25 @@ class Rule(NamedTuple):
 
 
 @lru_cache(maxsize=64)
-def _zone(name: str) -> ZoneInfo:
-    return ZoneInfo(name)
+def zone_named(name: str) -> ZoneInfo:
+    """A time zone.
+
+    Raises:
+        InvalidOptionError: this machine does not know it.
+    """
+    try:
+        return ZoneInfo(name)
+    except (KeyError, ValueError, OSError):
+        advice = "use a name such as 'Europe/Berlin', or upgrade the package tzdata"
+        raise InvalidOptionError("zone", f"{name!r} is not a time zone; {advice}") from None
+
+
+def zone_for_display(name: str) -> tzinfo:
+    """The time zone in which to show a schedule's ticks: its own, or UTC on a machine that does not know it."""
+    try:
+        return zone_named(name)
+    except InvalidOptionError:
+        return UTC
 
 
 def check_rule(text: str, zone: str, now: int) -> Rule:
@@ -88,10 +105,7 @@ def check_rule(text: str, zone: str, now: int) -> Rule:
     """
     from cronsim import CronSimError
 
-    try:
-        _zone(zone)
-    except (KeyError, ValueError, OSError):
-        raise InvalidOptionError("zone", f"{zone!r} is not a time zone; use a name such as 'Europe/Berlin'") from None
+    zone_named(zone)
     text = " ".join(str(text).split())
     if text.startswith(_EVERY) and text.removeprefix(_EVERY).isascii() and text.removeprefix(_EVERY).isdigit():
         if not int(text.removeprefix(_EVERY)):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import logging
 import os
 import re
 import socket
@@ -22,6 +23,13 @@ from osprotocol._clock import monotonic_s
 from osprotocol._postgres.address import Address
 from osprotocol._postgres.arrays import NO_NUL, Numbers, NumbersDumper, Texts, TextsDumper
 from osprotocol._postgres.queries import Queries
+from osprotocol._postgres.settings import (
+    NO_TIMEOUTS,
+    REQUIRED,
+    TRANSACTION_DEFAULTS,
+    no_session_timeouts,
+    set_config,
+)
 from osprotocol.errors import EngineError, OSProtocolError, StorageFullError, StoreError
 
 _OLDEST_SERVER = 14
@@ -32,14 +40,19 @@ _SETTINGS: dict[str, Any] = {
     "keepalives_interval": 3,
     "keepalives_count": 3,
     "tcp_user_timeout": 15_000,
-    "client_encoding": "utf8",
     "fallback_application_name": "osprotocol",
 }
 """Unless the URL says something else."""
 _PREPARE_AFTER = 2
-_WHO = "SELECT pg_backend_pid(), pg_postmaster_start_time()::text, pg_is_in_recovery()"
+_WHO = """
+SELECT pg_backend_pid(), pg_postmaster_start_time()::text, pg_is_in_recovery(),
+       current_setting('default_transaction_read_only')::boolean
+"""
+CANCELLED = (errors.QueryCanceled, errors.LockNotAvailable)
+"""By ``statement_timeout``, ``lock_timeout`` or ``pg_cancel_backend``. The transaction has had no effect."""
 _ONLY_READS = "the server is read-only; connect to the primary server"
 _numbers = itertools.count(1)
+_log = logging.getLogger("osprotocol")
 _ADVICE = (
     ("read-only", "only standby servers answer; connect to the primary server, or wait until there is one"),
     ("password", "check the password in the URL, in PGPASSWORD or in ~/.pgpass"),
@@ -61,6 +74,9 @@ class _TruthDumper(Int8Dumper):
 class Connection:
     """A connection on which each statement is a transaction of its own, unless `begin` is called before.
 
+    Every statement runs under the settings of `settings.py`. A session of our own gets them once. Behind a pooler each
+    transaction gets them, in the same round trip: there a session's settings would be lost, and reach other clients.
+
     Args:
         address: of the database.
         queries: what may be asked by name.
@@ -78,10 +94,14 @@ class Connection:
         self.shown = address.shown
         self.number = next(_numbers)
         self.asked_at = inf
+        self.is_pooled = True  # until the server says otherwise
         self._queries = queries
+        self._mode = "READ COMMITTED"
         try:
-            where = make_conninfo(**(_SETTINGS | conninfo_to_dict(url or address.url)))
-            self.session = psycopg.connect(where, autocommit=True, cursor_factory=psycopg.RawCursor)
+            where = make_conninfo(**(_SETTINGS | conninfo_to_dict(url or address.url) | {"client_encoding": "utf8"}))
+            self.session = psycopg.connect(
+                where, autocommit=True, prepare_threshold=None, cursor_factory=psycopg.RawCursor
+            )
         except psycopg.Error as error:
             raise StoreError(self.shown, _why_not(error)) from error
         adapters = self.session.adapters
@@ -105,21 +125,64 @@ class Connection:
         encoding = info.parameter_status("server_encoding")
         if encoding not in (None, "UTF8"):
             raise EngineError(self.shown, f"the database has the encoding {encoding}; create it with ENCODING 'UTF8'")
-        [(backend, server, is_standby)] = self.session.execute(_WHO).fetchall()
+        [(backend, server, is_standby, is_read_only)] = self.execute(_WHO).fetchall()
         if is_standby:
             raise StoreError(self.shown, _ONLY_READS)
         self.backend: int = backend
         self.server: str = server
         self.is_pooled = self.backend != info.backend_pid
-        self.session.prepare_threshold = None if self.is_pooled else _PREPARE_AFTER
+        if not self.is_pooled:
+            self.execute(set_config(REQUIRED | TRANSACTION_DEFAULTS, is_local=False))
+            self.session.prepare_threshold = _PREPARE_AFTER
+        elif is_read_only:  # only then: a standby rejects it, and a pooler may lead to one during a failover
+            self._mode += " READ WRITE"
 
     def execute(self, sql: str, arguments: Sequence[object] | None = ()) -> psycopg.Cursor[tuple[Any, ...]]:
-        """Do what a text says that is translated already."""
+        """Execute translated SQL. Outside a transaction, a cancelled statement is repeated without timeouts."""
+        with self._waiting():
+            if self.in_transaction:
+                return self.session.execute(sql, arguments)
+            try:
+                return self._alone(sql, arguments, {}) if self.is_pooled else self.session.execute(sql, arguments)
+            except CANCELLED as error:
+                log_repeat(self.shown, "statement", error)
+                return self._alone(sql, arguments, NO_TIMEOUTS)
+
+    @contextlib.contextmanager
+    def _waiting(self) -> Iterator[None]:
         self.asked_at = monotonic_s()
         try:
-            return self.session.execute(sql, arguments)
+            yield
         finally:
             self.asked_at = inf
+
+    def _alone(
+        self, sql: str, arguments: Sequence[object] | None, settings: dict[str, str]
+    ) -> psycopg.Cursor[tuple[Any, ...]]:
+        """Execute one statement in a transaction with these settings, in one round trip."""
+        failures: list[Exception] = []
+        cursor = self.session.cursor()
+        try:
+            with self.session.pipeline():
+                try:
+                    for opening in self._opening(self._mode, settings):
+                        self.session.execute(opening, prepare=False)
+                    cursor.execute(sql, arguments, prepare=False)
+                    self.session.execute("COMMIT", prepare=False)
+                except Exception as error:  # noqa: BLE001 - raised below; here psycopg would log the aborted rest
+                    failures.append(error)
+        except psycopg.Error as error:
+            failures.append(error)
+        if failures:
+            with contextlib.suppress(psycopg.OperationalError):  # the next statement notices a lost connection
+                self.end("ROLLBACK")
+            raise failures[0]
+        return cursor
+
+    def _opening(self, mode: str, settings: dict[str, str]) -> list[str]:
+        """The statements that begin a transaction with these settings, besides the required ones."""
+        local = REQUIRED | settings if self.is_pooled else settings
+        return [f"BEGIN ISOLATION LEVEL {mode}", *([set_config(local, is_local=True)] if local else [])]
 
     def rows(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
         """The rows of a named query, or of SQL made by `pages`."""
@@ -148,12 +211,29 @@ class Connection:
     @property
     def in_transaction(self) -> bool:
         """Whether a transaction was begun and has not ended."""
-        return self.session.info.transaction_status != TransactionStatus.IDLE
+        return self.session.pgconn.transaction_status != TransactionStatus.IDLE
 
-    def begin(self) -> None:
-        """Let what follows be one transaction, if it is not yet."""
+    def begin(self, *, has_timeouts: bool = True) -> None:
+        """Let what follows be one transaction, if it is not yet.
+
+        Args:
+            has_timeouts: whether the inherited ``statement_timeout`` and ``lock_timeout`` apply.
+        """
         if not self.in_transaction:
-            self.execute("BEGIN", None)
+            self._begin(self._mode, {} if has_timeouts else NO_TIMEOUTS)
+
+    def begin_long(self, *, is_snapshot: bool = False) -> None:
+        """Begin a transaction that no inherited timeout ends, such as a migration or a copy of everything.
+
+        Args:
+            is_snapshot: it only reads, and sees the database as of one commit.
+        """
+        mode = "REPEATABLE READ READ ONLY" if is_snapshot else self._mode
+        self._begin(mode, NO_TIMEOUTS | no_session_timeouts(self.session.info.server_version))
+
+    def _begin(self, mode: str, settings: dict[str, str]) -> None:
+        with self._waiting():
+            self.session.execute("; ".join(self._opening(mode, settings)), prepare=False)
 
     def end(self, how: str) -> None:
         """``COMMIT`` or ``ROLLBACK`` what was begun."""
@@ -174,6 +254,12 @@ class Connection:
         """Let go of it; what was begun is taken back."""
         with contextlib.suppress(psycopg.Error):
             self.session.close()
+
+
+def log_repeat(shown: str, what: str, error: Exception) -> None:
+    """Tell the operator that the server cancelled a statement or a commit, and that it is repeated."""
+    reason = str(error).partition("\n")[0]
+    _log.warning("%s: a %s was cancelled (%s); repeating it without timeouts", shown, what, reason)
 
 
 def _why_not(error: psycopg.Error) -> str:

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import inspect
+import json
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
 import psycopg
 from psycopg.rows import tuple_row
 
+from osprotocol._clock import US_PER_MS
+from osprotocol._engine.places import SIDE
 from osprotocol._engine.queries import read_queries
 from osprotocol._engine.transaction import checksum
-from osprotocol._json import encode
+from osprotocol._lifecycle.commands import Start
+from osprotocol._lifecycle.policy import Quota, parse_policy, with_starters
 from osprotocol._lifecycle.state import RUN_COLUMNS, Decision, Event, row_of
 from osprotocol._postgres.news import News
 from osprotocol.errors import InvalidOptionError
@@ -19,7 +23,7 @@ from osprotocol.errors import InvalidOptionError
 _SQL = read_queries("_postgres", "start.sql")
 _EVENT_COLUMNS = ("run", *Event._fields, "checksum")
 
-Ask = Callable[[str, Mapping[str, str]], Awaitable[int | None]]
+Ask = Callable[[str, Mapping[str, str]], Awaitable[Any]]
 """Gives the first value that a query of `start.sql` finds."""
 
 
@@ -34,21 +38,20 @@ def asking(connection: Any, schema: str) -> Ask:
         kinds = "a psycopg 3 connection, or an SQLAlchemy connection or session"
         raise InvalidOptionError("RunOptions.connection", f"must be {kinds}, not {connection!r:.80}")
 
-    async def ask(query: str, values: Mapping[str, str]) -> int | None:
+    async def ask(query: str, values: Mapping[str, str]) -> Any:
         sql = _SQL[query].replace("{schema}", f'"{schema}"')
         for name in values:
             sql = sql.replace(f"{{{name}}}", f"%({name})s" if is_psycopg else f":{name}")
         if not is_psycopg:
             from sqlalchemy import text
 
-            found: int | None = (await _done(connection.execute(text(sql), values))).scalar()
-            return found
+            return (await _done(connection.execute(text(sql), values))).scalar()
         # Of its own: the connection's may give other rows, or take other parameters.
         kind: Any = psycopg.Cursor if isinstance(connection, psycopg.Connection) else psycopg.AsyncCursor
         cursor = kind(connection, row_factory=tuple_row)
         await _done(cursor.execute(sql, values))
         row = await _done(cursor.fetchone())
-        return None if row is None else int(row[0])
+        return None if row is None else row[0]
 
     return ask
 
@@ -65,14 +68,37 @@ async def store_start(ask: Ask, decision: Decision, channel: str) -> int | None:
     state, news = decision.state, News()
     news.note(state, 1)
     events = [(state.key, *event, checksum(state.key, event)) for event in decision.events]
+    # As ASCII, which every client_encoding can carry: the caller's settings are not ours to change.
     values = {
-        "run": encode({name: _plain(one) for name, one in zip(RUN_COLUMNS, row_of(state), strict=True)}),
-        "events": encode([dict(zip(_EVENT_COLUMNS, event, strict=True)) for event in events]),
+        "run": json.dumps({name: _plain(one) for name, one in zip(RUN_COLUMNS, row_of(state), strict=True)}),
+        "events": json.dumps([dict(zip(_EVENT_COLUMNS, event, strict=True)) for event in events]),
         "channel": channel,
         "news": next(iter(news.texts())),
     }
     made = await ask("start", values)
-    return made if made is not None else await ask("known", {"id": state.id})
+    key = made if made is not None else await ask("known", {"id": json.dumps([state.id])})
+    return None if key is None else int(key)
+
+
+async def find_joined(ask: Ask, start: Start, quota: Quota, now: int) -> tuple[int, str] | None:
+    """Row and id of the run that a start with ``when_full="join"`` gets; None if it has to start one."""
+    given = {"line": start.line, "side": f"{start.line}{SIDE}", "workflow": start.workflow, "now": now}
+    numbers = {"runs": quota.runs, "starts": quota.starts, "since": now - quota.per_ms * US_PER_MS}
+    found = await ask("joined", {"given": json.dumps(given | numbers)})
+    if found is None:
+        return None
+    key, run_id = (found.decode() if isinstance(found, bytes) else found).split(" ", 1)  # bytes with SQL_ASCII
+    return int(key), run_id
+
+
+async def add_starters(ask: Ask, key: int, names: tuple[str, ...]) -> None:
+    """Add starters to a run that the caller's transaction has stored, and that nobody else has seen."""
+    found = await ask("policy", {"given": json.dumps([key])})
+    if found is not None:  # else it was deleted meanwhile
+        policy = bytes(found).decode()
+        joined = with_starters(policy, (*parse_policy(policy).starters, *names))
+        if joined != policy:
+            await ask("set_policy", {"given": json.dumps([key, joined])})
 
 
 def _plain(value: Any) -> Any:

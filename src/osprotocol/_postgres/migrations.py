@@ -15,15 +15,16 @@ from osprotocol._postgres.connection import Connection, translated
 from osprotocol._postgres.queries import Queries
 from osprotocol.errors import EngineError, SchemaTooNewError, StoreError
 
-SCHEMA_VERSION = 4
+SCHEMA_VERSION = 5
 MIGRATIONS = {
     1: read_sql("_postgres", "version_1.sql") + read_sql("_postgres", "views.sql"),
     2: read_sql("_postgres", "version_2.sql"),
     3: read_sql("_postgres", "version_3.sql"),
     4: read_sql("_postgres", "version_4.sql"),
+    5: read_sql("_postgres", "version_5.sql"),
 }
 """SQL that takes a schema from the version before to the version that is the key."""
-OLDEST = {1: 1, 2: 2, 3: 2, 4: 2}
+OLDEST = {1: 1, 2: 2, 3: 2, 4: 2, 5: 2}
 """The oldest version whose code can work with each: while machines are upgraded one by one, both kinds do.
 
 Code of version 1 would replay all chapters of a run as one."""
@@ -66,7 +67,7 @@ def migrate(connection: Connection, address: Address) -> None:
     with translated(address.shown):
         if version_of(connection, address) >= SCHEMA_VERSION:
             return
-        connection.begin()
+        connection.begin_long()
         try:
             connection.execute("SELECT pg_advisory_xact_lock(hashtext($1))", (f"osprotocol {address.schema}",))
             _migrate_when_unlocked(connection, address, deadline)
@@ -111,6 +112,8 @@ def _migrate(connection: Connection, address: Address) -> None:
         connection.execute(f"SET LOCAL lock_timeout = '{_VACUUM_TIMEOUT}'")
         connection.execute(f"LOCK TABLE {', '.join(_tables(connection, address))} IN SHARE UPDATE EXCLUSIVE MODE")
         connection.execute(f"SET LOCAL lock_timeout = '{_LOCK_TIMEOUT}'")
+        # Now, not between the migrations: a worker that has read it and waits to write would then block us every time.
+        connection.execute(f'LOCK TABLE "{address.schema}".runs IN ACCESS EXCLUSIVE MODE')
     for number in range(version + 1, SCHEMA_VERSION + 1):
         connection.session.execute(MIGRATIONS[number].replace("{schema}", f'"{address.schema}"'), prepare=False)
         connection.execute(
@@ -139,7 +142,7 @@ def prepare(url: str, roles: Sequence[str]) -> int:
 def _grant(connection: Connection, address: Address, role: str) -> None:
     for rights in _RIGHTS:
         names = {"schema": sql.Identifier(address.schema), "role": sql.Identifier(role)}
-        connection.session.execute(sql.SQL(rights).format(**names))
+        connection.execute(sql.SQL(rights).format(**names).as_string(connection.session), None)
 
 
 def version_of(connection: Connection, address: Address) -> int:
@@ -163,4 +166,6 @@ def _make_schema(connection: Connection, address: Address) -> None:
     if _tables(connection, address):
         problem = f"schema {address.schema} has tables of another program; use another schema with ?schema=NAME"
         raise EngineError(address.shown, problem)
-    connection.execute(f'CREATE SCHEMA IF NOT EXISTS "{address.schema}"')
+    # IF NOT EXISTS needs the right to create schemas even where the schema exists.
+    if connection.execute("SELECT to_regnamespace($1)", (f'"{address.schema}"',)).fetchall() == [(None,)]:
+        connection.execute(f'CREATE SCHEMA "{address.schema}"')

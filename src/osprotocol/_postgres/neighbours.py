@@ -7,7 +7,6 @@ pooler, it is looked for now and then.
 
 from __future__ import annotations
 
-import logging
 import select
 import threading
 from collections.abc import Callable, Iterable
@@ -16,11 +15,11 @@ from typing import TYPE_CHECKING, Final
 import psycopg
 
 from osprotocol._clock import monotonic_s
+from osprotocol._error_log import ErrorLog
 from osprotocol._postgres.bell import Bell
 from osprotocol._postgres.connection import Connection, failure_of
 from osprotocol._postgres.news import News, read_news
 from osprotocol._postgres.pulse import BEAT_S
-from osprotocol.errors import EngineError
 
 if TYPE_CHECKING:
     from osprotocol._postgres.store import Store
@@ -33,7 +32,6 @@ _CHECK_EVERY_S: Final = 5.0
 _FOLLOW_EVERY_S: Final = 0.005
 """While events wait for an older transaction to end."""
 _AGAIN_S: Final = 0.5
-_log = logging.getLogger("osprotocol")
 
 
 class Neighbours:
@@ -56,7 +54,8 @@ class Neighbours:
         self._heard: list[str] = []
         self._connection: Connection | None = None
         self._hears = False
-        self._closing = self._is_troubled = False
+        self._closing = False
+        self._errors = ErrorLog()
         self._bell = Bell()
         self._rung_at = self._looked_at = self._beaten_at = 0.0
         store.pulse.on_leaving = self._bell.ring
@@ -88,14 +87,11 @@ class Neighbours:
             is_last = self._closing
             try:
                 self._attend()
-                self._is_troubled = False
-            except (psycopg.Error, EngineError) as error:
+            except Exception as error:  # noqa: BLE001 - without this thread, the others take the worker for dead
                 if is_last:
                     break
-                if not self._is_troubled:
-                    self._is_troubled = True
-                    told = failure_of(error, self._store.address.shown)
-                    _log.warning("no notifications from other processes, trying again: %s", told)
+                told = failure_of(error, self._store.address.shown) if isinstance(error, psycopg.Error) else error
+                self._errors.report("no notifications from other processes, trying again", told)
                 if self._connection is not None:
                     self._connection.close()
                 self._wait((self._bell.fileno(),), _AGAIN_S)
@@ -156,7 +152,11 @@ class Neighbours:
         if not self._heard:
             return None
         heard, self._heard = self._heard, []
-        return read_news(heard)
+        news = News()
+        for text in heard:
+            with self._errors.guard("ignoring a notification that is not from osprotocol"):
+                news.add(read_news([text]))
+        return news
 
     def _ring(self, connection: Connection, now: float) -> None:
         if self._untold is None or (now - self._rung_at < _RING_EVERY_S and not self._closing):

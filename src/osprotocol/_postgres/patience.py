@@ -9,6 +9,7 @@ from math import inf
 from typing import Final
 
 from osprotocol._clock import monotonic_s
+from osprotocol._error_log import ErrorLog
 from osprotocol._postgres.connection import Connection
 from osprotocol.errors import EngineError, StoreError
 
@@ -91,17 +92,16 @@ class Patience:
         self._ended.set()
 
     def _watch(self) -> None:
+        errors = ErrorLog()
         while not self._ended.wait(_LOOK_S):
-            now = monotonic_s()
-            hanging = [one for one in self._connections if now - one.asked_at > _SLOW_S]
-            if hanging and (now > self._until or self._is_replaced(hanging[0])):
-                for connection in hanging:
-                    connection.cut()
+            with errors.guard("cannot check for a failover"):
+                now = monotonic_s()
+                hanging = [one for one in self._connections if now - one.asked_at > _SLOW_S]
+                if hanging and (now > self._until or self._is_replaced(hanging[0])):
+                    for connection in hanging:
+                        connection.cut()
 
     def _is_replaced(self, connection: Connection) -> bool:
         """Whether another server leads; the same one may only be slow, and so it stays."""
-        try:
-            with contextlib.closing(self._connect()) as leader:
-                return leader.server != connection.server and not self._is_behind(leader)
-        except EngineError:
-            return False
+        with contextlib.closing(self._connect()) as leader:
+            return leader.server != connection.server and not self._is_behind(leader)

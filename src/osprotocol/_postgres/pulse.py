@@ -25,6 +25,8 @@ class Pulse:
     up, everybody has time to show that they live.
     """
 
+    ends_with_process = False
+
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._own: set[int] = set()

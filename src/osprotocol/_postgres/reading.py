@@ -102,7 +102,7 @@ class PostgresReading(Reading):
             [(self._as_of,)] = self._again_if_cut(lambda: [(self._horizon.look(self._connected()),)])
             reader = self._connected()
             try:
-                reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+                reader.begin_long(is_snapshot=True)
                 yield
             finally:
                 self._as_of = None

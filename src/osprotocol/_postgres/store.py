@@ -15,13 +15,15 @@ from osprotocol._clock import Clock
 from osprotocol._engine.forks import OneProcess
 from osprotocol._engine.port import Group
 from osprotocol._engine.transaction import Change, Transaction, event_of_row
+from osprotocol._error_log import ErrorLog
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.decide import decide
+from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._postgres.address import Address
 from osprotocol._postgres.clock import ServerClock
-from osprotocol._postgres.connection import Connection, failure_of
-from osprotocol._postgres.enlisted import asking, store_start
+from osprotocol._postgres.connection import CANCELLED, Connection, failure_of, log_repeat
+from osprotocol._postgres.enlisted import add_starters, asking, find_joined, store_start
 from osprotocol._postgres.horizon import Horizon, newest_event
 from osprotocol._postgres.inbox import Inbox
 from osprotocol._postgres.keys import Keys
@@ -34,7 +36,7 @@ from osprotocol._postgres.queries import WORDS, Queries
 from osprotocol._postgres.reading import PostgresReading, states_of
 from osprotocol._postgres.transaction import OutdatedError, PostgresTransaction
 from osprotocol._runtime.commits import Operation
-from osprotocol.errors import EngineClosedError, EngineError, OSProtocolError, StoreError
+from osprotocol.errors import EngineClosedError, OSProtocolError, StoreError
 
 _TRIES: Final = 100
 """Each time somebody else gets on, so that this is for mistakes of ours only."""
@@ -84,6 +86,7 @@ class Store:
         self._queries = Queries(address.schema)
         self._channel = f"osprotocol {address.schema}"
         self._closed = False
+        self._errors = ErrorLog()
         self._told: dict[int, int] = {}
         self._newest_told = 0, 0
         self._readings: list[PostgresReading] = []
@@ -182,6 +185,7 @@ class Store:
         operations = group.operations
         doubtful: list[_Sent] = []
         transaction: PostgresTransaction | None = None
+        was_cancelled = False
         try:
             for _ in range(_TRIES):
                 connection = self._connected()
@@ -190,6 +194,8 @@ class Store:
                 )
                 is_sent = False
                 try:
+                    if was_cancelled:
+                        connection.begin(has_timeouts=False)
                     for operation in operations:
                         transaction.run(operation)
                     self.after(transaction)
@@ -203,14 +209,17 @@ class Store:
                         if transaction.has_rows():
                             transaction.write(is_synced=self._is_synced)
                         connection.end("COMMIT")
-                except _COLLISIONS:
+                except (*_COLLISIONS, *CANCELLED) as error:
+                    if isinstance(error, CANCELLED):
+                        log_repeat(self.address.shown, "commit", error)
+                        was_cancelled = True
                     with contextlib.suppress(psycopg.OperationalError):  # a lost one is noticed by the next try
                         connection.end("ROLLBACK")
                     self.owned.clear()
-                except errors.ReadOnlySqlTransaction:
+                except (errors.ReadOnlySqlTransaction, errors.FeatureNotSupported):
                     connection.close()  # a pooler leads to a standby now, which may be about to take over
                     self.owned.clear()
-                except psycopg.OperationalError:
+                except psycopg.Error:  # the timeouts that end a session raise no OperationalError
                     if not connection.is_lost:
                         raise
                     if is_sent:  # it may have been committed; its events tell, now or when the next try meets them
@@ -281,22 +290,30 @@ class Store:
         missed = self.concerned(set(gaps)) | (gaps.keys() & self.owned.keys()) if gaps else set[int]()
         if not missed:
             return
-        with contextlib.suppress(psycopg.Error, EngineError):
+        with self._errors.guard("cannot read what other processes did before a commit"):
             events = self._events_beyond(self._connected(), {key: gaps[key] for key in missed})
             for key, happened in events.items():
                 first, before = firsts[key], transaction.before(key)
                 if before is not None:
                     group.changed_elsewhere[key] = Change(before, [event for event in happened if event.number < first])
 
-    async def start_within(self, connection: Any, start: Start) -> RunState:
-        """Store a run in the transaction that a connection of the caller is in."""
+    async def join_within(self, connection: Any, start: Start, quota: Quota) -> tuple[int, str] | None:
+        """Row and id of the run that a start joins, as a connection of the caller sees the line."""
+        return await find_joined(asking(connection, self.address.schema), start, quota, self.clock.now())
+
+    async def start_within(self, connection: Any, start: Start) -> tuple[RunState, bool]:
+        """Store a run in the transaction that a connection of the caller is in; False if its id was there."""
         ask = asking(connection, self.address.schema)
         while True:
             now = self.clock.now()
             decision = decide(None, start._replace(key=self._keys.next(now, 0)), now)
             key = await store_start(ask, decision, self._channel)
             if key is not None:
-                return decision.state.but(key=key)
+                return decision.state.but(key=key), key == decision.state.key
+
+    async def add_starters_within(self, connection: Any, key: int, names: tuple[str, ...]) -> None:
+        """Add starters to a run that only the transaction of that connection has so far."""
+        await add_starters(asking(connection, self.address.schema), key, names)
 
     # ------------------------------------------------------------------ others
 

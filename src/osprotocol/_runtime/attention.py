@@ -8,10 +8,10 @@ from osprotocol import _limits
 from osprotocol._json import digest as digest_of
 from osprotocol._json import encode
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.mismatch import Difference
+from osprotocol._runtime.mismatch import INPUT, Difference
 from osprotocol._runtime.replay import GAVE_UP, NEAR_LIMIT
 from osprotocol._runtime.signals import Unwind
-from osprotocol._runtime.versions import codes_elsewhere
+from osprotocol._runtime.versions import definitions_elsewhere
 from osprotocol.errors import CorruptDatabaseError
 
 if TYPE_CHECKING:
@@ -24,14 +24,17 @@ def stop_for(attempt: Attempt, difference: Difference) -> None:
 
     If other code works on the workflow now that has not given the run up, it is left to that; else a person is asked.
     """
-    worker, key, code = attempt.worker, attempt.key, attempt.workflow.code
-    tried = {*attempt.replay.gave_up, code}
+    worker, key, workflow, for_input = attempt.worker, attempt.key, attempt.workflow, difference.key == INPUT
+    codes = {"code": workflow.code, "inputCode": workflow._input_code} if for_input else {"code": workflow.code}
+    tried = {*attempt.replay.gave_up, *codes.values()}
     payload = encode({**difference.payload, "tried": sorted(tried)})
-    told = encode({"code": code, "key": difference.key, "recorded": difference.recorded, "asked": difference.asked})
+    told = encode({**codes, "key": difference.key, "recorded": difference.recorded, "asked": difference.asked})
 
     def give_up(transaction: Transaction) -> Any:
-        transaction.apply(key, c.Note(GAVE_UP, told))
-        others = codes_elsewhere(transaction.rows("living_workers"), worker.key, attempt.workflow.name) - tried
+        state = transaction.apply(key, c.Note(GAVE_UP, told)).state
+        living = transaction.rows("living_workers")
+        found = definitions_elsewhere(living, worker.key, state, transaction.state_if_any, transaction.now)
+        others = {one.input_code if for_input else one.code for one in found} - tried
         if not others and not difference.gives_way:
             return _ask(transaction, attempt, difference.prompt, payload)
         decision = transaction.apply(key, c.Yield(attempt.epoch, attempt.seen, release=True, runnable=True))

@@ -15,6 +15,8 @@ from osprotocol.errors import RecordedTraceback, TerminalError
 _PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
 _DRIVERS = tuple(os.path.dirname(str(module.__file__)) + os.sep for module in (asyncio, concurrent.futures))
 _MEMBERS = 5
+REMOTE_TRACEBACK = "__osp_traceback__"
+"""The attribute in which an exception from a step process has its traceback."""
 _RECORDED = f"{RecordedTraceback.__module__}.{RecordedTraceback.__name__}:"
 # What was recorded is a traceback already: its own heading would only stand in the way, also inside of a group.
 _HEADING = re.compile(rf"^[ |]*{re.escape(_RECORDED)} *\n", re.MULTILINE)
@@ -58,7 +60,14 @@ def traceback_of(error: BaseException, *, whole: bool = True) -> str | None:
         error: with its causes and, if it is a group, its members.
         whole: False leaves out what was recorded, and told, when a step or a child run failed.
     """
-    told = traceback.TracebackException.from_exception(error, compact=True)
+    if REMOTE_TRACEBACK in vars(error):
+        remote: str | None = vars(error)[REMOTE_TRACEBACK]
+        return remote
+    try:
+        told = traceback.TracebackException.from_exception(error, compact=True)
+    except Exception:  # noqa: BLE001 - a `__getattr__` may raise anything, as that of a restored `HTTPError` does
+        plain = type(type(error).__name__, (Exception,), {"__module__": type(error).__module__})(text_of(error))
+        told = traceback.TracebackException(type(plain), plain, error.__traceback__)
     pending, has_frames = [told], False
     while pending:
         one = pending.pop()

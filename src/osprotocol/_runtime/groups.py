@@ -42,7 +42,7 @@ class Group:
 
 
 def stop(attempt: Attempt, group: Group, only: Branch | None = None) -> None:
-    """End the branches of a group: what only waits ends now, what executes is finished first.
+    """End the branches of a group: what only waits ends now, what executes is finished first, or killed.
 
     Args:
         attempt: whose they are.
@@ -50,6 +50,8 @@ def stop(attempt: Attempt, group: Group, only: Branch | None = None) -> None:
         only: the one branch that it has, if that one has made no others.
     """
     group.is_stopped = True
+    if group.is_race:
+        attempt.worker.processes.kill_losers()
     branches: Iterable[Branch] = attempt.branches.values() if only is None else (only,)
     for branch in branches:
         if branch.is_stopped and branch.wait is not None and branch.step is None and not branch.is_joining:

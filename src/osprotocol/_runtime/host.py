@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextvars
 from collections.abc import Callable
-from concurrent.futures import Executor
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
 
 if TYPE_CHECKING:
@@ -18,7 +17,10 @@ if TYPE_CHECKING:
     from osprotocol._runtime.attempt import Attempt
     from osprotocol._runtime.commits import Operation
     from osprotocol._runtime.driver import Stall
+    from osprotocol._runtime.processes.pool import StepProcesses
     from osprotocol._runtime.running import RunningSteps
+    from osprotocol._runtime.threads import StepThreads
+    from osprotocol._runtime.versions import Definition
     from osprotocol.protocol.retry import Retry
     from osprotocol.protocol.run import RunOptions
     from osprotocol.workflow import Workflow
@@ -53,6 +55,9 @@ class Host(Protocol):
     loop: asyncio.AbstractEventLoop
     stall: Stall
     running: RunningSteps
+    threads: StepThreads
+    processes: StepProcesses
+    accepts: bool
     linger_s: float
     abandoned: list[Any]
     key: int | None
@@ -62,10 +67,6 @@ class Host(Protocol):
     @property
     def writer(self) -> Queue:
         """Where its commits go."""
-
-    @property
-    def executor(self) -> Executor:
-        """The threads that synchronous steps run in."""
 
     @property
     def is_late(self) -> bool:
@@ -147,8 +148,8 @@ class Host(Protocol):
     def callback_url(self, key: str, name: str) -> str:
         """Where a service sends a message to the runs that wait for a key; asked by a step, on any thread."""
 
-    def living_workers(self) -> list[tuple[Any, ...]]:
-        """The rows of the processes that work here."""
+    def definitions_elsewhere(self, run: RunState) -> list[Definition]:
+        """The workflows with which other workers would execute a run now."""
 
     # Child runs.
 

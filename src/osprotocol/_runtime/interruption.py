@@ -21,7 +21,7 @@ def note_interruption(came: bool = True) -> None:
 
 def is_ending(attempt: Attempt) -> bool:
     """Whether a step may have failed only because its process is ending."""
-    return _is_interrupted or attempt.stopping
+    return _is_interrupted or not attempt.worker.accepts
 
 
 def leave_to_next(attempt: Attempt) -> None:

@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 D = TypeVar("D")
 
+INPUT = "input"
+"""The key of a difference in what the run was started with."""
 SHOWN_CHARACTERS = 2_000
 _PROBLEMS = 5
 
@@ -61,7 +63,8 @@ class Difference(NamedTuple):
                 "or use ctx.now(), ctx.uuid() or ctx.random()"
             )
         if self.accept is not None:
-            advice += "; or answer 'accept' to use the recorded result"
+            effect = "continue without these fields" if self.key == INPUT else "use the recorded result"
+            advice += f"; or answer 'accept' to {effect}"
         return f"{self.text}. Nothing new was executed. {advice}."
 
     @property

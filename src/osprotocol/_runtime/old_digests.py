@@ -90,4 +90,5 @@ def _field_names(kind: type, first: bool) -> list[str]:
         names = [field.name for field in fields(kind)] if is_dataclass(kind) else []
     is_ours = first and kind.__module__.startswith("osprotocol.")
     added = _ADDED_FIELDS.get(kind.__name__, "").split() if is_ours else ()
-    return [name for name in names if name not in added]
+    later = ("by",) if (kind.__module__, kind.__name__) == ("osprotocol.protocol.run", "RunOptions") else ()
+    return [name for name in names if name not in (*added, *later)]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 import threading
 from collections import deque
 from contextlib import suppress
@@ -13,6 +12,7 @@ from weakref import WeakKeyDictionary
 
 from osprotocol import _limits
 from osprotocol._clock import loop_s
+from osprotocol._error_log import ErrorLog
 from osprotocol._json import encode
 from osprotocol._runtime.commits import FunctionOperation, Operation
 from osprotocol.errors import EngineClosedError
@@ -32,7 +32,6 @@ _BYTES_PER_S = 1_048_576
 """What steps send faster is not all stored: the oldest parts go."""
 _KEPT_S = 2.0
 """How long readers have at least to get the last parts of a step that has ended."""
-_log = logging.getLogger("osprotocol")
 
 
 class Row(NamedTuple):
@@ -155,7 +154,7 @@ class LiveParts:
         self._old: list[Gone] = []
         self._older: list[Gone] = []
         self._tidying: asyncio.TimerHandle | None = None
-        self._is_troubled = False
+        self._errors = ErrorLog()
 
     def wait(self, step: RunningStep) -> None:
         """Parts of a step that runs wait to be stored."""
@@ -171,7 +170,8 @@ class LiveParts:
         self._storing = None
         steps, self._sending = self._sending, {}
         for step in steps:
-            self._take(step)
+            with self._errors.guard(f"cannot store what step {step.name} sends"):
+                self._take(step)
 
     def _take(self, step: RunningStep, *, is_over: bool = False) -> None:
         """Store what waits of a step."""
@@ -237,9 +237,6 @@ class LiveParts:
 
     def _written(self, batch: _Batch, operation: Operation) -> None:
         self._under_way -= 1
-        if operation.error is not None and not self._is_troubled:
-            _log.warning("could not store what running steps send: %s", operation.error)
-        self._is_troubled = operation.error is not None
         now, size = loop_s(self._loop), sum(len(row.data or "") for row in batch.rows)
         if size:
             self._free_at = now + max(_ROUND_S, _FREE * (now - batch.began_at), size / _BYTES_PER_S)

@@ -10,10 +10,12 @@ from weakref import WeakKeyDictionary
 
 from osprotocol import _compat, _limits
 from osprotocol._clock import US_PER_S, Clock, to_iso
+from osprotocol._error_log import ErrorLog
 from osprotocol._ids import check_name
 from osprotocol._json import encode
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.asking import payload_text
+from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.spending import SPENT, amounts
 from osprotocol._runtime.commits import FunctionOperation
 from osprotocol._runtime.parts import LiveParts, StepParts
@@ -92,6 +94,10 @@ class RunningStep(CurrentStep):
         self._is_over = self._is_reporting = False
 
     @property
+    def _starters(self) -> tuple[str, ...]:
+        return parse_policy(self.run.state.policy).starters
+
+    @property
     def idempotency_key(self) -> str:
         return self._key or f"{self.run.state.root_of_steps}:{self.position}"
 
@@ -122,7 +128,10 @@ class RunningStep(CurrentStep):
         self.run.worker.on_loop(self.run.worker.log, self.run, "info", str(message), self.place, fields)
 
     def spend(self, *, usd: float | Decimal = 0, tokens: int = 0) -> None:
-        more = parts_of(usd, "spend.usd"), count_of(tokens, "spend.tokens")
+        self.add_spent((parts_of(usd, "spend.usd"), count_of(tokens, "spend.tokens")))
+
+    def add_spent(self, more: tuple[int, int]) -> None:
+        """Add checked amounts: parts of a dollar, and tokens."""
         with _spending:
             if not self._is_over:
                 self._spent = self._spent[0] + more[0], self._spent[1] + more[1]
@@ -147,7 +156,10 @@ class RunningStep(CurrentStep):
         self.run.worker.put_quietly(lambda transaction: transaction.apply(key, note))
 
     def send(self, data: Any) -> None:
-        part = (payload_text(data, f"the data that step {self.name!r} sends") or "null").encode()
+        self.send_part((payload_text(data, f"the data that step {self.name!r} sends") or "null").encode())
+
+    def send_part(self, part: bytes) -> None:
+        """Send checked JSON."""
         with _beginning_to_send:
             parts = self.parts = self.parts or StepParts()
         if parts.add(part):
@@ -168,36 +180,43 @@ class RunningStep(CurrentStep):
 
 
 class RunningSteps:
-    """The steps that execute in this process, oldest first."""
+    """The steps that execute in this process.
+
+    Attributes:
+        steps: oldest first.
+        has_given_up: a step was ever given up while it executed.
+    """
 
     def __init__(self, writer: Queue, clock: Clock) -> None:
         self._writer = writer
         self._clock = clock
-        self._steps: dict[RunningStep, None] = {}
+        self.steps: dict[RunningStep, None] = {}
+        self.has_given_up = False
         self._timer: asyncio.TimerHandle | None = None
         self._told_at: WeakKeyDictionary[Attempt, int] = WeakKeyDictionary()
+        self._errors = ErrorLog()
         self.parts = LiveParts(writer)
 
     def begin(self, step: RunningStep) -> None:
         """It executes now."""
-        self._steps[step] = None
+        self.steps[step] = None
         if self._timer is None:
             self._timer = step.run.loop.call_later(_LOOK_S, self._look)
 
     def end(self, step: RunningStep) -> None:
         """It no longer does."""
-        del self._steps[step]
+        del self.steps[step]
         if step.parts is not None:
             self.parts.end(step)
 
     def send(self, step: RunningStep) -> None:
         """It has parts to send out. A thread that nobody waits for any more may come too late."""
-        if step in self._steps:
+        if step in self.steps:
             self.parts.wait(step)
 
     def of(self, run: int) -> list[RunningStep]:
         """Those of a run."""
-        return [step for step in self._steps if step.run.key == run and not step.run.unwinding]
+        return [step for step in self.steps if step.run.key == run and not step.run.unwinding]
 
     def _look(self) -> None:
         """Tell of steps that take a while, and of what they reported, in one commit for all runs."""
@@ -205,7 +224,7 @@ class RunningSteps:
         now = self._clock.now()
         news: dict[Attempt, list[RunningStep]] = {}
         since: dict[Attempt, int] = {}
-        for step in self._steps:
+        for step in self.steps:
             if now - step.started_at < _LONG_US:
                 break
             since.setdefault(step.run, step.started_at)
@@ -217,15 +236,16 @@ class RunningSteps:
             if all(step.told is not _UNTOLD for step in steps) and now - self._told_at.get(run, 0) < pause_us:
                 continue
             self._told_at[run] = now
-            told = []
-            for step in steps[:_STEPS_PER_EVENT]:
-                step.told = step.progress
-                told.append(step.facts)
-            entry = c.Entry(STEPS_RUNNING, value=encode({"steps": told}))
-            commands.append((run.key, c.Record(run.epoch, (entry,))))
+            with self._errors.guard(f"cannot record the running steps of run {run.id}"):
+                told = []
+                for step in steps[:_STEPS_PER_EVENT]:
+                    step.told = step.progress
+                    told.append(step.facts)
+                entry = c.Entry(STEPS_RUNNING, value=encode({"steps": told}))
+                commands.append((run.key, c.Record(run.epoch, (entry,))))
         if commands:
             self._writer.put(FunctionOperation(lambda transaction: _record(transaction, commands)))
-        if self._steps:
+        if self.steps:
             self._timer = asyncio.get_running_loop().call_later(_LOOK_S, self._look)
 
 

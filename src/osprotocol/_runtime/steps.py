@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, NoReturn
 
+from osprotocol._clock import Timer
 from osprotocol._json import decode, encode
 from osprotocol._large import LARGE_BYTES, stand_in
 from osprotocol._lifecycle import commands as c
@@ -33,6 +34,7 @@ from osprotocol._runtime.reuse import Match, find_offer, question_about
 from osprotocol._runtime.running import RunningStep
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.single_use import Bookmarks, hand_over, has_iterators, note_replayed, warn_of_changes
+from osprotocol._runtime.slots import Slots
 from osprotocol._runtime.step_call import StepCall, copied
 from osprotocol._runtime.step_failures import failure_of, record_of_failure
 from osprotocol._tasks import within
@@ -173,6 +175,9 @@ async def _execute(call: StepCall, failures: int) -> Any:
     if call.attempt.intercept is not None:
         call.definition = call.attempt.intercept(call.definition)
     attempt, branch, definition = call.attempt, call.branch, call.definition
+    slots = None if definition.is_async else attempt.worker.threads.slots
+    if definition.options.process:
+        slots, call.bookmarks = attempt.worker.processes.slots, None  # each try reads its own copy of an iterator
     while True:
         if not attempt.may_begin(branch):
             await attempt.pass_boundary(branch, durable=True)
@@ -180,18 +185,31 @@ async def _execute(call: StepCall, failures: int) -> Any:
             refusal = await pass_budget(attempt, branch, call.name)
             if refusal is not None:
                 await _fail(call, record_of_failure(call, refusal, failures), attempt.worker.clock.now())
+        if slots is not None:
+            if not slots.take() and not await slots.wait(attempt, branch):
+                continue
+            if attempt.worker.threads.is_exhausted:
+                slots.release()
+                attempt.stopping = True  # the run is parked, for another worker or for later
+                continue
         if definition.options.at_most_once:
-            attempt.out.record(call.entry("step.started", None if call.key is None else encode({KEY: call.key})))
-            await attempt.pass_boundary(branch, durable=True)
+            await _record_start(call, slots)
         started_at, is_cleanup = attempt.worker.clock.now(), attempt.cancel_delivered
         try:
-            data, result = await _try(call, failures + 1, started_at)
+            try:
+                data, result = await _try(call, failures + 1, started_at)
+            finally:
+                if slots is not None:
+                    slots.release()
         except NotAwaitedError:
             raise  # its code misused the context: repaired code executes it again
         except Exception as error:  # noqa: BLE001 - the user's code may raise anything
             if attempt.cancel_delivered and not is_cleanup:
                 _end_cancelled(call, call.entry("step.failed", encode(error_info(error)), started_at))
-            if is_ending(attempt):
+            if is_ending(attempt) and not isinstance(error, StepTimedOutError):
+                if attempt.busy:  # the run is parked when its other steps have ended
+                    attempt.stopping = True
+                    continue
                 leave_to_next(attempt)
                 raise Unwind from None
             failures += 1
@@ -206,6 +224,17 @@ async def _execute(call: StepCall, failures: int) -> Any:
             await attempt.conclude(branch, outcome)
             return result
         await _fail(call, info, started_at)  # not beside the exception, which a replay does not have either
+
+
+async def _record_start(call: StepCall, slots: Slots | None) -> None:
+    """Commit that the step begins, before it does."""
+    try:
+        call.attempt.out.record(call.entry("step.started", None if call.key is None else encode({KEY: call.key})))
+        await call.attempt.pass_boundary(call.branch, durable=True)
+    except BaseException:
+        if slots is not None:
+            slots.release()
+        raise
 
 
 async def _fail(call: StepCall, info: dict[str, Any], started_at: int) -> NoReturn:
@@ -227,6 +256,33 @@ def _end_cancelled(call: StepCall, outcome: c.Entry) -> None:
     raise asyncio.CancelledError(call.attempt.state.cancel_reason or "cancelled")
 
 
+class _TryTimer:
+    """The timeout of one try. It cancels the branch that waits for the step."""
+
+    def __init__(self, step: RunningStep, branch: Branch, ms: int) -> None:
+        self.ms = ms
+        self.has_fired = False
+        self._step, self._branch = step, branch
+        self._timer: Timer | None = None
+
+    def start(self) -> None:
+        """The function begins now."""
+        clock = self._step.run.worker.clock
+        self._timer = clock.call_at(clock.now() + self.ms * _US_PER_MS, self._fire)
+
+    def cancel(self) -> None:
+        """The try has ended."""
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+
+    def _fire(self) -> None:
+        self.has_fired = True
+        self._step.cancelled.set()
+        assert self._branch.task is not None
+        self._branch.task.cancel()
+
+
 async def _try(call: StepCall, number: int, started_at: int) -> tuple[bytes, Any]:
     """Call the function once."""
     attempt, branch, definition = call.attempt, call.branch, call.definition
@@ -237,21 +293,15 @@ async def _try(call: StepCall, number: int, started_at: int) -> tuple[bytes, Any
         args, kwargs = copied(args, kwargs)
     current = RunningStep(attempt, call.name, call.position, call.key, number, started_at, call.title)
     timeout, task = definition.options.timeout, branch.task
-    timer, timed_out = None, False
-
-    def on_timeout() -> None:
-        nonlocal timed_out
-        timed_out = True
-        current.cancelled.set()
-        assert task is not None
-        task.cancel()
-
-    if timeout is not None:
-        timer = attempt.worker.clock.call_at(started_at + timeout.ms * _US_PER_MS, on_timeout)
+    timer = None if timeout is None else _TryTimer(current, branch, timeout.ms)
     attempt.begin_step(branch, current)
     variables = contextvars.copy_context()  # what the step sets stays in it, as it does on replay
     variables.run(running.set, current)
     try:
+        if definition.options.process:
+            return await within(variables, _in_process(call, current, timer, args, kwargs))
+        if timer is not None:
+            timer.start()
         if definition.is_async:
             value = await within(variables, variables.run(definition.function, *args, **kwargs))
         else:
@@ -263,13 +313,13 @@ async def _try(call: StepCall, number: int, started_at: int) -> tuple[bytes, Any
         raise RuntimeError(f"the step raised {type(error).__name__}: {error}") from error
     except asyncio.CancelledError as error:
         current.cancelled.set()
+        attempt.worker.running.has_given_up = True
         if attempt.unwinding:
             raise Unwind from None
         if task is not None and task.cancelling():
             task.uncancel()
-        if timed_out:
-            assert timeout is not None
-            raise StepTimedOutError(attempt.id, call.name, timeout.ms) from None
+        if timer is not None and timer.has_fired:
+            raise StepTimedOutError(attempt.id, call.name, timer.ms) from None
         if attempt.cancel_delivered:
             raise
         if branch.is_withdrawn:
@@ -286,6 +336,16 @@ async def _try(call: StepCall, number: int, started_at: int) -> tuple[bytes, Any
         current.end()
 
 
+async def _in_process(
+    call: StepCall, current: RunningStep, timer: _TryTimer | None, args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> tuple[bytes, Any]:
+    from osprotocol._runtime.processes.session import execute_in_process  # most workers never need it
+
+    on_begin = None if timer is None else timer.start
+    execute, around = partial(execute_in_process, call, current, on_begin), call.definition.around
+    return await (execute(*args, **kwargs) if around is None else around(execute, *args, **kwargs))
+
+
 async def _in_thread(
     call: StepCall, variables: contextvars.Context, args: tuple[Any, ...], kwargs: dict[str, Any], started_at: int
 ) -> Any:
@@ -295,7 +355,7 @@ async def _in_thread(
 
     def run() -> Any:
         if is_given_up:
-            return _NOT_BEGUN  # all threads were busy until now; by now the step may have been executed elsewhere
+            return _NOT_BEGUN  # the thread was slow to start; by now the step may have been executed elsewhere
         try:
             value = variables.run(call.definition.function, *args, **kwargs)
             # A cursor belongs to its thread, and a generator may block.
@@ -304,14 +364,15 @@ async def _in_thread(
             # A future cannot carry it: it would end the coroutine that awaits, without a word.
             raise RuntimeError(f"the step raised StopIteration({stop.value!r})") from stop
 
-    future = attempt.loop.run_in_executor(attempt.worker.executor, run)
+    future = attempt.loop.run_in_executor(attempt.worker.threads, run)
     try:
         value = await asyncio.shield(future)
     except asyncio.CancelledError:
         is_given_up = True
+        attempt.worker.threads.abandon(future, attempt.id, call.name)
         future.add_done_callback(lambda done: _tell_late(call, done, started_at))
         raise
-    return await within(variables, value) if asyncio.iscoroutine(value) else value
+    return await within(variables, value) if isinstance(value, Coroutine) else value
 
 
 def _tell_late(call: StepCall, done: asyncio.Future[Any], started_at: int) -> None:

@@ -1,13 +1,102 @@
-"""Old and new code on one database: which code other processes have for a workflow."""
+"""Old and new code on one database: what other workers can execute, from their rows in the table of workers."""
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Callable, Collection, Iterable
+from functools import lru_cache
+from typing import Any, NamedTuple, TypeAlias
 
-from osprotocol._json import decode
+from osprotocol import _limits
+from osprotocol._clock import US_PER_MS
+from osprotocol._json import decode_or
+from osprotocol._lifecycle.state import RunState
+
+Load: TypeAlias = Callable[[int], RunState | None]
 
 
-def codes_elsewhere(living: list[tuple[Any, ...]], me: int | None, workflow: str) -> set[str]:
-    """The code of a workflow that other living workers have, from the rows of living workers."""
-    known = [decode(workflows) for key, _, _, workflows in living if key != me]
-    return {codes[workflow] for codes in known if isinstance(codes, dict) and workflow in codes}
+class Definition(NamedTuple):
+    """A workflow as one worker has it.
+
+    Attributes:
+        code: its version, else a digest of its source.
+        input_code: also changes with the types of its parameters, wherever they are defined.
+    """
+
+    code: str
+    input_code: str
+    version: str | None = None
+
+
+class Peer(NamedTuple):
+    """A row of the query ``living_workers``. Workers of earlier releases leave the last three empty."""
+
+    key: int
+    id: str
+    seen_at: int
+    workflows: str
+    accepts: str | None
+    abandoned_threads: int | None
+    stopped_at: int | None
+
+    def takes_runs(self, now: int) -> bool:
+        """Whether it claims runs: it is not stopping, its event loop turns, and it has threads."""
+        if self.abandoned_threads is None:
+            return True
+        is_responsive = silent_since(self.seen_at, None, now) is None
+        return is_responsive and self.stopped_at is None and self.abandoned_threads <= _limits.ABANDONED_THREADS
+
+    def definition_for(self, run: RunState, load: Load) -> Definition | None:
+        """The workflow with which it would execute a run; None if it does not execute that run."""
+        selected, definitions = definitions_in(self.workflows, self.accepts)
+        found = definitions.get(run.workflow)
+        return found if found is not None and is_selected(run, selected, load) else None
+
+
+def codes_in(workflows: str) -> dict[str, Any]:
+    """The workflows that a worker executes, with their code, from its column ``workflows``."""
+    found: Any = decode_or(workflows, object, {})
+    if isinstance(found, list):  # the first release stored only names
+        return {name: "" for name in found if isinstance(name, str)}
+    return found if isinstance(found, dict) else {}
+
+
+@lru_cache(maxsize=256)
+def definitions_in(workflows: str, accepts: str | None) -> tuple[frozenset[str], dict[str, Definition]]:
+    """The workflows that a worker executes, and all that it has: the others it executes only for children of those."""
+    codes = codes_in(workflows)
+    # An earlier release does not say which code is a version. A digest never equals the version of a run.
+    definitions = {name: Definition(str(code), str(code), str(code)) for name, code in codes.items()}
+    for name, parts in decode_or(accepts, dict, {}).items() if accepts is not None else ():
+        if isinstance(parts, list) and len(parts) >= len(Definition._fields):
+            definitions[name] = Definition._make(parts[: len(Definition._fields)])
+    return frozenset(codes), definitions
+
+
+def is_selected(run: RunState, names: Collection[str], load: Load) -> bool:
+    """Whether a run, or a run above it, is of one of these workflows."""
+    current: RunState | None = run
+    while current is not None and current.workflow not in names:
+        current = None if current.parent is None else load(current.parent)
+    return current is not None
+
+
+def definitions_elsewhere(
+    living: Iterable[tuple[Any, ...]], me: int | None, run: RunState, load: Load, now: int
+) -> list[Definition]:
+    """The workflows with which other workers would execute a run now."""
+    peers = (peer for peer in map(Peer._make, living) if peer.key != me and peer.takes_runs(now))
+    return [found for peer in peers if (found := peer.definition_for(run, load)) is not None]
+
+
+def silent_since(seen_at: int, holds_since: int | None, now: int) -> int | None:
+    """Since when a worker's event loop has not turned, if that is too long; else None.
+
+    Args:
+        seen_at: its last sign of life. It gives one every few seconds while it holds runs, else rarely.
+        holds_since: the oldest of the last changes of the runs that it holds; None without any.
+        now: the time.
+    """
+    most_us = _limits.SILENT_WORKER_MS * US_PER_MS
+    if holds_since is not None and now - max(seen_at, holds_since) > most_us:
+        return max(seen_at, holds_since)
+    return seen_at if now - seen_at > _limits.IDLE_HEARTBEAT_MS * US_PER_MS + most_us else None

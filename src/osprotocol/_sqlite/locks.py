@@ -56,6 +56,7 @@ class FileLocks:
 
     is_late = False
     """A lock lasts as long as its process, frozen or not."""
+    ends_with_process = True
 
     def __init__(self, path: str) -> None:
         self.path = path

@@ -140,7 +140,7 @@ class Rehearsal(Attempt):
         """Nothing is told."""
         return False
 
-    def codes_elsewhere(self) -> set[str]:
+    def codes_elsewhere(self, *, for_input: bool = False) -> set[str]:
         """A copy has no workers."""
         return set()
 

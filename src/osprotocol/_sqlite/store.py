@@ -19,6 +19,7 @@ from osprotocol._clock import Clock
 from osprotocol._engine.forks import OneProcess
 from osprotocol._engine.port import Group
 from osprotocol._engine.transaction import Change, Transaction, event_of_row
+from osprotocol._error_log import ErrorLog
 from osprotocol._json import encode
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.state import RunState
@@ -101,6 +102,7 @@ class Store:
         self._has_turn = False
         self._is_lost = False
         self.others_wrote = True
+        self._errors = ErrorLog()
         self.has_ready = False
         self.due_at: int | None = None
         self.news = 0
@@ -243,6 +245,7 @@ class Store:
             connection.execute("COMMIT")
         except Exception as error:  # noqa: BLE001 - whatever fails fails this group, never the thread that commits
             failure = failure_of(error, self.path)
+            failure.__cause__ = error if failure is not error else failure.__cause__
             if not self._read_back(transaction):
                 self.owned.clear()
                 self.ids.journal = min(self.ids.journal, last_seen)
@@ -260,7 +263,13 @@ class Store:
         self._remember(transaction)
         return None
 
-    async def start_within(self, connection: object, start: Start) -> RunState:
+    async def join_within(self, connection: object, start: Start, quota: object) -> None:
+        """None: `start_within` rejects the connection."""
+
+    async def add_starters_within(self, connection: object, key: int, names: tuple[str, ...]) -> None:
+        """Nothing: `start_within` rejects the connection."""
+
+    async def start_within(self, connection: object, start: Start) -> tuple[RunState, bool]:
         """Refuse: nobody else's transaction can be in this file.
 
         Raises:
@@ -369,9 +378,13 @@ class Store:
         self.due_at = min((at for at in (self.due_at, due_at) if at is not None), default=None)
         changes = {}
         for key in sorted(mine):
-            rows = connection.execute(QUERIES["events_of_run_since"], (key, since))
-            happened = [event_of_row(tuple(columns)) for columns in rows]
-            state = load_run(connection, key)
+            try:
+                rows = connection.execute(QUERIES["events_of_run_since"], (key, since))
+                happened = [event_of_row(tuple(columns)) for columns in rows]
+                state = load_run(connection, key)
+            except (CorruptDatabaseError, UnicodeDecodeError) as error:  # every commit begins with this look
+                self._errors.report(f"cannot read the run in row {key}", error)
+                happened, state = [], None
             if state is not None:
                 changes[key] = Change(state, happened)
             if key in self.owned:

@@ -227,6 +227,10 @@ class Codec(Generic[T]):
             else iterator
         )
 
+    def write(self, value: T) -> bytes:
+        """JSON of a value that was loaded, without its annex and without any check."""
+        return self._write(value)
+
     def _write(self, value: Any, way: _Way = _USUAL) -> bytes:
         try:
             if self._forms is None or self.annotation is Any:

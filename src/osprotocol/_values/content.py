@@ -16,6 +16,7 @@ from osprotocol import _limits
 from osprotocol._json import digest
 from osprotocol._values import array_content
 from osprotocol._values.kinds import LIVE, SCALARS, fields_of, kind_of, kind_of_class
+from osprotocol.documents import Document
 
 Path: TypeAlias = "tuple[Path, str | int] | None"
 """Where a part is: the path of its container, and its key there."""
@@ -152,6 +153,8 @@ class Content:
             return self.read(atom.value, path) if kind_of(atom.value) not in LIVE else atom.name
         if isinstance(atom, bytes):
             return _bytes(atom)
+        if isinstance(atom, Document):
+            return repr(atom)  # with the digest of a file
         if library == "pandas":
             return str(atom)  # with its nanoseconds
         if library == "numpy":

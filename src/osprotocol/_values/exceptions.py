@@ -104,7 +104,7 @@ def _text_of(error: BaseException | None) -> str | None:
         return None
 
 
-def _descriptors(cls: type) -> Iterator[tuple[str, Any]]:
+def descriptors(cls: type) -> Iterator[tuple[str, Any]]:
     """Where a class keeps state outside of its dictionary: slots, and fields such as `OSError.filename`."""
     for base in cls.__mro__:
         for name, member in vars(base).items() if base not in (BaseException, object) else ():
@@ -125,7 +125,7 @@ def _fields_of(error: BaseException, lost: list[str], depth: int) -> dict[str, A
                     line[name] = None
         return {"title": error.title, "errors": lines}
     found = {}
-    for name, member in () if isinstance(error, BaseExceptionGroup) else _descriptors(type(error)):
+    for name, member in () if isinstance(error, BaseExceptionGroup) else descriptors(type(error)):
         with suppress(AttributeError):  # not set
             value = member.__get__(error)
             if value is not None or member.__objclass__.__module__ != "builtins":
@@ -135,18 +135,19 @@ def _fields_of(error: BaseException, lost: list[str], depth: int) -> dict[str, A
 
 def _built(cls: type[Any], state: dict[str, Any]) -> Any:
     args, fields = _load(state["args"]), _load(state["fields"])
-    error = _validation_error(cls, fields) if issubclass(cls, ValidationError) else _allocated(cls, args)
+    error = _validation_error(cls, fields) if issubclass(cls, ValidationError) else allocated(cls, args)
     if error is not None:
         BaseException.args.__set__(error, tuple(args))  # type: ignore[attr-defined]
         error.__dict__.update(_load(state["attributes"]))
-        for name, member in _descriptors(cls):
+        for name, member in descriptors(cls):
             if name in fields:
                 with suppress(AttributeError):  # read-only: it comes from the arguments
                     member.__set__(error, fields[name])
     return error
 
 
-def _allocated(cls: type[Any], args: list[Any]) -> Any:
+def allocated(cls: type[Any], args: list[Any]) -> Any:
+    """An instance whose constructor was not called; None if the class allows none."""
     for base in cls.__mro__[:-1]:
         with suppress(TypeError, ValueError):
             error = base.__new__(cls, *args)

@@ -38,6 +38,7 @@ from osprotocol._values.nodes import (
     schema_of,
     wrapped,
 )
+from osprotocol.documents import Document
 
 Purpose: TypeAlias = Literal["usual", "exact", "lazy"]
 
@@ -384,6 +385,8 @@ def to_data(value: Any) -> Any:
         return arrays.to_text(value)
     if hasattr(cls, "__attrs_attrs__"):
         return _attrs_forms(cls).serializer.to_python(fields_of(value), mode="json", fallback=to_data, warnings=False)
+    if isinstance(value, Document):
+        return value.to_json()
     if cls is SimpleNamespace:
         return fields_of(value)
     if cls is deque:

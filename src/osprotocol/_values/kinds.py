@@ -34,6 +34,8 @@ from uuid import UUID
 
 from pydantic import BaseModel
 
+from osprotocol.documents import Document
+
 Kind: TypeAlias = Literal[
     "atom", "sequence", "set", "mapping", "record", "buffer", "array", "iterator", "callable", "object"
 ]
@@ -55,7 +57,7 @@ LIVE: Final = frozenset(("iterator", "callable", "object"))
 
 _ATOMS: Final = (
     *(str, int, float, complex, bytes, NoneType, EllipsisType, range, slice, Enum),
-    *(date, time, timedelta, tzinfo, Decimal, Fraction, PurePath, UUID, UserString, re.Pattern),
+    *(date, time, timedelta, tzinfo, Decimal, Fraction, PurePath, UUID, UserString, re.Pattern, Document),
 )
 _VIEWS: Final[tuple[type, ...]] = (type({}.keys()), type({}.values()), type({}.items()))
 _BY_BASE: Final[tuple[tuple[Kind, tuple[type, ...]], ...]] = (

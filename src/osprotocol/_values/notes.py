@@ -18,6 +18,7 @@ The notes on a value are an object. Stored values have these keys, so their mean
     numpy    the dtype of a scalar
     pandas   the class of a scalar, its nanoseconds and its unit
     exact    only on the whole value: it must be read with `Forms.exact`
+    given    only on the outcome of an approval: the code gets untouched fields as it gave them
 
 A note names only what these tables have. One that does not fit what was read has no effect: the type may have changed
 since, or may be a receiver's.

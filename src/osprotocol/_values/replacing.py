@@ -47,12 +47,13 @@ def replace_parts(
             return part
         parts = [(key, one) for key, one in parts_of(part) if (type(part), key) not in skipped]
         changed = {key: made for key, one in parts if (made := visit(one, path_to(path, key), depth + 1)) is not one}
-        return _with_parts(part, changed) if changed else part
+        return with_parts(part, changed) if changed else part
 
     return visit(value, "$", 0)
 
 
-def _with_parts(value: Any, changed: dict[Any, Any]) -> Any:
+def with_parts(value: Any, changed: dict[Any, Any]) -> Any:
+    """A copy of a container or record with other values for some of its keys, indexes or fields."""
     kind = kind_of(value)
     if kind == "mapping":
         return {**value, **changed}

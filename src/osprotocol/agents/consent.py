@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any, assert_never
 from weakref import WeakKeyDictionary
 
+from osprotocol._lifecycle.schema_graph import moved_to
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
 from osprotocol.context import Context
 from osprotocol.errors import InvalidValueError
@@ -118,6 +119,7 @@ def _schema_of(payload: dict[str, Any], edit: Mapping[str, Any] | None) -> dict[
     fields: dict[str, Any] = {name: {"const": value} for name, value in payload.items()}
     definitions: Any = {}
     if edit is not None:
+        edit = moved_to(edit, "/properties/arguments")
         fields["arguments"] = {name: value for name, value in edit.items() if name != "$defs"}
         definitions = edit.get("$defs", {})
     if "rest_of_run" in payload:

@@ -2,19 +2,26 @@
 
 from __future__ import annotations
 
+import atexit
 import sys
 from collections.abc import Sequence
 from typing import NoReturn
+
+from osprotocol._exit import process_exit
 
 _INTERRUPTED = 130
 
 
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
     """Run `osp` with these arguments, by default the process's own, and exit with its code."""
+    if arguments is None:  # else this process is another program's, such as a test's
+        process_exit.is_ours = True
+        atexit.register(process_exit.finish)  # before any workflow is imported, so that it is called last
     try:
         from osprotocol.cli.app import invoke
 
         code = invoke(list(sys.argv[1:] if arguments is None else arguments))
     except KeyboardInterrupt:
         code = _INTERRUPTED  # Ctrl-C while it still imports: there is nothing to tidy or to tell
+    process_exit.code = code
     raise SystemExit(code)

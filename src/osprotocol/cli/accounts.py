@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -16,7 +17,7 @@ from osprotocol._clock import SystemClock, from_datetime, to_datetime, to_iso
 from osprotocol.cli.channels import read_addresses
 from osprotocol.cli.command import command, group
 from osprotocol.cli.exits import CommandError, ExitCode
-from osprotocol.cli.output import clean, instant, say, to_json, when
+from osprotocol.cli.output import clean, instant, say, to_json, when, write
 from osprotocol.cli.requests import By
 from osprotocol.cli.session import Session
 from osprotocol.cli.values import duration, ending
@@ -33,7 +34,7 @@ _LINK = timedelta(days=1)
 
 users = group("user", "Manage the users of a server.")
 tokens = group("token", "Manage the tokens that programs sign in with.")
-audit = group("audit", "Read and check the audit log.")
+audit = group("audit", "Read, check and export the audit log.")
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the user.")]
 Roles = Annotated[
@@ -43,6 +44,10 @@ Roles = Annotated[
 Groups = Annotated[
     list[str] | None,
     typer.Option("--group", metavar="GROUP", help="Group of the user, such as finance. Repeatable."),
+]
+Workflows = Annotated[
+    list[str] | None,
+    typer.Option("--workflow", metavar="NAME", help="Limit the user to this workflow. Repeatable."),
 ]
 PasswordStdin = Annotated[
     bool, typer.Option("--password-stdin", help="Read the password from the first line of standard input.")
@@ -98,6 +103,7 @@ async def user_add(
     name: Name,
     role: Roles = None,
     group: Groups = None,
+    workflow: Workflows = None,
     account: Account = None,
     reach: Annotated[
         list[str] | None,
@@ -121,6 +127,7 @@ async def user_add(
             name,
             role or ["viewer"],
             groups=group or (),
+            workflows=workflow or None,
             account=account,
             password_hash=hashed,
             by=operating_system_user(),
@@ -132,7 +139,8 @@ async def user_add(
 
 def _roles_text(user: UserInfo) -> str:
     groups = f", in {', '.join(user.groups)}" if user.groups else ""
-    return f"{user.name} is {', '.join(user.roles)}{groups}"
+    limit = f", limited to {', '.join(user.workflows)}" if user.workflows else ""
+    return f"{user.name} is {', '.join(user.roles)}{groups}{limit}"
 
 
 @command("link", users)
@@ -174,7 +182,7 @@ async def user_list(session: Session) -> None:
         found = await books.users()
     session.write_list(
         found,
-        ("NAME", "ROLES", "GROUPS", "DISABLED", "SIGN-IN", "ADDED"),
+        ("NAME", "ROLES", "GROUPS", "DISABLED", "SIGN-IN", "ADDED", "WORKFLOWS"),
         _user_row,
         "no users yet; 'osp user add' adds one",
     )
@@ -183,7 +191,8 @@ async def user_list(session: Session) -> None:
 def _user_row(user: UserInfo) -> tuple[object, ...]:
     disabled = "disabled" if user.disabled else ""
     ways = ", ".join(way for way in ("password" if user.has_password else None, user.account) if way)
-    return user.name, ", ".join(user.roles), ", ".join(user.groups), disabled, ways, when(user.created_at)
+    workflows = ", ".join(user.workflows or ("all",))
+    return user.name, ", ".join(user.roles), ", ".join(user.groups), disabled, ways, when(user.created_at), workflows
 
 
 @command("change", users)
@@ -193,18 +202,23 @@ async def user_change(
     role: Roles = None,
     group: Groups = None,
     no_groups: Annotated[bool, typer.Option("--no-groups", help="Remove the user from all groups.")] = False,
+    workflow: Workflows = None,
+    all_workflows: Annotated[bool, typer.Option("--all-workflows", help="Lift the limit to some workflows.")] = False,
     account: Account = None,
     password_stdin: PasswordStdin = False,
     enable: Annotated[bool, typer.Option("--enable", help="Undo 'osp user disable'.")] = False,
 ) -> None:
-    """Change the roles, groups, company account or password of a user.
+    """Change the roles, groups, workflows, company account or password of a user.
 
-    The new roles or groups replace all old ones. A new password signs the user out everywhere.
+    The new roles, groups or workflows replace all old ones. A new password signs the user out everywhere.
     """
-    if not (role or group or no_groups or account is not None or password_stdin or enable):
+    if not (role or group or no_groups or workflow or all_workflows or account is not None or password_stdin or enable):
         raise CommandError(
-            "nothing to change; use --role, --group, --no-groups, --account, --password-stdin or --enable"
+            "nothing to change; use --role, --group, --no-groups, --workflow, --all-workflows, --account, "
+            "--password-stdin or --enable"
         )
+    if workflow and all_workflows:
+        raise CommandError("--workflow and --all-workflows contradict each other; use one of them")
     if group and no_groups:
         raise CommandError("--group and --no-groups contradict each other; use one of them")
     hashed = _password_hash() if password_stdin else None
@@ -214,22 +228,36 @@ async def user_change(
             roles=role or None,
             account=account,
             groups=[] if no_groups else group or None,
+            workflows=workflow or None,
+            all_workflows=all_workflows,
             password_hash=hashed,
             disabled=False if enable else None,
             by=operating_system_user(),
         )
-    session.write(changed, _roles_text(changed))
+        after = await books.with_stranded(changed)
+    _write_changed(session, after, _roles_text(changed))
+
+
+def _write_changed(session: Session, user: UserInfo, text: str) -> None:
+    """The user, and below that the requests that nobody can decide without them."""
+    session.write(user, text)
+    if user.stranded and not session.json:
+        for one in user.stranded:
+            write(clean(f"{one.request_id} of {one.workflow} is stranded: {one.problem}"))
+        say(f"to give these requests to another person: osp reassign {shlex.quote(user.name)} NEW")
 
 
 @command("disable", users)
 async def user_disable(session: Session, name: Name) -> None:
     """Disable a user.
 
-    Sessions, sign-in links and tokens stop working immediately. The votes of the user stay.
+    Sessions, sign-in links and tokens stop working immediately. Votes that the user has given still count. Lists the
+    open requests that nobody can decide now; 'osp reassign' gives them to another person.
     """
     async with _books(session) as books:
         disabled = await books.change_user(name, disabled=True, by=operating_system_user())
-    session.write(disabled, f"{disabled.name} is disabled")
+        after = await books.with_stranded(disabled)
+    _write_changed(session, after, f"{disabled.name} is disabled")
 
 
 @command("away")
@@ -259,9 +287,12 @@ async def away(
         if by is None and await books.find_user(person) is None:
             raise CommandError(f"{person!r}, your name on this machine, is not a user; add --by NAME")
         user = await books.set_away(person, ends, deputy, by=person)
+        other = None if user.away is None else await books.find_user(user.away.deputy)
     told = f"{user.name} is back"
     if user.away is not None:
         told = f"{user.away.deputy} answers for {user.name} until {instant(user.away.until)}"
+    if other is not None and other.workflows is not None:
+        told += f", only in {', '.join(filter(user.sees, other.workflows))}"
     session.write(user, told)
 
 
@@ -296,7 +327,11 @@ async def token_create(
             expires_at=ends,
             by=operating_system_user(),
         )
+        owner = await books.find_user(token.user)
     session.write({**token.to_wire(), "token": secret}, secret)
+    if owner is not None and owner.disabled:
+        enable = f"osp user change {shlex.quote(owner.name)} --enable"
+        say(f"{owner.name} is disabled, so the token works only after: {enable}")
     if not session.json:
         say(f"acts for {clean(token.user)} as {', '.join(token.roles)}; save it now, it cannot be shown again")
 

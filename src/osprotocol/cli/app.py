@@ -12,12 +12,15 @@ from typer.exceptions import Abort, TyperException
 
 # Importing a module registers its commands.
 import osprotocol.cli.accounts
+import osprotocol.cli.audit_export
 import osprotocol.cli.check
+import osprotocol.cli.download
 import osprotocol.cli.failures
 import osprotocol.cli.maintenance
 import osprotocol.cli.mcp
 import osprotocol.cli.messages
 import osprotocol.cli.reach
+import osprotocol.cli.reassigning
 import osprotocol.cli.receivers
 import osprotocol.cli.requests
 import osprotocol.cli.run
@@ -35,7 +38,7 @@ from osprotocol.errors import OSProtocolError
 
 _ORDER = (
     "run", "list", "failures", "show", "logs", "events", "watch",
-    "inbox", "approve", "reject", "respond", "delegate", "away", "reach", "send",
+    "inbox", "download", "approve", "reject", "respond", "delegate", "reassign", "away", "reach", "send",
     "pause", "resume", "cancel", "retry", "fork",
     "serve", "mcp", "worker", "workers", "evict", "workflows", "check",
     "delete", "backup", "move", "prune", "migrate", "doctor",

@@ -6,10 +6,11 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from osprotocol._numbers import AmbiguousError
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import clean, say, short, to_json
 from osprotocol.cli.terminal import Terminal
-from osprotocol.cli.values import read_source, resolve, value_for
+from osprotocol.cli.values import read_source, resolve, typed_value, value_for
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.request import Request
 
@@ -82,7 +83,7 @@ async def ask_changes(terminal: Terminal, value: Any, schema: Any, root: Any = N
         return changed
     while text := await terminal.ask(f"  {clean(name)} [{clean(short(to_json(value)))}]: "):
         try:
-            return value_for(text, schema, name, root)
-        except InvalidValueError as error:
+            return typed_value(text, schema, name, root)
+        except (AmbiguousError, InvalidValueError) as error:
             say(f"  {clean(error)}")
     return value

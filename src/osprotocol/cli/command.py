@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import functools
 import inspect
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Annotated, Any, TypeVar
 
 import typer
 
-from osprotocol.cli.exits import CommandError, PipeClosedError
+from osprotocol._exit import CLEANUP_S, flush_output, process_exit
+from osprotocol.cli.exits import CommandError, ExitCode, PipeClosedError
 from osprotocol.cli.session import Session
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -116,6 +117,18 @@ def group(name: str, help: str) -> typer.Typer:
     return made
 
 
+async def _then_exit(work: Awaitable[int | None]) -> int | None:
+    """Do the work of a command. Threads that its steps left behind must not keep the process alive after it."""
+    code: int | None = ExitCode.ENGINE
+    try:
+        code = await work
+        return code
+    finally:
+        if process_exit.has_leftovers:
+            process_exit.set_deadline(CLEANUP_S, code or 0)
+            flush_output()
+
+
 def command(name: str, within: typer.Typer = app) -> Callable[[F], F]:
     """Make a function, whose first parameter is the `Session`, the command of that name. It may be async."""
 
@@ -138,7 +151,7 @@ def command(name: str, within: typer.Typer = app) -> Callable[[F], F]:
                 values[chosen] = _choose(**{name: values.pop(name) for name in choosing})
             try:
                 if inspect.iscoroutinefunction(function):
-                    return asyncio.run(function(session, **values))
+                    return asyncio.run(_then_exit(function(session, **values)))
                 return function(session, **values)
             except BrokenPipeError:
                 raise PipeClosedError from None  # Typer would make exit code 1 of it, a failed run

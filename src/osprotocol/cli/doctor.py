@@ -18,13 +18,16 @@ from osprotocol.client import Client
 from osprotocol.errors import NotSupportedError, OSProtocolError
 from osprotocol.protocol.request import RequestKind
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
+from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.protocol.webhook import WebhookInfo
 
 if TYPE_CHECKING:
     from osprotocol._engine.books import Books
+    from osprotocol._engine.roster import Problem
 
 _NAMED = 5
+_QUORUM_ADVICE = "; add approvers, or use 'osp reassign OLD NEW'"
 _BEHIND = timedelta(minutes=1)
 _OPEN = tuple(status for status in RunStatus if status not in FINAL_STATUSES)
 
@@ -40,9 +43,11 @@ async def check_everything(session: Session) -> list[Finding]:
             if session.is_shared:  # where it is a file, that was looked at in it
                 findings.append(await _audit(books_of(client)))
             findings += [one async for one in _inhabitants(client)]
+            findings += _schedules([one.info for one in await client.schedules()])
             findings += [_webhook(one) for one in await books_of(client).webhooks()]
             findings += [one async for one in _notifications(books_of(client))]
             findings += await _approvers(books_of(client))
+            findings += _request_problems(await books_of(client).request_problems())
     except OSProtocolError as error:
         findings.append(Finding("opening", "bad", str(error)))
     return findings
@@ -69,6 +74,19 @@ async def _audit(books: Books) -> Finding:
         return Finding("audit", "bad", f"record {broken} of the audit log was changed or removed")
     number, _ = await books.audit_head()
     return Finding("audit", "good", f"{number} records, none changed")
+
+
+def _schedules(schedules: list[ScheduleInfo]) -> list[Finding]:
+    """The schedules that start no runs. Skipping is what ``overlap="skip"`` asks for, so it is only a note."""
+    findings = [
+        Finding("schedules", "note" if one.is_blocked else "bad", clean(f"{one.name} {one.warning}"))
+        for one in schedules
+        if one.warning is not None
+    ]
+    if schedules and not findings:
+        paused = sum(one.paused_at is not None for one in schedules)
+        findings.append(Finding("schedules", "good", f"{len(schedules) - paused} on time, {paused} paused"))
+    return findings
 
 
 def _webhook(info: WebhookInfo) -> Finding:
@@ -105,6 +123,23 @@ async def _approvers(books: Books) -> list[Finding]:
     return [Finding("approvers", "note", problem)] if unknown else []
 
 
+def _request_problems(problems: list[tuple[str, Problem]]) -> list[Finding]:
+    """Quorums that cannot be reached, and guards that exclude nobody; the oldest few of each kind."""
+    findings = []
+    for kind in dict.fromkeys(problem.kind for _, problem in problems):
+        ids_by_text: dict[str, list[str]] = {}
+        for request_id, problem in problems:
+            if problem.kind == kind:
+                ids_by_text.setdefault(problem.text, []).append(request_id)
+        level: Level = "bad" if kind == "quorum" else "note"
+        check, advice = ("guards", "") if kind in ("four_eyes", "not_by") else ("quorum", _QUORUM_ADVICE)
+        groups = list(ids_by_text.items())
+        findings += [Finding(check, level, f"{_few(ids)}: {clean(text)}{advice}") for text, ids in groups[:_NAMED]]
+        if rest := sum(len(ids) for _, ids in groups[_NAMED:]):
+            findings.append(Finding(check, level, f"and {rest} more requests like these"))
+    return findings
+
+
 def _few(names: list[str]) -> str:
     more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
     return ", ".join(map(clean, names[:_NAMED])) + more
@@ -115,6 +150,12 @@ async def _inhabitants(client: Client) -> AsyncIterator[Finding]:
     alive = [one for one in workers if one.status == "alive"]
     names = ", ".join(f"{one.id} ({one.runs} runs)" for one in alive[:_NAMED])
     yield Finding("workers", "good" if alive else "note", f"{len(alive)} alive{f': {names}' if names else ''}")
+    for one in alive:
+        if one.problem is not None:
+            yield Finding("workers", "bad", clean(f"{one.id} ({one.name}) {one.problem}"))
+        elif one.abandoned_threads:
+            threads = f"abandoned threads: {one.abandoned_threads}; its log names the steps that they still execute"
+            yield Finding("workers", "note", clean(f"{one.id} ({one.name}) has {threads}"))
     by_status, stuck = Counter[str](), list[RunSnapshot]()
     async for run in client.runs(status=_OPEN):
         by_status[run.status.value] += 1

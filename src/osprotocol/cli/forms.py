@@ -5,15 +5,20 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from osprotocol._lifecycle.schema import problems_in
+from osprotocol._attachments import attachments_in, described
+from osprotocol._changes import changes_between, changes_of, summary
+from osprotocol._lifecycle.schema import Strictness, problems_in
+from osprotocol._numbers import AmbiguousError
+from osprotocol._wording import outstanding
 from osprotocol.cli.changes import ask_changes
 from osprotocol.cli.output import clean, pretty, say, short, when
 from osprotocol.cli.terminal import Terminal
-from osprotocol.cli.values import resolve, value_for
+from osprotocol.cli.values import resolve, typed_value
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.request import Request
 
 _PAYLOAD_LINES = 40
+_CHANGES = 10
 _YES_OR_NO = {"y": True, "yes": True, "n": False, "no": False}
 
 
@@ -43,11 +48,14 @@ async def ask_value(terminal: Terminal, prompt: str, schema: Any, root: Any = No
         if kind == "boolean" and text.strip().lower() in _YES_OR_NO:
             return _YES_OR_NO[text.strip().lower()]
         try:
-            value = value_for(text, schema, prompt, root)
+            value = typed_value(text, schema, prompt, root)
+        except AmbiguousError as error:
+            say(f"  {clean(error)}")
+            continue
         except InvalidValueError:
             say(f"  not a valid {clean(kind or 'JSON')} value")
             continue
-        problems = problems_in(value, wanted)
+        problems = problems_in(value, wanted, Strictness.TYPE)
         if not problems:
             return value
         say("  " + "; ".join(clean(f"{path}: {message}") for path, message in problems))
@@ -86,7 +94,8 @@ async def ask_request(terminal: Terminal, request: Request) -> Request:
     if request.message:
         say(f"  The last answer was rejected: {clean(request.message)}")
     if request.original is not None:
-        say(f"  Changed by {clean(', '.join(one.by for one in request.responses if one.changed))}")
+        editors = ", ".join(one.by for one in request.responses if one.changed)
+        say(clean(f"  Changed by {editors}: {summary(changes_of(request), _CHANGES)}"))
     show_payload(request.payload, request.id)
     if standing := standing_text(request):
         say(f"  {standing}")
@@ -122,10 +131,9 @@ def standing_text(request: Request) -> str:
 
 
 def _missing(request: Request, count: int) -> str:
-    voted = {response.on_behalf_of or response.by for response in request.responses}
     if not request.approvers:
-        return f"{count}{' more' if voted else ''} {'person' if count == 1 else 'people'}"
-    left = [name for name in request.approvers if name not in voted]
+        return f"{count}{' more' if request.responses else ''} {'person' if count == 1 else 'people'}"
+    left = outstanding(request)
     names = clean(", ".join(left))
     return names if len(left) <= count else f"{count} of {names}"
 
@@ -142,6 +150,7 @@ def show_payload(payload: Any, request_id: str) -> None:
     """What a decision is about, indented and bounded."""
     if payload is None:
         return
+    has_files, payload = bool(attachments_in(payload)), described(payload)
     parts = payload.items() if isinstance(payload, dict) else [("", payload)]
     lines: list[str] = []
     for name, value in parts:
@@ -155,6 +164,8 @@ def show_payload(payload: Any, request_id: str) -> None:
         say(f"  | {line}")
     if len(lines) > _PAYLOAD_LINES:
         say(f"  | ... {len(lines) - _PAYLOAD_LINES} more lines; 'osp show {request_id}' prints all")
+    if has_files:
+        say(f"  'osp download {request_id}' saves the files")
 
 
 async def _ask_approval(terminal: Terminal, request: Request) -> Request:
@@ -165,6 +176,8 @@ async def _ask_approval(terminal: Terminal, request: Request) -> Request:
             say("  Type new values. Press Enter to keep a value.")
             changed = await ask_changes(terminal, request.payload if changed is None else changed, request.schema_)
             show_payload(changed, request.id)
+            if changes := changes_between(request.payload, changed, request.schema_):
+                say(clean(f"  You changed: {summary(changes, _CHANGES)}"))
         elif _YES_OR_NO.get(word.lower()):
             return await request.approve(reason.strip() or None, value=changed)
         elif word.lower() in _YES_OR_NO:

@@ -10,6 +10,9 @@ from contextlib import suppress
 from types import FrameType, TracebackType
 from typing import Any, Self
 
+from osprotocol import _limits
+from osprotocol._engine.signals import set_handler
+from osprotocol._exit import CLEANUP_S, process_exit
 from osprotocol._runtime.interruption import note_interruption
 from osprotocol.cli.exits import ExitCode
 from osprotocol.cli.output import say
@@ -21,13 +24,19 @@ _SHOW_CURSOR = b"\x1b[?25h\r"
 class Interrupts:
     """Signals of this process while the block lasts. Enter it before connecting, on the event loop.
 
+    Args:
+        grace_s: the time that running steps have after the signal. Soon after it, the process ends in any case.
+        may_ask: Ctrl-C asks a person what to do, so it sets no deadline.
+
     Attributes:
         received: the first signal; None while there was none.
         came: set when it came.
         last_words: what a second Ctrl-C says before it stops the process.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, grace_s: float = _limits.SHUTDOWN_GRACE_MS / 1_000, *, may_ask: bool = False) -> None:
+        self._grace_s = grace_s
+        self._may_ask = may_ask
         self.received: signal.Signals | None = None
         self.came = asyncio.Event()
         self.last_words = ""
@@ -39,7 +48,7 @@ class Interrupts:
             if signal.getsignal(number) is signal.SIG_IGN:
                 continue  # as `nohup` and shells want it for what runs in the background
             # Not loop.add_signal_handler: a second Ctrl-C must work even while code blocks the loop.
-            self._before[number] = signal.signal(number, self._on_signal)
+            self._before[number] = set_handler(number, self._on_signal)
         return self
 
     def __exit__(
@@ -53,7 +62,7 @@ class Interrupts:
         self.last_words = "; the next worker continues the runs"
         await self.came.wait()
         if not quiet:
-            say("stopping; running steps have 5 s to finish, press Ctrl-C again to stop immediately")
+            say(f"stopping; running steps have {self._grace_s:g} s to finish, press Ctrl-C again to stop immediately")
 
     def _on_signal(self, number: int, frame: FrameType | None) -> None:
         if self.received is not None:
@@ -62,6 +71,8 @@ class Interrupts:
             return
         self.received = signal.Signals(number)
         note_interruption()
+        if not (self._may_ask and number == signal.SIGINT):
+            process_exit.set_deadline(self._grace_s + CLEANUP_S, self.exit_code)
         self._loop.call_soon_threadsafe(self.came.set)
 
     def _stop_at_once(self) -> None:

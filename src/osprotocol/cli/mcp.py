@@ -16,7 +16,7 @@ from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.notices import show_warnings
 from osprotocol.cli.output import say
 from osprotocol.cli.session import Session
-from osprotocol.cli.target import load_workflows
+from osprotocol.cli.target import load_selection
 from osprotocol.cli.workers import Concurrency, Targets
 
 if TYPE_CHECKING:
@@ -38,10 +38,12 @@ async def mcp(session: Session, targets: Targets = None, concurrency: Concurrenc
     if session.interactive:
         say("waiting for an MCP client, which should start this command itself; press Ctrl-C to stop")
     reading, writing = _take_wire()
-    workflows = load_workflows(targets or [])
+    selected = load_selection(targets or [])
     show_warnings()
     with Interrupts() as interrupts:
-        async with session.connect(worker=bool(workflows), create=True, concurrency=concurrency) as client:
+        async with session.connect(
+            worker=bool(targets), create=True, concurrency=concurrency, selected=selected
+        ) as client:
             address = (session.address or "").rstrip("/") if session.is_remote else None
             serving = asyncio.create_task(_serve(client, address, reading, writing))
             stopping = asyncio.create_task(interrupts.came.wait())

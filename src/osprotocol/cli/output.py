@@ -3,44 +3,33 @@
 from __future__ import annotations
 
 import json
-import re
 import sys
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any, TextIO
 
 from osprotocol._clock import SystemClock, from_datetime, to_datetime, to_iso
+from osprotocol._invisible import escape_invisible, replace_invisible
+from osprotocol._wording import duration_parts
 from osprotocol.protocol._wire import Wire
 
-# What makes a terminal do something, or makes text look like other text: C0 and C1 controls, invisible and
-# bidirectional formatting (Unicode's "Trojan Source" characters), line separators, tags, lone surrogates.
-_HARMFUL = re.compile(
-    "[\x00-\x1f\x7f-\x9f\xad\u061c\u180e\u200b\u200e\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb"
-    "\U000e0000-\U000e007f\ud800-\udfff]"
-)
 _SHORT = 60
 
 
 def clean(text: object, *, lines: bool = False) -> str:
-    r"""Text of a run that cannot harm a terminal: control and bidi characters become ``\x1b``-like escapes.
+    r"""Text of a run that cannot harm a terminal: invisible characters become ``\x1b``-like escapes.
 
     Args:
         text: anything that has a text.
         lines: True keeps line feeds and tabs, for text that stands alone.
     """
-    return _HARMFUL.sub(lambda found: _escape(found.group(), lines), str(text))
-
-
-def _escape(character: str, lines: bool) -> str:
-    if lines and character in "\n\t":
-        return character
-    return character.encode("unicode_escape", "surrogatepass").decode("ascii")
+    return escape_invisible(text, lines=lines)
 
 
 def to_json(value: Any) -> str:
     """One line of JSON. What `clean` escapes is escaped here too, in JSON's own way, so it stays the same JSON."""
     text = json.dumps(value.to_wire() if isinstance(value, Wire) else value, ensure_ascii=False, allow_nan=False)
-    return _HARMFUL.sub(lambda found: json.dumps(found.group())[1:-1], text)
+    return replace_invisible(text, lambda character: json.dumps(character)[1:-1])
 
 
 def pretty(value: Any) -> str:
@@ -59,17 +48,17 @@ def short(text: object, characters: int = _SHORT) -> str:
 def say(text: str) -> None:
     """A line for people, on standard error: standard output belongs to data."""
     if sys.stderr is not None:  # closed: print(file=None) would write it among the data
-        print(text, file=sys.stderr, flush=True)
+        print(clean(text, lines=True), file=sys.stderr, flush=True)
 
 
 def write(text: str) -> None:
     """A line of data, on standard output, at once."""
-    print(text, flush=True)
+    print(clean(text, lines=True), flush=True)
 
 
 def write_piece(text: str) -> None:
     """Data that goes on in the same line, on standard output, at once."""
-    print(text, end="", flush=True)
+    print(clean(text, lines=True), end="", flush=True)
 
 
 def is_terminal(stream: TextIO | None) -> bool:
@@ -125,11 +114,8 @@ def so_far(moment: datetime) -> timedelta:
 
 
 def duration(length: timedelta) -> str:
-    """A length of time in its two largest units, such as ``3h 20m``."""
-    seconds = max(0, int(length.total_seconds()))
-    parts: list[str] = []
-    for name, size in (("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1)):
-        if seconds >= size or (name == "s" and not parts):
-            parts.append(f"{seconds // size}{name}")
-            seconds %= size
-    return " ".join(parts[:2])
+    """A length of time in its two largest units, such as ``420ms`` or ``3h 20m``."""
+    if length <= timedelta():
+        return "0s"
+    parts = duration_parts(length.total_seconds() * 1_000)
+    return " ".join(f"{number}{'m' if unit == 'min' else unit}" for number, unit in parts)

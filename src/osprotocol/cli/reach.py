@@ -12,6 +12,7 @@ from osprotocol.cli.accounts import books_of
 from osprotocol.cli.channels import channel_settings, read_addresses, word_of
 from osprotocol.cli.command import command
 from osprotocol.cli.exits import CommandError, ExitCode
+from osprotocol.cli.output import say
 from osprotocol.cli.session import Session
 from osprotocol.engine import operating_system_user
 from osprotocol.protocol.reach import Reach, ReachTest
@@ -78,11 +79,14 @@ async def reach(
     where = ", ".join(map(word_of, now.addresses))
     what = "notifications and results of runs" if any(one.outcomes for one in now.addresses) else "notifications"
     session.write(now, f"{now.owner} gets {what} at {where}" if where else f"{now.owner} gets no notifications")
+    if now.unconfirmed and not session.json:
+        say(f"to vote in Slack, {now.owner} confirms {', '.join(now.unconfirmed)} at the first click there")
     return ExitCode.SUCCESS
 
 
 def _row(found: Reach) -> tuple[object, ...]:
     problems = [f"{one.channel}: {one.problem}" for one in found.failing]
+    problems += [f"slack: {member} is not confirmed" for member in found.unconfirmed]
     return found.owner, ", ".join(map(word_of, found.addresses)), "; ".join(problems)
 
 

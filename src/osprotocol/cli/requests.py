@@ -7,7 +7,9 @@ from typing import Annotated, Any
 
 import typer
 
+from osprotocol._changes import changes_of, summary
 from osprotocol._facts import facts_in
+from osprotocol._wording import now_asked
 from osprotocol.cli.changes import changed_payload
 from osprotocol.cli.command import command
 from osprotocol.cli.exits import CommandError
@@ -16,7 +18,7 @@ from osprotocol.cli.output import clean, say, short, to_json, when, write
 from osprotocol.cli.runs import all_requests, find
 from osprotocol.cli.session import Session
 from osprotocol.cli.terminal import Terminal
-from osprotocol.cli.values import read_source, value_for
+from osprotocol.cli.values import read_source, readers_mark, value_for
 from osprotocol.client import Client
 from osprotocol.errors import AmbiguousRequestError, RequestClosedError, RequestNotFoundError
 from osprotocol.execution import Execution
@@ -63,7 +65,7 @@ async def inbox(
 
 
 def _row(request: Request, closed: bool) -> tuple[object, ...]:
-    who = ", ".join(request.approvers)
+    who = ", ".join(now_asked(request))
     if request.required_approvals > 1:
         given = sum(1 for response in request.responses if response.approved)
         who = f"{who or 'anyone'} ({given}/{request.required_approvals})"
@@ -73,8 +75,10 @@ def _row(request: Request, closed: bool) -> tuple[object, ...]:
 
 def _asked(request: Request) -> str:
     """What a request asks, with the facts that the prompt does not have."""
-    facts = [] if request.kind == "attention" else facts_in(request.payload, request.prompt)
+    facts = [] if request.kind == "attention" else facts_in(request.payload, request.prompt, readers_mark())
     about = ", ".join(f"{name}: {text}" if name else text for name, text in facts)
+    if changes := changes_of(request):
+        about = f"changed: {summary(changes)}"
     return f"{short(request.prompt)} ({short(about, _ABOUT_CHARACTERS)})" if about else short(request.prompt)
 
 
@@ -100,7 +104,7 @@ async def approve(
         execution, found = await find(client, request)
         changed = None
         if value:
-            found = found or _only(execution, ("approval",))
+            found = found or only_open(execution, ("approval",))
             changed = changed_payload(value, found, seen)
         request_id = found.id if found else None
         answered = await execution.approve(reason, value=changed, request_id=request_id, by=by, seen=seen)
@@ -155,7 +159,7 @@ async def respond(
     """
     async with session.connect() as client:
         execution, found = await find(client, request)
-        asked = found or _only(execution, ("input", "attention"))
+        asked = found or only_open(execution, ("input", "attention"))
         answer = await _answer(session, asked, value)
         others = await _alike(client, asked) if alike else []
         await _tell(session, client, await execution.respond(answer, request_id=asked.id, by=by, seen=seen))
@@ -179,7 +183,7 @@ def _difference_of(request: Request) -> tuple[object, ...] | None:
     return request.workflow, about.get("key"), about.get("recorded"), about.get("asked")
 
 
-def _only(execution: Execution[Any], kinds: tuple[str, ...]) -> Request:
+def only_open(execution: Execution[Any], kinds: tuple[str, ...]) -> Request:
     """The only open request of these kinds of a run."""
     asked = [request for request in execution.requests if request.kind in kinds]
     if not asked:
@@ -205,6 +209,8 @@ async def _answer(session: Session, request: Request, word: str | None) -> Any:
 
 
 async def _tell(session: Session, client: Client, request: Request) -> None:
+    if not session.json and (changes := changes_of(request)):
+        say(clean(f"changed: {summary(changes)}"))
     if session.json:
         write(to_json(request))
     elif request.status == "open":

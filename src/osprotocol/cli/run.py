@@ -110,7 +110,7 @@ async def run(
     if detach:
         return await _detach(session, workflow, (args, kwargs), target)
     works = not session.is_remote
-    with Interrupts() as interrupts, Beside() as beside:
+    with Interrupts(may_ask=session.interactive) as interrupts, Beside() as beside:
         async with session.connect(worker=works, create=True) as client:
             execution = await client.start(workflow, *args, **kwargs)
             beside.follow(execution.id)

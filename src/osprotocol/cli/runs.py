@@ -10,6 +10,8 @@ from typing import Annotated, Any
 import typer
 
 from osprotocol import _limits
+from osprotocol._attachments import attachments_in
+from osprotocol._changes import changes_of, summary
 from osprotocol._json import encode
 from osprotocol._large import WHOLE_BYTES, preview_of
 from osprotocol._tasks import cancel_all
@@ -187,6 +189,7 @@ async def show(
     _write_run(run, given, children, chapter)
     for asked in requests:
         say_to = f"  {asked.id}  {asked.kind}: {short(asked.prompt)}"
+        say_to += f" (changed: {clean(summary(changes))})" if (changes := changes_of(asked)) else ""
         write("Open request:\n" + say_to)
     if steps:
         write("Steps:")
@@ -321,6 +324,7 @@ def _write_request(request: Request) -> None:
             "Kind": request.kind,
             "Status": request.status,
             "Prompt": request.prompt,
+            "Changed": summary(changes_of(request), most=20),
             "Approvers": ", ".join(request.approvers),
             "Not by": ", ".join([*request.not_by, *(request.started_by if request.four_eyes else ())]),
             "Later also": f"{', '.join(request.escalate_to)} from {instant(request.escalates_at)}"
@@ -343,9 +347,12 @@ def _write_request(request: Request) -> None:
         vote += f" for {clean(response.on_behalf_of)}" if response.on_behalf_of else ""
         write(f"{clean(response.by)} {vote} {instant(response.at)} {clean(response.reason or '')}".rstrip())
     for one in request.delegations:
-        write(f"{clean(one.by)} asked {clean(one.to)} to answer {clean(one.reason or '')}".rstrip())
+        told = f"reassigned from {one.by} to {one.to}" if one.reassigned else f"{one.by} asked {one.to} to answer"
+        write(clean(f"{told} {one.reason or ''}".rstrip()))
     if request.payload is not None:
         write("Payload:\n" + pretty(request.payload))
+    if attachments_in(request.payload):
+        write(f"'osp download {request.id}' saves the files")
     if request.original is not None:
         write("Before it was changed:\n" + pretty(request.original))
     _say_cut(request.id, "answer", request.large)

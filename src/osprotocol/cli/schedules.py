@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import shlex
 from typing import Annotated, Any
-from zoneinfo import ZoneInfo
 
 import typer
 
+from osprotocol._lifecycle.ticks import zone_for_display, zone_named
 from osprotocol._schedule import Schedule
 from osprotocol.cli.command import command, group
 from osprotocol.cli.exits import CommandError
@@ -103,13 +103,17 @@ async def schedule_list(session: Session) -> None:
 
 def _row(info: ScheduleInfo) -> tuple[object, ...]:
     coming = "paused" if info.paused_at else when(info.next_ticks[0] if info.next_ticks else None)
+    if info.overdue_since is not None:
+        coming = "overdue"
     return info.name, info.workflow, info.rule_text, info.zone, coming, info.last_run
 
 
 def _next(info: ScheduleInfo) -> str:
     if info.paused_at:
         return "when it is resumed"
-    return f"next at {info.next_ticks[0].astimezone(ZoneInfo(info.zone)):{_SHOWN}}" if info.next_ticks else "never"
+    return (
+        f"next at {info.next_ticks[0].astimezone(zone_for_display(info.zone)):{_SHOWN}}" if info.next_ticks else "never"
+    )
 
 
 @command("show", schedules)
@@ -131,14 +135,16 @@ async def schedule_show(session: Session, name: Name) -> None:
             "Input": None if info.input == {} else short(to_json(info.input), 200),
             "Overlap": _OVERLAPS[info.overlap],
             "Paused": f"{instant(info.paused_at)} by {info.paused_by}" if info.paused_at else None,
+            "Problem": info.warning,
             "Skipped": skipped,
             "Missed": info.missed or None,
         }
     )
-    if info.next_ticks:
+    ticks = () if info.overdue_since else info.next_ticks
+    if ticks:
         write("Next runs:")
-    for tick in info.next_ticks:
-        write(f"  {tick.astimezone(ZoneInfo(info.zone)):{_SHOWN}}  {when(tick)}")
+    for tick in ticks:
+        write(f"  {tick.astimezone(zone_for_display(info.zone)):{_SHOWN}}  {when(tick)}")
     if runs:
         write("Last runs:")
     for run in runs:
@@ -187,13 +193,13 @@ async def schedule_backfill(
 ) -> None:
     """Start the missed and skipped runs of a past period.
 
-    Runs that already started do not start again. Times are in the time zone of the schedule.
+    Runs that already started do not start again, even if they were pruned. Times are in the time zone of the schedule.
     """
     if target is not None and not session.is_remote:
         load_workflows([target])
     async with session.connect() as client:
         schedule = await _find(client, name)
-        zone = ZoneInfo(schedule.info.zone)
+        zone = zone_named(schedule.info.zone)
         first, last = moment(start, "--from", zone), moment(end or "0s", "--to", zone)
         try:
             ids = await schedule.backfill(first, last, by=by)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import sys
 from datetime import timedelta
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 from urllib.parse import quote
 
 import typer
@@ -30,10 +30,12 @@ from osprotocol.cli.memory import share_memory
 from osprotocol.cli.notices import show_warnings
 from osprotocol.cli.output import say, to_json, write
 from osprotocol.cli.session import Session
-from osprotocol.cli.target import load_workflows
-from osprotocol.cli.workers import Concurrency
+from osprotocol.cli.target import load_selection
+from osprotocol.cli.values import duration
+from osprotocol.cli.workers import DEFAULT_GRACE, Concurrency, Grace
 from osprotocol.engine import operating_system_user
 from osprotocol.protocol.http import ROLES
+from osprotocol.workflow import known_workflows
 
 if TYPE_CHECKING:
     from osprotocol._engine.books import Books
@@ -45,7 +47,7 @@ _LINK = timedelta(minutes=10)
 Targets = Annotated[
     list[str] | None,
     typer.Argument(
-        metavar="[TARGET]...", help="Modules or files with the workflows to execute. Without one, osp only serves."
+        metavar="[TARGET]...", help="The workflows to execute, as for 'osp worker'. Without one, osp only serves."
     ),
 ]
 
@@ -84,11 +86,12 @@ async def serve(
     proxy_groups: ProxyGroups = None,
     proxy_from: ProxyFrom = None,
     concurrency: Concurrency = 100,
+    grace: Grace = DEFAULT_GRACE,
     access_log: Annotated[bool, typer.Option("--access-log", help="Log each HTTP request.")] = False,
 ) -> int:
     """Serve the console and the HTTP API, and execute runs.
 
-    Stop it with Ctrl-C or SIGTERM: running steps have five seconds to finish, and the next start continues all runs.
+    Stop it with Ctrl-C or SIGTERM: running steps may finish within --grace, and the next start continues all runs.
     """
     from osprotocol.server.settings import ServerSettings
 
@@ -105,18 +108,20 @@ async def serve(
         raise CommandError(
             f"{session.address!r} is a server, not a database; choose a database with --db, or unset OSP_URL"
         )
+    grace_s = duration(grace, "--grace").total_seconds()
     share_memory()
-    workflows = load_workflows(targets or [])
+    selected = load_selection(targets or [])
+    work: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
     path = session.database()
     if path is not None and not path.exists():
         from osprotocol.server.start_checks import check_host_without_people
 
         check_host_without_people(settings, path)  # before a database is made that nobody can use
     _log_to_stderr(requests=access_log)
-    with Interrupts() as interrupts:
-        async with session.connect(worker=bool(workflows), create=True, concurrency=concurrency) as client:
-            books = books_of(client)
-            await _serve(session, client, books, settings, [one.name for one in workflows], interrupts)
+    with Interrupts(grace_s) as interrupts:
+        async with session.connect(worker=bool(targets), create=True, **work) as client:
+            known = sorted(selected or known_workflows()) if targets else []
+            await _serve(session, client, books_of(client), settings, known, interrupts)
     return 0
 
 
@@ -147,6 +152,7 @@ async def _serve(
             say("press Ctrl-C to stop")
         sys.stdout.flush()
         await interrupts.wait_for_stop(quiet=session.json)
+        books._engine.shutdown.begin()  # steps and HTTP requests finish side by side
 
 
 async def _link(books: Books, address: str) -> str | None:

@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, is_terminal, to_json, write, write_table
 from osprotocol.client import Client
-from osprotocol.connect import check_path, connect, is_postgres
+from osprotocol.connect import check_path, connect_hooked, is_postgres
 
 T = TypeVar("T")
 
@@ -74,7 +74,7 @@ class Session:
         Args:
             worker: whether this process also works on runs.
             create: whether a database is made where there is none; only commands that start runs do.
-            **settings: go to `osprotocol.connect`.
+            **settings: go to `connect_hooked`.
         """
         path = None if create else self.database()
         if path is not None and not path.exists():
@@ -83,7 +83,7 @@ class Session:
                 "no-database",
                 ExitCode.NOT_FOUND,
             )
-        async with connect(self.url, worker=worker, **settings) as client:
+        async with connect_hooked(self.url, worker=worker, **settings) as client:
             yield client
 
     def write(self, value: Any, text: object) -> None:

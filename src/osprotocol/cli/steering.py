@@ -7,6 +7,7 @@ from typing import Annotated, Any
 
 import typer
 
+from osprotocol._bulk import named_oldest_first, oldest_first
 from osprotocol.cli.command import Chosen, command
 from osprotocol.cli.exits import CommandError, ExitCode, exit_code_of
 from osprotocol.cli.output import clean, say, to_json, write
@@ -65,7 +66,7 @@ async def resume(
         await execution.resume(by=by)
         return "resumed"
 
-    return await _each(session, runs, chosen, act)
+    return await _each(session, runs, chosen, act, in_order=True)
 
 
 async def _resume_restored(session: Session, by: str | None) -> ExitCode:
@@ -141,7 +142,7 @@ async def retry(
     def find(client: Client, chosen: Chosen) -> AsyncIterator[RunSnapshot]:
         return runs_of(client._engine, to_retry(filter_of(**chosen), again))
 
-    return await _each(session, runs, chosen, act, find)
+    return await _each(session, runs, chosen, act, find, in_order=True)
 
 
 @command("fork")
@@ -177,16 +178,25 @@ def _unfinished(client: Client, chosen: Chosen) -> AsyncIterator[RunSnapshot]:
 
 
 async def _each(
-    session: Session, runs: Sequence[str] | None, chosen: Chosen, act: Act, find: Find = _unfinished
+    session: Session,
+    runs: Sequence[str] | None,
+    chosen: Chosen,
+    act: Act,
+    find: Find = _unfinished,
+    *,
+    in_order: bool = False,
 ) -> ExitCode:
-    """Act on each run that is named, or on all that the filter finds."""
+    """Act on each run that is named, or on all that the filter finds; with `in_order`, oldest first."""
     if bool(runs) == bool(chosen):
         raise CommandError("use run ids or a filter such as --label NAME=VALUE" + (", not both" if runs else ""))
     async with session.connect() as client:
         if not runs:
-            return await _each_of(session, client, [run.id async for run in find(client, chosen)], act)
+            found = find(client, chosen)
+            ids = await oldest_first(found) if in_order else [run.id async for run in found]
+            return await _each_of(session, client, ids, act)
         if len(runs) > 1:
-            return await _each_of(session, client, runs, act)
+            named = await named_oldest_first(client._engine, runs) if in_order else runs
+            return await _each_of(session, client, named, act)
         execution = await client.get(runs[0])
         told = await act(execution)
         session.write(execution.snapshot, f"{execution.id} {told}")

@@ -57,6 +57,22 @@ def load_workflows(targets: Sequence[str]) -> list[Workflow[..., Any]]:
     return [found[name] for name in sorted(found)]
 
 
+def load_selection(targets: Sequence[str]) -> frozenset[str] | None:
+    """Import the targets of a worker, and return the workflows that it executes; None means all that it has.
+
+    A target with a name selects that workflow. One without a name selects all that its module defines or imports.
+
+    Raises:
+        CommandError: a target has no workflow.
+    """
+    modules = [target for target in targets if _split(target)[1] is None]
+    load_workflows(modules)
+    if len(modules) == len(targets):
+        return None
+    of_modules = frozenset(known_workflows() if modules else ())
+    return of_modules | {one.name for one in load_workflows([one for one in targets if one not in modules])}
+
+
 def _split(target: str) -> tuple[str, str | None]:
     place, sign, name = target.rpartition(":")
     if not sign:

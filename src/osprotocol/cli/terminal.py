@@ -7,6 +7,8 @@ import contextlib
 import os
 import sys
 
+from osprotocol.cli.output import clean
+
 
 class Terminal:
     """The person at standard input, asked on standard error. One question at a time."""
@@ -20,12 +22,12 @@ class Terminal:
         Cancelling the task that waits withdraws the question; what was typed so far is dropped.
 
         Args:
-            question: already cleaned.
+            question: what to print first.
             fresh: True forgets what was typed before the question was shown, for decisions.
         """
         if fresh:
             self.forget()
-        print(question, end="", file=sys.stderr, flush=True)
+        print(clean(question, lines=True), end="", file=sys.stderr, flush=True)
         try:
             return await self._line(sys.stdin.fileno())
         except asyncio.CancelledError:

@@ -13,8 +13,11 @@ from typing import Any, cast
 
 from osprotocol import _limits
 from osprotocol._clock import SystemClock, to_datetime
+from osprotocol._dates import read_date, read_moment, read_time
+from osprotocol._numbers import AmbiguousError, Mark, decimal_mark, read_number
 from osprotocol._parameters import bare_fields, fields_of, named, only_name, other_bare_fields
 from osprotocol._values.parsing import parse
+from osprotocol._values.schemas import DECIMAL
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import say
 from osprotocol.errors import InvalidValueError
@@ -22,6 +25,8 @@ from osprotocol.protocol.retry import Retry
 
 _DURATION = re.compile(r"(?:\d+(?:\.\d+)?(?:ms|[smhd]))+|\d+(?:\.\d+)?")
 _PART = re.compile(r"(\d+(?:\.\d+)?)(ms|[smhd])?")
+_JSON_NUMBER = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?")
+_ISO = re.compile(r"\d{4}-\d\d-\d\d(\Z|T)|\d\d:\d\d(:|\Z)")
 _DIGITS = 9
 _UNITS = {"ms": 0.001, "s": 1, "": 1, "m": 60, "h": 3_600, "d": 86_400}
 
@@ -34,6 +39,11 @@ def duration(text: str, option: str) -> timedelta:
     if seconds * 1_000 > _limits.DURATION_MS:
         raise CommandError(f"{option}: {text!r} is over the limit DURATION_MS = {_limits.DURATION_MS}")
     return timedelta(seconds=seconds)
+
+
+def is_duration(text: str) -> bool:
+    """Whether a text is a duration such as ``2h``."""
+    return _DURATION.fullmatch(text.strip()) is not None
 
 
 def moment(text: str, option: str, zone: tzinfo = UTC) -> datetime:
@@ -121,17 +131,67 @@ def _only_text(schema: Any, root: Any) -> bool:
     return resolve(schema, root).get("type") == "string"
 
 
+def readers_mark() -> Mark:
+    """The decimal mark of the terminal's locale; None if that does not tell."""
+    return decimal_mark(os.environ.get("LC_ALL") or os.environ.get("LC_NUMERIC") or os.environ.get("LANG", ""))
+
+
+def typed_value(text: str, schema: Any, what: str, root: Any = None) -> Any:
+    """As `value_for`, for what a person types at a prompt: there ``1.250`` is not taken for JSON without asking.
+
+    Raises:
+        AmbiguousError: a number or date has two meanings in the terminal's locale.
+    """
+    value = _in_local_notation(text, resolve(schema, root), readers_mark())
+    return value_for(text, schema, what, root) if value is None else value
+
+
+def _in_local_notation(text: str, plain: Mapping[str, Any], mark: Mark) -> Any:
+    """The number, date or time that a schema asks for, as JSON has it; None if it asks for none or the text is none.
+
+    Raises:
+        AmbiguousError: it has two meanings.
+    """
+    try:
+        if any(isinstance(one, Mapping) and DECIMAL in one for one in plain.get("anyOf", ())):
+            return read_number(text, mark)  # as text, which keeps its digits
+        match plain.get("type"), plain.get("format"):
+            case "integer" | "number" as kind, _:
+                return parse(read_number(text, mark, whole=kind == "integer"), "number")
+            case "string", "date":
+                return read_date(text, mark)
+            case "string", "time":
+                return read_time(text)
+            case "string", "date-time":
+                return read_moment(text, mark)
+            case _:
+                return None
+    except AmbiguousError:
+        raise
+    except (ValueError, InvalidValueError):
+        return None  # the type judges it, and names the field
+
+
 def value_for(text: str, schema: Any, what: str, root: Any = None) -> Any:
     """The value that a word means where this schema is wanted.
 
     Where only text is wanted the word is the text (or a JSON string, with its quotes). Else it is JSON, and
-    what is not JSON is text; the type then says whether it fits.
+    what is not JSON is text; the type then says whether it fits. A number or date that is not JSON or ISO 8601 is
+    read as people write it. The locale plays no part, so that a script means the same everywhere.
 
     Raises:
-        InvalidValueError: it begins like a JSON object or list, and is none.
+        InvalidValueError: it begins like a JSON object or list, and is none; or it has two meanings.
     """
     if text == "null" and isinstance(schema, Mapping) and {"type": "null"} in schema.get("anyOf", ()):
         return None
+    plain = resolve(schema, root)
+    is_json = bool(_JSON_NUMBER.fullmatch(text.strip()))
+    if not _ISO.match(text) and not (is_json and "anyOf" not in plain):
+        try:
+            if (value := _in_local_notation(text, plain, "." if is_json else None)) is not None:
+                return value
+        except AmbiguousError as error:
+            raise InvalidValueError(what, (("$", str(error)),)) from None
     if _only_text(schema, root):
         if len(text) > 1 and text[0] == text[-1] == '"':
             try:

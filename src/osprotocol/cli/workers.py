@@ -6,6 +6,7 @@ from typing import Annotated, Any
 
 import typer
 
+from osprotocol import _limits
 from osprotocol.cli.command import command
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interrupt import Interrupts
@@ -13,7 +14,8 @@ from osprotocol.cli.memory import share_memory
 from osprotocol.cli.notices import show_warnings
 from osprotocol.cli.output import clean, say, short, to_json, when, write
 from osprotocol.cli.session import Session
-from osprotocol.cli.target import load_workflows
+from osprotocol.cli.target import load_selection, load_workflows
+from osprotocol.cli.values import duration
 from osprotocol.errors import NotSupportedError
 from osprotocol.protocol.events import WorkflowInfo
 
@@ -29,32 +31,41 @@ Concurrency = Annotated[
     ),
 ]
 
+Grace = Annotated[
+    str, typer.Option("--grace", metavar="DURATION", help="Time that running steps have to finish when osp stops.")
+]
+DEFAULT_GRACE = f"{_limits.SHUTDOWN_GRACE_MS // 1_000}s"
+
 
 @command("worker")
 async def worker(
     session: Session,
     targets: Targets = None,
     concurrency: Concurrency = 100,
+    grace: Grace = DEFAULT_GRACE,
 ) -> int:
     """Start a worker, which executes runs.
 
-    Stop it with Ctrl-C or SIGTERM: running steps have five seconds to finish, and the next worker continues all runs.
+    With file.py:workflow, it executes only the runs of that workflow and the child runs that they start.
+
+    Stop it with Ctrl-C or SIGTERM: running steps may finish within --grace, and the next worker continues all runs.
     """
     if session.is_remote:
         raise NotSupportedError("worker", "http", "start 'osp serve' with the workflows on the server's machine")
     if not targets:
         raise CommandError("no TARGET; use a module or file with workflows, such as: osp worker flow.py", "input")
+    grace_s = duration(grace, "--grace").total_seconds()
     share_memory()
-    workflows = load_workflows(targets)
+    selected = load_selection(targets)
+    settings: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
     show_warnings()
-    with Interrupts() as interrupts:
-        async with session.connect(worker=True, create=True, concurrency=concurrency) as client:
+    with Interrupts(grace_s) as interrupts:
+        async with session.connect(worker=True, create=True, **settings) as client:
             known = [one.name for one in client.workflows()]
             if session.json:
                 write(to_json({"workflows": known}))
             else:
                 say(f"executing runs of {', '.join(known)}; press Ctrl-C to stop")
-            assert {one.name for one in workflows} <= set(known), "loading a workflow makes it known"
             await interrupts.wait_for_stop(quiet=session.json)
     return ExitCode.SUCCESS
 
@@ -70,6 +81,9 @@ async def workers(session: Session) -> None:
         lambda one: (one.id, one.name, one.status, one.runs, when(one.seen_at), ", ".join(one.workflows)),
         "no workers yet",
     )
+    for one in found:
+        if one.problem is not None and not session.json:
+            say(f"{one.id} {clean(one.problem)}")
 
 
 @command("evict")

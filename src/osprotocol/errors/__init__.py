@@ -16,11 +16,12 @@
     │   ├── RunNotFoundError, UncommittedRunError, AmbiguousRunIdError, InvalidTransitionError
     │   ├── IdempotencyConflictError, AlreadyRetriedError, ValueNotFoundError
     │   ├── RunFailedError, RunTimedOutError, RunCancelledError      what `execution.result` raises
-    │   ├── StepFailedError, StepTimedOutError, ChildFailedError, PartialFailureError
+    │   ├── StepFailedError, StepTimedOutError, StepCrashedError, ChildFailedError, PartialFailureError
     │   ├── InputExpiredError, ApprovalRejectedError, BudgetExceededError
     │   ├── CancelVetoedError, FencedError
     │   └── RequestError           about one request of a run
     │       ├── RequestNotFoundError, AmbiguousRequestError, RequestClosedError, StaleRequestError
+    │       ├── AttachmentNotFoundError
     │       └── NotAnApproverError, ChannelNotAllowedError, VoteConflictError, InvalidAnswerError
     ├── EngineError                the engine, its database or the server failed
     │   ├── EngineClosedError, ForkedProcessError, WorkerNotFoundError, ScheduleNotFoundError
@@ -55,6 +56,7 @@ from osprotocol.errors.run import AlreadyRetriedError as AlreadyRetriedError
 from osprotocol.errors.run import AmbiguousRequestError as AmbiguousRequestError
 from osprotocol.errors.run import AmbiguousRunIdError as AmbiguousRunIdError
 from osprotocol.errors.run import ApprovalRejectedError as ApprovalRejectedError
+from osprotocol.errors.run import AttachmentNotFoundError as AttachmentNotFoundError
 from osprotocol.errors.run import BudgetExceededError as BudgetExceededError
 from osprotocol.errors.run import CancelVetoedError as CancelVetoedError
 from osprotocol.errors.run import ChannelNotAllowedError as ChannelNotAllowedError
@@ -76,6 +78,7 @@ from osprotocol.errors.run import RunFailedError as RunFailedError
 from osprotocol.errors.run import RunNotFoundError as RunNotFoundError
 from osprotocol.errors.run import RunTimedOutError as RunTimedOutError
 from osprotocol.errors.run import StaleRequestError as StaleRequestError
+from osprotocol.errors.run import StepCrashedError as StepCrashedError
 from osprotocol.errors.run import StepFailedError as StepFailedError
 from osprotocol.errors.run import StepTimedOutError as StepTimedOutError
 from osprotocol.errors.run import UncommittedRunError as UncommittedRunError

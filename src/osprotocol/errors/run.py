@@ -181,6 +181,17 @@ class StepTimedOutError(RunError, TimeoutError):
         self.step, self.timeout_ms = step, timeout_ms
 
 
+class StepCrashedError(RunError):
+    """The process of a step with ``process=True`` died during an attempt, for example of a segmentation fault."""
+
+    code = "step-crashed"
+    _text = "the process of step {step!r} {reason} (run {run_id})"
+
+    def __init__(self, run_id: str, step: str, reason: str) -> None:
+        super().__init__(run_id, step, reason)
+        self.step, self.reason = step, reason
+
+
 class ChildFailedError(RunError):
     """A child run did not complete; `run_id` is the child's."""
 
@@ -310,6 +321,18 @@ class RequestNotFoundError(RequestError):
                 f"run {self.run_id} has no {self.kind} {self.request_id!r}; 'osp show {self.run_id}' lists its requests"
             )
         return f"run {self.run_id} has no open {self.kind}"
+
+
+class AttachmentNotFoundError(RequestError):
+    """The request has no file with that name or digest, or its payload has only the description of one."""
+
+    code = "attachment-not-found"
+    http_status = 404
+    _text = "request {request_id} has no file {file!r}; 'osp show {request_id}' shows its payload"
+
+    def __init__(self, run_id: str, request_id: str, file: str) -> None:
+        super().__init__(run_id, request_id, file)
+        self.file = file
 
 
 class AmbiguousRequestError(RequestError):

@@ -29,8 +29,9 @@ class ApprovalConfig(Options):
         channels: where else votes count: ``mcp`` (in MCP clients, such as Claude Code) or ``a2a`` (from other agents).
             There, a program can vote without asking a person. By default, people vote in the console, in a terminal,
             in Python or through the HTTP API.
-        four_eyes: whether the people who started, retried or forked the run are excluded.
-        not_by: names of further people who may not vote. None is ignored, so you can pass `approval.approved_by`.
+        four_eyes: whether the people who started, retried or forked the run are excluded, and a changed payload
+            needs the approval of a second person.
+        not_by: names of further people who may not vote, such as `people` of an earlier approval. None is ignored.
         remind_ms: milliseconds, or a timedelta, after which people who have not voted get another notification. This
             repeats until the request closes. None means never.
         escalate_ms: milliseconds, or a timedelta, after which the people in `escalate_to` may vote as well.

@@ -19,7 +19,8 @@ EventType = Literal[
     "run.waits-in-line", "run.placed", "run.paused", "run.pause-settled", "run.resumed", "run.timed-out",
     "run.retrying", "run.cancel-asked", "run.cancel-vetoed", "run.cancelling", "cancel.delivered", "run.mismatched",
     "run.near-limit", "run.completed", "run.failed", "run.cancelled", "run.retried", "run.forked", "run.offered",
-    "run.successor-deleted", "runs.deleted", "run.continued", "request.carried", "request.reused",
+    "run.successor-deleted", "runs.deleted", "run.continued", "request.carried", "request.reused", "run.limit-changed",
+    "run.joined",
     "step.started", "step.retrying", "step.completed", "step.failed", "step.spent", "steps.running",
     "attempt.late-result", "sleep.started", "sleep.completed", "value.recorded",
     "child.started", "child.moving", "child.waiting", "child.spent", "child.ended", "child.completed",
@@ -142,7 +143,15 @@ class WorkflowInfo(Wire):
 
 
 class WorkerInfo(Wire):
-    """A worker: a process that executes runs."""
+    """A worker: a process that executes runs.
+
+    Attributes:
+        workflows: those whose runs it executes.
+        child_workflows: those that it executes only as children of such runs.
+        abandoned_threads: threads that still execute a step which timed out or was cancelled.
+        blocked_since: since when its event loop has been blocked, if that is too long.
+        problem: why it executes nothing although it is alive, and what to do.
+    """
 
     id: str
     name: str
@@ -151,6 +160,10 @@ class WorkerInfo(Wire):
     seen_at: Instant
     runs: int = 0
     workflows: tuple[str, ...] = ()
+    child_workflows: tuple[str, ...] = ()
+    abandoned_threads: int = 0
+    blocked_since: Instant | None = None
+    problem: str | None = None
 
 
 CANCELLING = "cancelling; its cleanup is running or waiting for a worker"

@@ -116,6 +116,47 @@ class DelegateBody(ReasonBody):
     to: str
 
 
+class ReassignBody(ReasonBody):
+    """Give the open requests of one person to another.
+
+    Attributes:
+        from_: name of the person who was asked (``from`` in JSON).
+        to: name of the user who answers instead.
+        request_id: only this request. Default: all that name the person, or cannot be decided without them.
+    """
+
+    from_: str = Field(alias="from")
+    to: str
+    request_id: str | None = None
+
+
+class Reassignment(Wire):
+    """What came of reassigning one request.
+
+    Attributes:
+        outcome: ``reassigned``; ``not-needed`` if the new person can already answer it and enough people are left;
+            else ``refused``.
+        problem: why it was not reassigned.
+    """
+
+    request_id: str
+    workflow: str
+    outcome: Literal["reassigned", "not-needed", "refused"]
+    problem: str | None = None
+
+
+class WaitingRequest(Wire):
+    """An open request that waits for a person.
+
+    Attributes:
+        problem: why it cannot be decided; None if it can.
+    """
+
+    request_id: str
+    workflow: str
+    problem: str | None = None
+
+
 class RespondBody(Wire):
     """Answer an input or attention request.
 
@@ -278,6 +319,9 @@ class UserInfo(Wire):
         disabled: whether the user is disabled.
         has_password: whether the user has a password.
         account: address of the company account with which the user signs in.
+        workflows: the workflows that the user can use; None means all.
+        stranded: only after a change: the open requests that wait for the user, who cannot answer them, and that the
+            others cannot decide.
     """
 
     name: str
@@ -288,6 +332,12 @@ class UserInfo(Wire):
     disabled: bool = False
     has_password: bool = False
     account: str | None = None
+    workflows: tuple[str, ...] | None = None
+    stranded: tuple[WaitingRequest, ...] | None = None
+
+    def sees(self, workflow: str) -> bool:
+        """Whether the user can use a workflow."""
+        return self.workflows is None or workflow in self.workflows
 
 
 class TokenInfo(Wire):
@@ -342,7 +392,7 @@ class Me(Wire):
         groups: names of the person's groups.
         away: the last absence of the person, also when it has ended.
         via: ``session`` or ``token ID``.
-        workflows: the workflows that the token can use; None means all.
+        workflows: the workflows that the person, or the token, can use; None means all.
     """
 
     name: str

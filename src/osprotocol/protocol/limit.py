@@ -19,7 +19,7 @@ class Limit(Options):
     """How many runs may be unfinished at the same time, or start within a period. Other runs wait, oldest first.
 
     A run counts until it ends, also while it waits for people. A child run needs no place if a parent run
-    has one.
+    has one, but it counts as a start. A change of a workflow's limit also applies to the runs that already wait.
 
     Survives a crash: the places and the line of waiting runs.
 
@@ -30,8 +30,9 @@ class Limit(Options):
         name: runs with the same name share the limit, also of different workflows. Default: the workflow's name.
         key: runs with different keys have separate limits. A string, or a function that returns one for the arguments
             of the run. Functions are not stored.
-        when_full: what a new run does when the limit is reached: ``wait``; ``join`` returns a running run instead;
-            ``replace`` cancels the waiting runs; ``cancel`` cancels the running ones. Child runs always wait.
+        when_full: what a new run does when the limit is reached: ``wait``; ``join`` returns a running or waiting run of
+            the same workflow instead; ``replace`` cancels the waiting runs; ``cancel`` cancels the oldest run. Runs
+            that are cancelling or not yet due do not count. Child runs, retries and runs for later always wait.
     """
 
     runs: int | None = field(default=None, metadata={"ge": 1, "le": 1_000_000})

@@ -45,12 +45,14 @@ class Reach(Wire):
         owner: a user, a group such as ``@finance``, or ``*`` for requests without approvers.
         failing: those of the addresses where notifications do not arrive.
         channels: names of the channels of the server.
+        unconfirmed: the Slack accounts among the addresses that the user has not confirmed. They cannot vote.
     """
 
     owner: str
     addresses: tuple[Address, ...]
     failing: tuple[FailingAddress, ...] = ()
     channels: tuple[str, ...] = ()
+    unconfirmed: tuple[str, ...] = ()
 
 
 class ReachBody(Wire):

@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING, Any, Generic, Literal
 from pydantic import Field, PrivateAttr
 from typing_extensions import TypeVar
 
-from osprotocol.errors import ApprovalRejectedError, NoClientError
+from osprotocol._attachments import attachments_in
+from osprotocol.documents import File
+from osprotocol.errors import ApprovalRejectedError, AttachmentNotFoundError, InvalidOptionError, NoClientError
 from osprotocol.protocol._wire import Instant, Wire
 from osprotocol.protocol.large import LargeValue
 
@@ -29,7 +31,8 @@ class Response(Wire):
         reason: the reason that the person gave.
         at: when the answer was recorded.
         changed: whether the person changed the payload before approving it.
-        on_behalf_of: the person in whose place they answered, else None.
+        on_behalf_of: the person in whose place they answered, or their own other name by which the request asked
+            them, such as their account address. Else None.
         group: the group, such as ``@finance``, of which they, or that person, are a member; None if they are named.
     """
 
@@ -49,11 +52,13 @@ class Delegation(Wire):
         by: whose answer it is.
         to: who may give it in their place.
         reason: the reason that the person gave.
+        reassigned: whether an admin reassigned it, so that `by` can no longer answer.
     """
 
     by: str
     to: str
     reason: str | None = None
+    reassigned: bool = False
 
 
 class Request(Wire):
@@ -75,7 +80,7 @@ class Request(Wire):
             program did.
         escalate_to: who may answer as well from `escalates_at` on. After that, they are among the `approvers`.
         delegations: whose answers others may give.
-        required_approvals: how many people must approve.
+        required_approvals: how many people must approve. With `four_eyes`, at least 2 while the payload is changed.
         reject_threshold: how many people must reject.
         auto_approve_on_timeout: whether the approval counts as given when it expires.
         channels: where votes of programs count: ``mcp``, ``a2a``. See `ApprovalConfig`.
@@ -122,6 +127,8 @@ class Request(Wire):
     _responder: Responder | None = PrivateAttr(default=None)
     _annex: str = PrivateAttr(default="")
     """Of the answer to a gate, or of its payload."""
+    _editable_annex: str = PrivateAttr(default="")
+    """Of a payload that approvers may change, for its form."""
 
     @property
     def seen(self) -> str:
@@ -181,6 +188,20 @@ class Request(Wire):
         """
         return await self._answered_by.delegate(to, reason, self.id, by)
 
+    async def read_file(self, name: str) -> File:
+        """Read a `File` of the payload, by its name or its ``sha256``.
+
+        Raises:
+            AttachmentNotFoundError: the payload has no such file.
+            InvalidOptionError: different files have that name.
+        """
+        files = [one for one in attachments_in([self.payload, self.original]) if name in (one.name, one.sha256)]
+        if not files:
+            raise AttachmentNotFoundError(self.run_id, self.id, name)
+        if len({one.sha256 for one in files}) > 1:
+            raise InvalidOptionError("name", f"request {self.id} has several files named {name!r}; pass a sha256")
+        return await self._answered_by.read_file(self.id, files[0])
+
     @property
     def _answered_by(self) -> Responder:
         if self._responder is None:
@@ -210,7 +231,16 @@ class Approval(Wire, Generic[T]):
     outcome: ApprovalOutcome
     responses: tuple[Response, ...] = ()
     run_id: str = ""
-    value: T = None  # type: ignore[assignment]
+    if TYPE_CHECKING:  # code that has checked the outcome should not have to check the value too
+        value: T = None  # type: ignore[assignment]
+    else:
+        value: T | None = None
+
+    @property
+    def people(self) -> tuple[str, ...]:
+        """Everyone who voted, and everyone they voted for. Pass it as ``not_by`` to the next approval."""
+        names = (name for one in self.responses for name in (one.by, one.on_behalf_of) if name is not None)
+        return tuple(dict.fromkeys(names))
 
     def require(self) -> Approval[T]:
         """Return this approval if it was approved. Otherwise, raise an error that cancels the run.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -11,6 +11,7 @@ from functools import cache, cached_property
 from typing import Any, Protocol, runtime_checkable
 
 from osprotocol import _compat, _limits
+from osprotocol._invisible import strip_invisible
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._options import DURATION, FUNCTION, Options, duration_ms
 from osprotocol.protocol.budget import Budget
@@ -53,6 +54,7 @@ class Connection(Protocol):
 
 
 _UNSTORABLE = re.compile(r"[\x00\ud800-\udfff]")
+_NOT_IN_NAMES = re.compile(r"[\x00-\x1f\ud800-\udfff]")
 FINAL_STATUSES = frozenset((RunStatus.COMPLETED, RunStatus.FAILED, RunStatus.CANCELLED))
 
 
@@ -78,6 +80,8 @@ class RunOptions(Options):
         budget: what the run may spend before it asks a person.
         connection: a psycopg or SQLAlchemy connection to the PostgreSQL database of the runs. The run starts in its
             current transaction, and exists when you commit it.
+        by: who starts the run: a name, or several. ``four_eyes`` excludes them. Default: the operating-system user.
+            On a server, they count in addition to the person of the token.
     """
 
     timeout: Timeout | None = None
@@ -96,6 +100,7 @@ class RunOptions(Options):
     head_start_ms: int = field(default=0, metadata=DURATION)
     budget: Budget | None = None
     connection: Connection | None = field(default=None, metadata=FUNCTION)
+    by: str | tuple[str, ...] | None = None
 
     @_compat.also_accepts(_compat.positional_options)
     def __init__(
@@ -114,6 +119,7 @@ class RunOptions(Options):
         head_start_ms: int | timedelta = 0,
         budget: Budget | None = None,
         connection: Connection | None = None,
+        by: str | Sequence[str] | None = None,
     ) -> None:
         super().__init__(
             timeout=timeout,
@@ -129,6 +135,7 @@ class RunOptions(Options):
             head_start_ms=duration_ms(head_start_ms, "RunOptions.head_start_ms"),
             budget=budget,
             connection=connection,
+            by=tuple(by) if isinstance(by, list) else by,
         )
 
     def __post_init__(self) -> None:
@@ -137,6 +144,17 @@ class RunOptions(Options):
             raise InvalidOptionError("RunOptions.labels", problem)
         if isinstance(self.start_at, datetime) and self.start_at.tzinfo is None:
             raise InvalidOptionError("start_at", "a datetime needs a time zone; add tzinfo, for example datetime.UTC")
+        if self.by is not None and (problem := _problem_of_starters(self.starters)):
+            raise InvalidOptionError("RunOptions.by", problem)
+
+    @property
+    def starters(self) -> tuple[str, ...]:
+        """The names in `by`."""
+        return (self.by,) if isinstance(self.by, str) else self.by or ()
+
+    def to_wire(self) -> dict[str, Any]:
+        """The protocol's JSON form as Python data. It has ``by`` only if that is set: earlier releases reject it."""
+        return {name: value for name, value in super().to_wire().items() if name != "by" or value is not None}
 
     @cached_property
     def has_functions(self) -> bool:
@@ -166,6 +184,15 @@ def refuse_connection(options: RunOptions | None) -> None:
         raise InvalidOptionError(
             "RunOptions.connection", "is only for starting a single run with a client of the same database"
         )
+
+
+def _problem_of_starters(names: tuple[str, ...]) -> str | None:
+    if not 0 < len(names) <= _limits.APPROVERS_PER_REQUEST:
+        return f"must be 1 to APPROVERS_PER_REQUEST = {_limits.APPROVERS_PER_REQUEST} names, not {len(names)}"
+    for name in names:
+        if not strip_invisible(name).strip() or len(name) > _limits.NAME_CHARACTERS or _NOT_IN_NAMES.search(name):
+            return f"name {name[:40]!r} is empty, too long or not printable"
+    return None
 
 
 def _problem_of_labels(labels: Mapping[str, str]) -> str | None:

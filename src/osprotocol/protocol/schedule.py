@@ -25,7 +25,11 @@ class ScheduleInfo(Wire):
         last_run: id of the newest run.
         skipped: number of runs that were skipped because the previous run had not ended.
         skipped_for: id of the run that caused the last skip.
-        missed: number of runs that did not start because no worker was running.
+        skipped_in_a_row: number of the newest runs that were all skipped.
+        missed: number of runs that did not start because no worker could start them.
+        overdue_since: the oldest start time that passed more than five seconds ago and that no worker has handled.
+        problem: why it starts no runs, as the rest of a sentence that begins with its name; None if nothing is wrong.
+        is_blocked: it skipped two or more runs in a row, and the run `skipped_for` has still not ended.
         paused_at: when it was paused; None if it is not paused.
         paused_by: who paused it.
     """
@@ -40,10 +44,21 @@ class ScheduleInfo(Wire):
     last_run: str | None = None
     skipped: int = 0
     skipped_for: str | None = None
+    skipped_in_a_row: int = 0
     missed: int = 0
+    overdue_since: Instant | None = None
+    problem: str | None = None
+    is_blocked: bool = False
     paused_at: Instant | None = None
     paused_by: str | None = None
     created_at: Instant
+
+    @property
+    def warning(self) -> str | None:
+        """The `problem`, or in the same form what blocks the schedule; None if it starts its runs."""
+        if self.is_blocked:
+            return f"skipped {self.skipped_in_a_row:,} runs in a row, because run {self.skipped_for} has not ended"
+        return self.problem
 
     @property
     def rule_text(self) -> str:

@@ -9,7 +9,9 @@ from typing import Any
 from fastapi import Depends, Request
 
 from osprotocol.errors import NotPermittedError, NotSignedInError
+from osprotocol.protocol.http import TokenInfo, UserInfo
 from osprotocol.server.parameters import check_query
+from osprotocol.server.settings import ServerSettings
 
 
 class Permission(StrEnum):
@@ -79,6 +81,22 @@ class Principal:
     strict: bool = True
     request: str | None = None
 
+    @classmethod
+    def of(
+        cls,
+        holder: UserInfo | TokenInfo,
+        via: str,
+        settings: ServerSettings,
+        *,
+        session: str | None = None,
+        request: str | None = None,
+    ) -> Principal:
+        """A user or a token, with the roles and workflows that it has."""
+        name = holder.user if isinstance(holder, TokenInfo) else holder.name
+        workflows = None if holder.workflows is None else frozenset(holder.workflows)
+        roles = frozenset(map(Role, holder.roles))
+        return cls(name, roles, via, workflows, session, not settings.allow_self_approval, request)
+
     def may(self, permission: Permission) -> bool:
         """Whether any of the roles grants it, and a limit to some workflows does not take it away."""
         if self.workflows is not None and permission in _FOR_ALL_RUNS:
@@ -89,14 +107,24 @@ class Principal:
         """Refuse what no role grants.
 
         Raises:
-            NotPermittedError: no role does, or the limit of a token to some workflows.
+            NotPermittedError: no role does, or the limit to some workflows takes it away.
         """
         if not self.may(permission):
             if any(permission in GRANTS[role] for role in self.roles):
-                raise NotPermittedError(self.name, permission.value, "this token is limited to certain workflows")
+                self.check_unlimited(permission.value)
             needed = " or ".join(role.value for role in Role if permission in GRANTS[role])
             kind = "a token with the role" if self.via.startswith("token ") else "the role"
             raise NotPermittedError(self.name, permission.value, f"this needs {kind} {needed}")
+
+    def check_unlimited(self, action: str) -> None:
+        """Refuse an action that concerns all workflows to somebody who is limited to some.
+
+        Raises:
+            NotPermittedError: they are.
+        """
+        if self.workflows is not None:
+            subject = "token" if self.via.startswith("token ") else "user"
+            raise NotPermittedError(self.name, action, f"this {subject} is limited to certain workflows")
 
     def sees(self, workflow: str) -> bool:
         """Whether runs of a workflow are there for this principal."""

@@ -11,7 +11,7 @@ from osprotocol._lifecycle.seats import identity
 from osprotocol.errors import NotPermittedError
 from osprotocol.protocol import request as protocol
 from osprotocol.server import access, csrf
-from osprotocol.server.access import Permission, Principal, Role
+from osprotocol.server.access import Permission, Principal
 from osprotocol.server.identity import gate_of
 from osprotocol.server.serving import Serving
 
@@ -52,7 +52,7 @@ async def _visitor(request: Request) -> Principal | None:
         NotPermittedError: no person sent the form from a page of ours, or another person is signed in by now.
         TooManyRequestsError: too many links from this address did not count.
     """
-    form = None if request.method in csrf.SAFE_METHODS else await request.form(max_files=0)
+    form = None if request.method in csrf.SAFE_METHODS else await request.form(max_files=0, max_fields=csrf.FORM_FIELDS)
     code = (request.query_params if form is None else form).get(FIELD)
     gate = gate_of(request)
     if not isinstance(code, str) or not 0 < len(code) <= _CODE_CHARACTERS:
@@ -74,9 +74,9 @@ async def _visitor(request: Request) -> Principal | None:
     if signed_in is not None and identity(signed_in.name) != identity(link.user.name):
         advice = "open the request again to answer it yourself"
         raise NotPermittedError(signed_in.name, f"answer as {link.user.name}", advice)
-    via, roles = f"link {link.id}", frozenset(map(Role, link.user.roles))
+    via = f"link {link.id}"
     gate.throttle.check_request(via, request.method, request.url.path)
-    return Principal(link.user.name, roles, via, strict=not serving.settings.allow_self_approval, request=request_id)
+    return Principal.of(link.user, via, serving.settings, request=request_id)
 
 
 def _check_pressed(request: Request, form: FormData) -> None:

@@ -10,6 +10,8 @@ from fastapi import Request
 
 from osprotocol.errors import NotPermittedError
 
+FORM_FIELDS = 20_000
+"""The most fields in a form. A form is parsed once, for its token, and one with long lists has thousands."""
 FIELD = "csrf"
 HEADER = "x-csrf-token"
 SAFE_METHODS = frozenset(("GET", "HEAD", "OPTIONS"))
@@ -35,7 +37,7 @@ async def check_token(request: Request, expected: str) -> None:
     """
     sent = request.headers.get(HEADER)
     if sent is None and is_form(request.headers.get("content-type", "")):
-        field = (await request.form(max_files=0)).get(FIELD)
+        field = (await request.form(max_files=0, max_fields=FORM_FIELDS)).get(FIELD)
         sent = field if isinstance(field, str) else None
     if sent is None or not hmac.compare_digest(sent.encode("utf-8", "replace"), expected.encode()):
         problem = "without its token" if sent is None else "with the token of another session"

@@ -13,6 +13,7 @@ from osprotocol.protocol._previews import whole_bytes
 from osprotocol.protocol.events import Event, LogLine, Part
 from osprotocol.server.redacted import clean_event
 from osprotocol.server.replies import json_of
+from osprotocol.server.scope import Scope, may_tell_of_others
 
 HEARTBEAT = b": still here\n\n"
 MEDIA_TYPE = "text/event-stream"
@@ -27,10 +28,11 @@ class Entry:
         has_preview: whether it holds the preview of a value that programs get whole.
     """
 
-    __slots__ = ("_for_viewers", "_json", "cursor", "has_preview", "number", "run_id", "status")
+    __slots__ = ("_for_viewers", "_json", "cursor", "has_preview", "number", "run_id", "status", "type")
 
     def __init__(self, event: Event) -> None:
         self.cursor, self.number, self.run_id, self.status = event.cursor, event.number, event.run_id, event.status
+        self.type = event.type
         self._json = redact_json(json_of(event), fully=False)
         self.has_preview = whole_bytes(event) > 0
         self._for_viewers: bytes | None = None
@@ -39,6 +41,12 @@ class Entry:
     def size(self) -> int:
         """Bytes of its JSON."""
         return len(self._json)
+
+    async def within(self, scope: Scope) -> Entry:
+        """The event as somebody sees it who is limited to some workflows."""
+        if not may_tell_of_others(self.type):
+            return self
+        return Entry(await scope.event(Event.model_validate_json(self._json)))
 
     def frame(self, *, of_run: bool, fully: bool) -> bytes:
         """As it goes over a stream of one run, or of all; `fully` for those who may only look."""

@@ -22,6 +22,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from osprotocol import _limits
 from osprotocol._clock import monotonic_s
+from osprotocol._invisible import escape_invisible
 from osprotocol._redaction import redact_text
 from osprotocol.errors import EngineClosedError, LimitExceededError, NotPermittedError, OSProtocolError
 from osprotocol.server import csrf
@@ -35,7 +36,7 @@ BODY_BYTES = _limits.PAYLOAD_BYTES + 65_536
 """A payload and what goes with it."""
 LARGE_BODY_BYTES = _limits.VALUE_BYTES + 65_536
 """The same for whoever has a token with which runs get values: one such request at a time."""
-_GIVING = (Permission.START, Permission.RESPOND)
+_GIVING = (Permission.START, Permission.RESPOND, Permission.STEER)
 SMALL_BYTES = 65_536
 ARRIVING_BYTES = 64 * 1_048_576
 """Of all bodies that are on their way: whoever sends them is not known yet. Small ones are taken in any case."""
@@ -358,7 +359,7 @@ def _write_access_log(scope: Scope, status: int | None, began: float) -> None:
     _access_log.info(
         "%s %s %s %.1f ms %r",
         scope["method"],
-        redact_text("".join(one if one.isprintable() else repr(one)[1:-1] for one in path)),
+        redact_text(escape_invisible(path)),
         status or "-",
         (monotonic_s() - began) * 1_000,
         principal.name if principal is not None else "-",

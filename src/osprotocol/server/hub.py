@@ -7,18 +7,19 @@ Each event is made JSON once, for all of them. When it is quiet an event is told
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import AsyncGenerator, Iterable
 from contextlib import aclosing
 from dataclasses import dataclass
 from typing import TypeVar, cast
 
 from osprotocol._clock import monotonic_s
+from osprotocol._error_log import ErrorLog
 from osprotocol.client import Client
-from osprotocol.errors import EngineClosedError, OSProtocolError, RunNotFoundError, TooManyRequestsError
+from osprotocol.errors import EngineClosedError, RunNotFoundError, TooManyRequestsError
 from osprotocol.protocol.events import Event
 from osprotocol.server.access import Principal
 from osprotocol.server.frames import Batch, Entry
+from osprotocol.server.scope import Scope
 from osprotocol.server.settings import ServerSettings
 from osprotocol.server.subscription import Subscription
 
@@ -27,7 +28,6 @@ _AGAIN_S = 1.0
 _RETRY_AFTER_S = 5
 
 E = TypeVar("E", Entry, Event)
-_log = logging.getLogger("osprotocol.server")
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +62,7 @@ class Hub:
     Attributes:
         sent: events and log lines sent to streams so far.
         resets: streams that were too far behind and had to start anew so far.
+        errors: the log of the hub and its streams.
     """
 
     def __init__(self, client: Client, settings: ServerSettings, pace: Pace | None = None) -> None:
@@ -78,6 +79,7 @@ class Hub:
         self._flushed_at = 0.0
         self._reading: asyncio.Task[None] | None = None
         self._closed = False
+        self.errors = ErrorLog("osprotocol.server")
 
     @property
     def streams(self) -> int:
@@ -150,16 +152,16 @@ class Hub:
             except EngineClosedError:
                 self._end_all()
                 return
-            except OSProtocolError as error:
-                _log.warning("cannot read events, trying again: %s", error)
-                await asyncio.sleep(_AGAIN_S)
-            except Exception:  # noqa: BLE001 - a stream that stands still is worse than an event that is left out
-                _log.exception("could not send event %d", self._head)
+            except Exception as error:  # noqa: BLE001 - nothing must end it for good
+                self.errors.report("cannot read events, trying again", error)
                 await asyncio.sleep(_AGAIN_S)
 
     def _take(self, event: Event) -> None:
         self._head = event.cursor
-        self._pending.append(Entry(event))
+        try:
+            self._pending.append(Entry(event))
+        except Exception as error:  # noqa: BLE001 - a stream that stands still is worse than an event that is left out
+            self.errors.report(f"live streams leave out an event of run {event.run_id}", error)
         if self._flushing is None:
             loop = asyncio.get_running_loop()
             wait_s = self._flushed_at + self.pace.batch_s - monotonic_s()
@@ -177,6 +179,10 @@ class Hub:
         for subscription in self._subscriptions:
             if subscription.run_id in batches:
                 subscription.put(batches[subscription.run_id])
+
+    def scope_of(self, who: Principal) -> Scope:
+        """What removes other workflows from the events that a principal sees."""
+        return Scope(self._engine, who)
 
     async def seen(self, who: Principal, events: Iterable[E]) -> list[E]:
         """Those events of runs that a principal sees; that runs were deleted is told nobody."""

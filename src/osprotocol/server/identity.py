@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from fastapi import Request
 
 from osprotocol._clock import Clock
+from osprotocol._engine.accounts import RIGHTS_VERSION
 from osprotocol._ids import Ids
 from osprotocol.engine import Acting, acting
 from osprotocol.errors import NotSignedInError, OSProtocolError
 from osprotocol.server import csrf
-from osprotocol.server.access import Permission, Principal, Role
+from osprotocol.server.access import Permission, Principal
 from osprotocol.server.passwords import Passwords
 from osprotocol.server.sessions import Sessions
 from osprotocol.server.sso.company import Company
@@ -47,6 +48,7 @@ class Gate:
         self.passwords = Passwords()
         self.company = Company(serving.settings, serving.books, self.clock)
         self._change = asyncio.Event()
+        self._next_version: asyncio.Task[str | None] | None = None
         self.sessions = Sessions(serving.books, serving.settings, self.clock, self.changed)
 
     async def identify(self, request: Request) -> Principal | None:
@@ -98,6 +100,34 @@ class Gate:
                 async with asyncio.timeout(every_s):
                     await change.wait()
 
+    def watch(self, request: Request, who: Principal) -> Callable[[], Awaitable[bool]]:
+        """A check for a stream to make before it sends: whether somebody still has the rights that it began with.
+
+        It notices the changes of other processes at once, for one read that all streams share.
+        """
+        checked: str | None = None
+
+        async def is_unchanged() -> bool:
+            nonlocal checked
+            if self._next_version is None:
+                self._next_version = asyncio.create_task(self._read_version())
+            version = await asyncio.shield(self._next_version)
+            if version != checked:
+                with suppress(OSProtocolError):  # as in `rights_change`
+                    if await self.still(request) != who:
+                        return False
+                    checked = version
+            return True
+
+        return is_unchanged
+
+    async def _read_version(self) -> str | None:
+        self._next_version = None  # whoever asks from now on may know of a later commit
+        try:
+            return await self._serving.books.setting(RIGHTS_VERSION)
+        except OSProtocolError:
+            return None
+
     def changed(self) -> None:
         """Somebody's rights changed: streams ask again at once. Call it after a change of people or tokens."""
         self._change.set()
@@ -116,18 +146,14 @@ class Gate:
         ]
         if authorizations:
             token = await self._token_of(authorizations)
-            name, roles, via, session = token.user, token.roles, f"token {token.id}", None
-            workflows = None if token.workflows is None else frozenset(token.workflows)
-        else:
-            found = await self.sessions.find(request)
-            if found is None:
-                return None
-            if proxied is not None and not await self.company.is_account_of(proxied, found.user.name):
-                await self.sessions.end(found)
-                return None
-            name, roles, via, session, workflows = found.user.name, found.user.roles, "session", found.hash, None
-        held = frozenset(map(Role, roles))
-        return Principal(name, held, via, workflows, session, not self._serving.settings.allow_self_approval)
+            return Principal.of(token, f"token {token.id}", self._serving.settings)
+        found = await self.sessions.find(request)
+        if found is None:
+            return None
+        if proxied is not None and not await self.company.is_account_of(proxied, found.user.name):
+            await self.sessions.end(found)
+            return None
+        return Principal.of(found.user, "session", self._serving.settings, session=found.hash)
 
     async def _token_of(self, authorizations: list[str]) -> TokenInfo:
         scheme, _, secret = authorizations[0].partition(" ")

@@ -13,6 +13,8 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from osprotocol._clock import monotonic_s
 from osprotocol._engine.counting import Decisions
+from osprotocol.protocol.events import WorkerInfo
+from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.statistics import Statistics
 from osprotocol.protocol.webhook import WebhookInfo
 from osprotocol.server.hub import Hub
@@ -70,7 +72,13 @@ class Metrics:
         self._notifications.labels(channel, "accepted" if accepted else "failed").inc()
 
     def text(
-        self, statistics: Statistics, problems: int, webhooks: Iterable[WebhookInfo], decisions: Decisions
+        self,
+        statistics: Statistics,
+        problems: int,
+        webhooks: Iterable[WebhookInfo],
+        decisions: Decisions,
+        schedules: Iterable[ScheduleInfo],
+        workers: Iterable[WorkerInfo],
     ) -> bytes:
         """Everything in Prometheus's text format."""
         runs = GaugeMetricFamily("osp_runs", "Runs by status.", labels=["status"])
@@ -103,7 +111,39 @@ class Metrics:
             ("osp_stream_resets", "Live streams that fell too far behind and were restarted.", self._hub.resets),
         )
         now = [*(GaugeMetricFamily(*one) for one in gauges), *(CounterMetricFamily(*one) for one in counters)]
+        now += _schedule_gauges(schedules, statistics.at) + _worker_gauges(workers, statistics.at)
         return generate_latest(_Told([runs, ages, waits, *now, *self._registry.collect()]))
+
+
+def _schedule_gauges(schedules: Iterable[ScheduleInfo], now: datetime) -> list[GaugeMetricFamily]:
+    overdue, skipped, failing = (
+        GaugeMetricFamily(name, text, labels=["schedule"])
+        for name, text in (
+            ("osp_schedule_overdue_seconds", "Time since a schedule should have started a run."),
+            ("osp_schedule_skipped_in_a_row", "Newest runs of a schedule that were all skipped."),
+            ("osp_schedule_failing", "1 if a schedule is overdue or cannot start its runs."),
+        )
+    )
+    for schedule in schedules:
+        overdue.add_metric([schedule.name], _age_s(schedule.overdue_since, now))
+        skipped.add_metric([schedule.name], schedule.skipped_in_a_row)
+        failing.add_metric([schedule.name], int(schedule.problem is not None))
+    return [overdue, skipped, failing]
+
+
+def _worker_gauges(workers: Iterable[WorkerInfo], now: datetime) -> list[GaugeMetricFamily]:
+    blocked, abandoned = (
+        GaugeMetricFamily(name, text, labels=["worker", "name"])
+        for name, text in (
+            ("osp_worker_blocked_seconds", "Time for which the event loop of a worker has been blocked; else 0."),
+            ("osp_worker_abandoned_threads", "Threads that still execute a step which timed out or was cancelled."),
+        )
+    )
+    for worker in workers:
+        if worker.status == "alive":
+            blocked.add_metric([worker.id, worker.name], _age_s(worker.blocked_since, now))
+            abandoned.add_metric([worker.id, worker.name], worker.abandoned_threads)
+    return [blocked, abandoned]
 
 
 def _age_s(since: datetime | None, now: datetime) -> float:

@@ -109,12 +109,12 @@ def clean_schedule(schedule: ScheduleInfo, *, fully: bool) -> ScheduleInfo:
 
 
 class _CleanUpdate(Update):
-    """An update without what may not be seen."""
+    """An update without what may not be seen; `run` stands in for its snapshot."""
 
-    __slots__ = ("_fully", "_update")
+    __slots__ = ("_fully", "_run", "_update")
 
-    def __init__(self, update: Update, *, fully: bool) -> None:
-        self._update, self._fully = update, fully
+    def __init__(self, update: Update, *, fully: bool, run: RunSnapshot | None = None) -> None:
+        self._update, self._fully, self._run = update, fully, run
         self.run_id, self.status, self.event, self.result = update.run_id, update.status, update.event, update.result
         if fully and self.result is not None:
             schema = _schemas(update.read().workflow)[1]
@@ -127,13 +127,18 @@ class _CleanUpdate(Update):
         self.reply = clean_request(reply, fully=fully) if isinstance(reply, Request) else reply
 
     def read(self) -> RunSnapshot:
-        return clean_model(self._update.read(), fully=self._fully)
+        return clean_model(self._run or self._update.read(), fully=self._fully)
 
     def requests(self) -> list[Request]:
         return [clean_request(request, fully=self._fully) for request in self._update.requests()]
 
     def events(self) -> list[Event]:
         return [clean_event(event, fully=self._fully) for event in self._update.events()]
+
+
+def clean_update(update: Update, run: RunSnapshot, *, fully: bool) -> Update:
+    """An update without secrets, with another snapshot of its run."""
+    return _CleanUpdate(update, fully=fully, run=run)
 
 
 def clean(value: Any, *, fully: bool) -> Any:

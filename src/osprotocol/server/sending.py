@@ -11,6 +11,7 @@ from osprotocol import __version__
 from osprotocol._clock import US_PER_S, Clock
 from osprotocol._engine.announcements import message
 from osprotocol._engine.deliveries import Answer, Delivery, Webhook
+from osprotocol._error_log import ErrorLog
 from osprotocol._ids import Ids
 from osprotocol.server.signatures import sign
 
@@ -29,6 +30,7 @@ class Sending:
     def __init__(self, clock: Clock, count: Callable[[str, bool], None] = lambda name, ok: None) -> None:
         self._clock = clock
         self._count = count
+        self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
         self._posters: dict[bool, Poster] = {}
 
     async def __aenter__(self) -> Self:
@@ -42,7 +44,15 @@ class Sending:
 
     async def send(self, webhook: Webhook, deliveries: list[Delivery]) -> list[Answer]:
         """Try some deliveries at the same time; gives what came of each."""
-        return list(await asyncio.gather(*(self._post(webhook, one.id, one.body) for one in deliveries)))
+        return list(await asyncio.gather(*(self._deliver(webhook, one) for one in deliveries)))
+
+    async def _deliver(self, webhook: Webhook, delivery: Delivery) -> Answer:
+        try:
+            return await self._post(webhook, delivery.id, delivery.body)
+        except Exception as error:  # noqa: BLE001 - the answers of the other deliveries must count
+            self._errors.report(f"cannot send to webhook {webhook.name}", error)
+            self._count(webhook.name, False)
+            return Answer(f"unexpected {type(error).__name__}; see the server's log")
 
     async def test(self, webhook: Webhook) -> Answer:
         """Send a message that tells of nothing."""

@@ -148,7 +148,7 @@ async def serving(client: Client, books: Books, settings: ServerSettings) -> Asy
         proxy_headers=False,
         server_header=False,
         timeout_keep_alive=_KEEP_ALIVE_S,
-        timeout_graceful_shutdown=_GRACE_S,
+        timeout_graceful_shutdown=min(_GRACE_S, max(1, int(books._engine.shutdown.grace_s))),
         h11_max_incomplete_event_size=_HEADER_BYTES,
     )
     logging.getLogger("uvicorn").setLevel(logging.WARNING)

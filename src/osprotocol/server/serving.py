@@ -61,7 +61,7 @@ class ServingFor(Serving):
     @property
     def engine(self) -> Engine:
         """For what the client has no verb."""
-        return cast(Engine, SeenEngine(self.whole.client._engine, self.who))
+        return cast(Engine, SeenEngine(self.books._engine, self.who))
 
     @property
     def client(self) -> Client:  # type: ignore[override]

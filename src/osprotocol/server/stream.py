@@ -6,7 +6,7 @@ It begins with what the client missed, read from the store by pages, and goes on
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from operator import attrgetter
 from typing import Any
 
@@ -42,6 +42,7 @@ class EventStream(Response):
         engine: where those that were missed come from.
         subscription: what is wanted.
         rights_change: returns when the person may not read any more, or something else than before.
+        is_unchanged: says, before something is sent, whether the rights of the person are still the same.
         after: number (one run) or cursor (all runs) of the last event that the client has.
         status: of the run, for the stream of one.
         logs_after: number of the last line of the run's log that the client has.
@@ -56,6 +57,7 @@ class EventStream(Response):
         engine: Engine,
         subscription: Subscription,
         rights_change: Callable[[], Coroutine[Any, Any, object]],
+        is_unchanged: Callable[[], Awaitable[bool]],
         after: int,
         status: RunStatus | None = None,
         logs_after: int = 0,
@@ -68,8 +70,10 @@ class EventStream(Response):
         self._engine = engine
         self._subscription = subscription
         self._run_id = subscription.run_id
+        self._scope = hub.scope_of(subscription.who)
         self._fully = sees_redacted(subscription.who)
         self._rights_change = rights_change
+        self._is_unchanged = is_unchanged
         self._after = after
         self._status = status
         self._logs_after = logs_after
@@ -102,20 +106,27 @@ class EventStream(Response):
             self._sending_parts = asyncio.create_task(self._send_parts(self._run_id, send))
         try:
             async for chunk in self._chunks():
-                await send({"type": "http.response.body", "body": chunk, "more_body": True})
+                await self._send(send, chunk)
         finally:
             await cancel_all(self._sending_parts)
         await send({"type": "http.response.body", "body": b"", "more_body": False})
+
+    async def _send(self, send: Send, chunk: bytes) -> None:
+        if await self._is_unchanged():
+            await send({"type": "http.response.body", "body": chunk, "more_body": True})
+        else:
+            self._subscription.finish()
 
     async def _send_parts(self, run_id: str, send: Send) -> None:
         """What the steps of the run send, as the client reads it: what it is too slow for is left out."""
         try:
             async for part in self._engine.parts(run_id):
                 self._hub.sent += 1
-                await send({"type": "http.response.body", "body": part_frame(part), "more_body": True})
+                await self._send(send, part_frame(part))
         except RunNotFoundError:
             pass  # it was deleted, which the events tell
-        except OSProtocolError:
+        except Exception as error:  # noqa: BLE001 - nobody awaits this task
+            self._hub.errors.report("cannot stream what steps send", error)
             self._subscription.finish()  # the client connects again
 
     async def _chunks(self) -> AsyncIterator[bytes]:
@@ -132,7 +143,8 @@ class EventStream(Response):
             yield note_frame("reset", reason="too-slow")
         except RunNotFoundError:  # it was deleted, maybe before its last events were read here
             yield note_frame("reset", reason="history-gone")
-        except OSProtocolError:
+        except OSProtocolError as error:
+            self._hub.errors.report("cannot stream events", error)
             yield note_frame("reset", reason="unavailable")
 
     async def _missed(self) -> AsyncIterator[bytes]:
@@ -198,6 +210,8 @@ class EventStream(Response):
         before, self._after = self._after, place(batch.entries[-1])
         if place(batch.entries[0]) <= before or who.workflows is not None:
             batch = Batch(await self._hub.seen(who, [entry for entry in batch.entries if place(entry) > before]))
+        if who.workflows is not None:
+            batch = Batch([await entry.within(self._scope) for entry in batch.entries])
         if of_run:
             self._status = next((entry.status for entry in reversed(batch.entries) if entry.status), self._status)
         self._hub.sent += len(batch.entries)

@@ -34,7 +34,7 @@ class _Activity:
         engine = self._engine
         parts = (engine.writer, engine.readers, engine.run_logs, self._people)
         is_settled = not any(attempt.settling for attempt in engine.worker.attempts.values())
-        return is_settled and all(one.is_idle for one in parts)
+        return is_settled and not engine.worker.processes.is_starting and all(one.is_idle for one in parts)
 
     @property
     def is_quiet(self) -> bool:
@@ -166,8 +166,8 @@ async def drop(engine: Any) -> None:
     engine._unattend()
     await engine.readers.close()
     await engine.writer.close()
-    if engine.worker._executor is not None:
-        engine.worker._executor.shutdown(wait=False, cancel_futures=True)
+    engine.worker.threads.shutdown(wait=False)
+    await engine.worker.processes.close(is_orderly=False)
     engine._closed = True
     engine.store.close()
 

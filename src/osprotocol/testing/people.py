@@ -11,7 +11,7 @@ from typing import Any, Literal, Self
 from osprotocol._clock import US_PER_MS
 from osprotocol.client import Client
 from osprotocol.engine import is_for
-from osprotocol.errors import OSProtocolError
+from osprotocol.errors import OSProtocolError, RequestNotFoundError, RunNotFoundError
 from osprotocol.protocol._options import span_ms
 from osprotocol.protocol.request import Request
 from osprotocol.testing.clock import VirtualClock
@@ -150,7 +150,10 @@ class People:
         async for event in client.events():
             if event.type not in _ASKING:
                 continue
-            _, request = await client.find_request(event.data["requestId"])
+            try:
+                _, request = await client.find_request(event.data["requestId"])
+            except (RequestNotFoundError, RunNotFoundError):
+                continue  # its run was deleted
             if request.status == "open":
                 await self._show(client, clock, request)
 

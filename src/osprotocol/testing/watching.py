@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field, replace
 from types import MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
@@ -151,6 +151,10 @@ class Watched(Placed):
 
     def _intercept(self, definition: StepDefinition) -> StepDefinition:
         stand_in = _stand_in_for(definition.function, self._notes.stand_ins)
+        if definition.options.process:
+            if stand_in is None:
+                return replace(definition, around=functools.partial(self._around_process, definition))
+            definition = replace(definition, options=replace(definition.options, process=False))
         function = stand_in or definition.function
         is_async = definition.is_async if stand_in is None else inspect.iscoroutinefunction(stand_in)
 
@@ -172,6 +176,23 @@ class Watched(Placed):
             return finish(attempted, value) if is_async or inspect.iscoroutine(value) else attempted.returned(value)
 
         return replace(definition, function=call, is_async=is_async)
+
+    async def _around_process(
+        self,
+        definition: StepDefinition,
+        execute: Callable[..., Awaitable[tuple[bytes, Any]]],
+        /,
+        *args: Any,
+        **kwargs: Any,
+    ) -> tuple[bytes, Any]:
+        attempted = _Try(self, definition, False, args, kwargs)  # it cannot change the variables of this process
+        try:
+            known = attempted.known
+            data, value = await execute(*args, **kwargs) if known is None else definition.result.dump(known[0])
+        except Exception as error:
+            attempted.raised(error)
+            raise
+        return data, attempted.returned(value)
 
 
 class _Try:

@@ -1,14 +1,16 @@
 """Section 8: approvals whose approvers may change what they approve."""
 
 import asyncio
-from typing import Any
+from decimal import Decimal
+from typing import Annotated, Any
 
-from pydantic import BaseModel, Field
+from pydantic import AfterValidator, BaseModel, Field, computed_field
 
 from osprotocol.context import Context
 from osprotocol.errors import InvalidAnswerError, RequestClosedError, RunFailedError, StaleRequestError
 from osprotocol.execution import Execution
 from osprotocol.protocol.approval import ApprovalConfig
+from osprotocol.protocol.request import Approval
 from osprotocol.protocol.run import RunStatus
 from osprotocol.workflow import Workflow
 from tests.conformance.scenarios.harness import CLOCK, CRASH, Harness, Shaky, refused
@@ -320,3 +322,111 @@ async def a_gate_gives_the_approved_value(h: Harness) -> None:
     assert await gate == LESS
     await execution.respond("x")
     assert await h.result(execution) == "end"
+
+
+@scenario(8)
+async def a_rejected_approval_can_be_returned_with_its_type(h: Harness) -> None:
+    """An `Approval[T]` that was not approved has no value, and can be the result of a workflow all the same."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> Approval[Refund]:
+        return await ctx.wait_for_approval("Pay?", payload=Refund(order=1, amount=5), edit=Refund)
+
+    execution = await h.start(flow)
+    await execution.reject()
+    result = await h.result(execution)
+    assert (result.outcome, result.value) == ("rejected", None)
+
+
+class Line(BaseModel):
+    """Its validator changes the amount each time that it runs."""
+
+    name: str
+    gross: Annotated[int, AfterValidator(lambda net: net * 2)]
+
+
+class Bill(BaseModel):
+    note: str
+    lines: list[Line]
+
+
+@scenario(8, CRASH)
+async def an_untouched_field_is_not_validated_twice(h: Harness) -> None:
+    """The code gets the values that people saw, with and without an edit of other fields, also on replay."""
+    got: list[Any] = []
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        bill = Bill(note="", lines=[Line(name=name, gross=net) for name, net in (("a", 1), ("b", 10), ("c", 100))])
+        values = [(await ctx.wait_for_approval("Pay?", payload=bill, edit=Bill)).value for _ in range(2)]
+        got.append([[line.gross for line in value.lines] for value in values])
+        await ctx.wait_for_approval("Done?")
+
+    execution = await h.start(flow)
+    await execution.approve()
+    await h.settle()
+    await execution.approve(value={"note": "no a", "lines": [{"name": "b", "gross": 20}, {"name": "C", "gross": 200}]})
+    await h.settle()
+    await h.restart()
+    execution = await h.again(execution)
+    await execution.approve()
+    await h.result(execution)
+    assert len(got) >= 2
+    assert all(one == [[2, 20, 200], [20, 200]] for one in got)
+
+
+class Order(BaseModel):
+    price: Decimal
+    quantity: int
+    currency: str = "EUR"
+
+    @computed_field
+    @property
+    def amount(self) -> Decimal:
+        return self.price * self.quantity
+
+
+async def orders(h: Harness, **options: Any) -> Execution[Any]:
+    """A run that asks about two orders, and returns their amounts."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> list[str]:
+        payload = [Order(price=price, quantity=1, currency="JPY") for price in (500, 7)]
+        approval = await ctx.wait_for_approval("Order?", payload=payload, edit=list[Order], **options)
+        return [str(order.amount) for order in approval.value]
+
+    return await h.start(flow)
+
+
+@scenario(8)
+async def an_edit_leaves_no_stale_computed_field(h: Harness) -> None:
+    """The next approver is not shown the old value of a field that the type computes, and can name the same edit."""
+    execution = await orders(h, required=2)
+    first, second = execution.requests[0].payload
+    edit = [{**first, "quantity": 190}, second]
+    changed = await execution.approve(value=edit, by="ann")
+    assert [order["amount"] for order in changed.payload] == ["(computed after approval)", "7"]
+    await execution.approve(value=edit, by="bob")
+    assert await h.result(execution) == ["95000", "7"]
+    assert not [line for line in await h.log(execution) if "something else" in line]
+
+
+@scenario(8)
+async def an_edit_back_restores_a_computed_field(h: Harness) -> None:
+    """With its inputs as they were, the payload is the one that the run asked about."""
+    execution = await orders(h, required=2)
+    asked = execution.requests[0].payload
+    changed = await execution.approve(value=[{**asked[0], "quantity": 190}, asked[1]], by="ann")
+    again = await changed.approve(value=[{**changed.payload[0], "quantity": 1}, asked[1]], by="bob")
+    assert (again.payload, again.original) == (asked, None)
+
+
+@scenario(8)
+async def the_log_says_what_the_type_made_of_an_edit(h: Harness) -> None:
+    """A default for a field that was left out is named, and so is a field that the type ignores."""
+    execution = await orders(h)
+    await execution.approve(value=[{"price": "500", "quantity": 1, "quantiy": 2}])
+    await h.result(execution)
+    [line] = [line for line in await h.log(execution) if "something else" in line]
+    assert "Currency: (not set) → EUR" in line
+    assert "Quantiy: 2 → (not set)" in line

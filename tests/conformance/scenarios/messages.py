@@ -10,6 +10,7 @@ from osprotocol.context import Context
 from osprotocol.errors import (
     InputExpiredError,
     InvalidAnswerError,
+    InvalidOptionError,
     InvalidTransitionError,
     RequestNotFoundError,
     RunFailedError,
@@ -163,6 +164,22 @@ async def nothing_can_be_sent_to_a_run_that_has_ended(h: Harness) -> None:
         await execution.send("photo", 1)
 
 
+@scenario(8)
+async def the_message_that_ended_a_run_can_be_repeated(h: Harness) -> None:
+    """A sender that got no answer can find out that it was delivered."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> int:
+        return await ctx.wait_for_message("photo", int)
+
+    execution = await h.start(flow)
+    await execution.send("photo", 1, id="first")
+    await h.result(execution)
+    assert await execution.send("photo", 1, id="first") is False
+    with refused(InvalidTransitionError):
+        await execution.send("photo", 1, id="second")
+
+
 @scenario(8, CLOCK)
 async def a_wait_for_a_message_ends_at_its_deadline(h: Harness) -> None:
     """When no message comes in time, the wait raises InputExpiredError."""
@@ -304,3 +321,178 @@ async def a_message_and_its_wait_at_the_same_instant_meet(h: Harness) -> None:
     executions = await asyncio.gather(*[run.start() for run in runs])
     await asyncio.gather(*[h.client.send("race", number, key=str(number)) for number in range(20)])
     assert [await h.result(execution) for execution in executions] == list(range(20))
+
+
+async def _age_messages(h: Harness) -> None:
+    """Let a week pass, and send what makes the engine delete old messages."""
+    h.set_clock(h.now() + timedelta(days=8))
+    for _ in range(2):
+        await h.client.send("other", key="other")
+
+
+@scenario(7, CLOCK)
+async def messages_are_kept_for_a_late_retry(h: Harness) -> None:
+    """However late a run is retried, and whichever earlier runs of the chain are deleted, it gets its messages."""
+    shaky = Shaky(h, 3)
+
+    @h.workflow
+    async def flow(ctx: Context) -> list[str]:
+        await ctx.wait_for_approval("go?")
+        await ctx.step(shaky.step)
+        return [await ctx.wait_for_message("word", str, key="k"), await ctx.wait_for_message("word", str)]
+
+    await h.client.send("word", "too early", key="k")
+    execution = await h.start(flow)
+    await h.client.send("word", "keyed", key="k")
+    await execution.send("word", "own")
+    await execution.approve()
+    await h.error(execution, RunFailedError)
+    for _ in range(2):
+        await _age_messages(h)
+        earlier, execution = execution, await execution.retry()
+        await h.error(execution, RunFailedError)
+        await h.client.delete(earlier.id)
+    await _age_messages(h)
+    assert await h.result(await execution.retry()) == ["keyed", "own"]
+
+
+@scenario(7, CLOCK)
+async def messages_are_kept_for_the_failed_child_of_a_completed_run(h: Harness) -> None:
+    """Also those that are older than the child."""
+    shaky, children = Shaky(h, 1), []
+
+    @h.workflow
+    async def child(ctx: Context) -> str:
+        children.append(ctx.id)
+        await ctx.step(shaky.step)
+        return await ctx.wait_for_message("word", str, key="k")
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        await ctx.wait_for_approval("go?")
+        await ctx.gather(ctx.run(child), return_exceptions=True)
+
+    execution = await h.start(flow)
+    await h.client.send("word", "early", key="k")
+    await execution.approve()
+    await h.result(execution)
+    await _age_messages(h)
+    assert await h.result(await (await h.client.get(children[0])).retry()) == "early"
+
+
+@scenario(8, CLOCK)
+async def a_message_that_no_run_can_need_is_deleted(h: Harness) -> None:
+    """Its id is then unknown."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> str:
+        return await ctx.wait_for_message("word", str, key="k")
+
+    failed = await h.start(flow)
+    await failed.cancel()
+    await h.client.send("word", "old", key="k", id="1")
+    await _age_messages(h)
+    later = await h.start(flow)
+    assert await h.client.send("word", "again", key="k", id="1") == 0
+    await h.client.delete(failed.id)
+    await h.client.send("other", key="other")
+    assert await h.client.send("word", "new", key="k", id="1") == 1
+    assert await h.result(later) == "new"
+
+
+@scenario(8)
+async def an_id_counts_for_each_key_and_each_run(h: Harness) -> None:
+    """The same id with another key, or to another run, is another message, and each counts once."""
+
+    @h.workflow
+    async def flow(ctx: Context, key: str) -> list[str]:
+        return [await ctx.wait_for_message("word", str, key=one) for one in (key, key, None, None)]
+
+    executions = {key: await h.start(flow, key) for key in "ab"}
+    for word in ("one", "one", "two"):
+        for key, execution in executions.items():
+            await h.client.send("word", word, key=key, id=word)
+            await execution.send("word", word, id=word)
+    assert [await h.result(execution) for execution in executions.values()] == [["one", "two", "one", "two"]] * 2
+
+
+@scenario(7)
+async def a_retry_and_a_fork_know_the_ids_of_their_source(h: Harness) -> None:
+    """They get its messages before their own, each once, also after the source is deleted."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> list[str]:
+        await ctx.wait_for_approval("go?")
+        return [await ctx.wait_for_message("word", str) for _ in range(2)]
+
+    source = await h.start(flow)
+    await source.send("word", "one", id="1")
+    await source.cancel()
+    await h.status(source)
+    retry, fork = await source.retry(), await source.fork()
+    await fork.cancel()
+    await h.status(fork)
+    await h.client.delete(source.id)
+    for execution, word in ((retry, "two"), (await fork.retry(), "three")):
+        await execution.send("word", "one", id="1")
+        await execution.send("word", word, id="2")
+        await h.settle()
+        await execution.approve()
+        assert await h.result(execution) == ["one", word]
+
+
+@scenario(8)
+async def a_run_that_ends_logs_its_unread_messages(h: Harness) -> None:
+    """Those to itself, and those with a name and key that it waited for; a run that has read all says nothing."""
+
+    @h.workflow
+    async def flow(ctx: Context, key: str) -> None:
+        await ctx.wait_for_message("word", key=key)
+        await ctx.wait_for_approval("go?")
+
+    await h.client.send("word", "too early", key="a")
+    unread, read, cancelled = [await h.start(flow, key) for key in "abc"]
+    for name, key in (("word", "a"), ("word", "a"), ("other", "a"), ("word", "b")):
+        await h.client.send(name, key=key)
+    for execution in (unread, unread, cancelled):
+        await execution.send("photo")
+    await h.settle()
+    await cancelled.cancel()
+    for execution in (unread, read):
+        await execution.approve()
+        await h.result(execution)
+    assert [[line for line in await h.log(one) if "unread" in line] for one in (unread, read, cancelled)] == [
+        ["ended with unread messages: 2 'photo', 1 'word'"],
+        [],
+        ["ended with unread messages: 1 'photo'"],
+    ]
+
+
+@scenario(8, CLOCK)
+async def the_children_of_past_chapters_can_be_pruned(h: Harness) -> None:
+    """With their own children, while the parent continues; those of its current chapter stay. A number is seconds."""
+    children = []
+
+    @h.workflow
+    async def child(ctx: Context, depth: int) -> str:
+        if depth:
+            await ctx.run(child, depth - 1)
+        return ctx.id
+
+    @h.workflow
+    async def flow(ctx: Context, chapter: int) -> str:
+        children.append(await ctx.run(child, 1))
+        if chapter < 3:
+            await ctx.continue_with(chapter + 1)
+        return await ctx.wait_for_message("word", str)
+
+    execution = await h.start(flow, 1)
+    await h.advance(60)
+    with refused(InvalidOptionError):
+        await h.client.prune(older_than=-1)
+    with refused(InvalidTransitionError):
+        await h.client.delete(children[-1])
+    await h.client.delete(children[0])
+    assert [await h.client.prune(older_than=seconds) for seconds in (3_600, 30, 0)] == [0, 2, 0]
+    await execution.send("word", "bye")
+    assert await h.result(execution) == "bye"

@@ -77,6 +77,7 @@ async def a_schedule_that_cannot_start_a_run_holds_up_nothing(h: Harness) -> Non
     assert await h.status(execution) is RunStatus.COMPLETED
     (schedule,) = await h.client.schedules()
     assert (schedule.info.missed, schedule.info.last_run) == (2, None)
+    assert "cannot start its runs" in (schedule.info.problem or "")
 
 
 @scenario(1, CLOCK)
@@ -206,3 +207,168 @@ async def a_schedule_that_makes_no_sense_is_refused(h: Harness) -> None:
     await schedule.delete()
     with refused(ScheduleNotFoundError):
         await schedule.backfill(datetime(2026, 1, 1, tzinfo=UTC), datetime(2026, 1, 2, tzinfo=UTC))
+
+
+@scenario(1, CLOCK)
+async def a_run_knows_its_tick(h: Harness) -> None:
+    """The tick is the same in a backfill, after a wait, in a later chapter, a retry and a fork; a child has none."""
+    seen: list[tuple[datetime | None, datetime | None]] = []
+
+    @h.workflow
+    async def child(ctx: Context) -> datetime | None:
+        return ctx.scheduled_at
+
+    @h.workflow
+    async def flow(ctx: Context, chapter: int = 1) -> None:
+        if chapter == 1:
+            await ctx.sleep(1)
+            await ctx.continue_with(2)
+        seen.append((ctx.scheduled_at, await ctx.run(child)))
+        raise ValueError("down")
+
+    schedule = await h.client.schedule("daily", "@daily", h.client.create_run(flow))
+    tick = schedule.info.next_ticks[0] - 48 * _HOUR
+    (run_id,) = await schedule.backfill(tick, tick)
+    await h.advance(2)
+    first = await h.client.get(run_id)
+    for again in (first.retry, first.fork):
+        execution = await again()
+        await h.advance(2)
+        assert await h.status(execution) is RunStatus.FAILED
+    assert seen == [(tick, None)] * 3
+
+
+@scenario(1, CLOCK)
+async def labels_do_not_make_a_run_a_scheduled_one(h: Harness) -> None:
+    """A run with the labels of a scheduled run has no tick, and is not in the schedule's way."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> datetime | None:
+        await ctx.wait_for_approval("go?")
+        return ctx.scheduled_at
+
+    schedule = await h.client.schedule("real", "@hourly", h.client.create_run(flow))
+    tick = schedule.info.next_ticks[0]
+    fake = await h.start(flow.with_options(labels={"schedule": "real", "scheduled-at": tick.isoformat()}))
+    await h.advance(_HOUR)
+    (real,) = [await h.client.get(one.id, flow) for one in await _runs(h.client, "real") if one.id != fake.id]
+    for execution in (fake, real):
+        await execution.approve()
+    assert [await h.result(fake), await h.result(real)] == [None, tick]
+
+
+@scenario(1, CLOCK)
+async def a_backfill_repeats_no_pruned_tick(h: Harness) -> None:
+    """It starts exactly the ticks that never had a run, also after the schedule was made anew with another rule."""
+    ticks: list[datetime | None] = []
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        ticks.append(ctx.scheduled_at)
+
+    schedule = await h.client.schedule("pruned", "0 * * * *", h.client.create_run(flow))
+    first = schedule.info.next_ticks[0] - 9 * _HOUR
+    for hours in ((5, 5), (0, 2), (4, 4)):
+        await schedule.backfill(first + hours[0] * _HOUR, first + hours[1] * _HOUR)
+        await h.advance(1)
+        await h.client.prune(older_than=timedelta(0))
+    await schedule.delete()
+    schedule = await h.client.schedule("pruned", "0,30 * * * *", h.client.create_run(flow))
+    ids = await schedule.backfill(first, first + 5 * _HOUR)
+    await h.advance(1)
+    assert len(ids) == 6
+    assert ticks == [first + hours * _HOUR for hours in (5, 0, 1, 2, 4, 0.5, 1.5, 2.5, 3, 3.5, 4.5)]
+
+
+@scenario(1, CLOCK)
+async def a_backfill_starts_no_future_tick(h: Harness) -> None:
+    """A period ends now at the latest."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None: ...
+
+    schedule = await h.client.schedule("early", "@hourly", h.client.create_run(flow))
+    coming = schedule.info.next_ticks[0]
+    assert await schedule.backfill(coming, coming + _HOUR) == []
+    assert len(await schedule.backfill(coming - _HOUR, coming + 5_000 * _HOUR)) == 1
+
+
+@scenario(1, CLOCK)
+async def backfilled_runs_take_turns_unless_runs_may_overlap(h: Harness) -> None:
+    """The oldest goes first, and a tick that comes meanwhile is skipped."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        await ctx.wait_for_approval("go?")
+
+    turns = await h.client.schedule("turns", "@hourly", h.client.create_run(flow))
+    beside = await h.client.schedule("beside", "@hourly", h.client.create_run(flow), overlap="allow")
+    period = turns.info.next_ticks[0] - 3 * _HOUR, turns.info.next_ticks[0] - _HOUR
+    ids, _ = await turns.backfill(*period), await beside.backfill(*period)
+    await h.advance(_HOUR)
+    await (await h.client.get(ids[0])).approve()
+    await h.settle()
+    assert [one.status.value for one in await _runs(h.client, "turns")] == ["completed", "awaiting", "pending"]
+    assert [one.status.value for one in await _runs(h.client, "beside")] == ["awaiting"] * 4
+
+
+@scenario(1, CLOCK)
+async def a_retry_counts_as_a_run_of_its_schedule(h: Harness) -> None:
+    """A tick is skipped for it, or cancels it."""
+    down = [True]
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        if down:
+            raise ConnectionError("down")
+        await ctx.wait_for_approval("go?")
+
+    await h.client.schedule("skips", "@hourly", h.client.create_run(flow))
+    await h.client.schedule("cancels", "@hourly", h.client.create_run(flow), overlap="cancel")
+    await h.advance(_HOUR)
+    down.clear()
+    await h.client.retry_many(workflow=flow.name)
+    await h.advance(_HOUR)
+    await h.settle()
+    assert [one.status.value for one in await _runs(h.client, "skips")] == ["failed", "awaiting"]
+    assert [one.status.value for one in await _runs(h.client, "cancels")] == ["failed", "cancelled", "awaiting"]
+
+
+@scenario(1, CLOCK)
+async def a_schedule_that_keeps_skipping_is_blocked(h: Harness) -> None:
+    """From the second skip in a row until the run that is in its way has ended."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None:
+        await ctx.wait_for_approval("go?")
+
+    async def is_blocked() -> bool:
+        return (await h.client.schedules())[0].info.is_blocked
+
+    await h.client.schedule("blocked", "@hourly", h.client.create_run(flow))
+    for expected in (False, False, True):
+        await h.advance(_HOUR)
+        assert await is_blocked() is expected
+    await (await h.client.get((await _runs(h.client, "blocked"))[0].id)).approve()
+    await h.settle()
+    assert not await is_blocked()
+    await h.advance(_HOUR)
+    assert (await h.client.schedules())[0].info.skipped_in_a_row == 0
+
+
+@scenario(1, CLOCK)
+async def a_schedule_whose_workflow_no_worker_has_is_overdue(h: Harness) -> None:
+    """It says since when, and is not once it is paused."""
+
+    @h.workflow
+    async def flow(ctx: Context) -> None: ...
+
+    schedule = await h.client.schedule("dead", "@hourly", h.client.create_run(flow))
+    h.forget(flow)
+    await h.restart()
+    await h.advance(_HOUR + timedelta(seconds=6))
+    (dead,) = await h.client.schedules()
+    assert dead.info.overdue_since == schedule.info.next_ticks[0]
+    assert f"no running worker has workflow {flow.name}" in (dead.info.problem or "")
+    await dead.pause()
+    assert (dead.info.overdue_since, dead.info.problem) == (None, None)

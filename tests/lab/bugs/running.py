@@ -44,23 +44,20 @@ BUGS = (
         "a payment that was declared at-most-once is made twice",
         "B1",
         _STEPS,
-        "await attempt.pass_boundary(branch, durable=True)\n        started_at",
-        "await attempt.pass_boundary(branch, durable=False)\n        started_at",
+        "await call.attempt.pass_boundary(call.branch, durable=True)",
+        "await call.attempt.pass_boundary(call.branch, durable=False)",
         Cases("named_points", 10),
         r"effect pay happened 2 times",
     ),
     Bug(
-        "a step that was given up begins all the same",
-        "a step is done here while another worker does it too",
+        "a step that waited for a thread begins whatever has happened",
+        "a paused run, or a worker that is stopping, begins steps",
         "B1",
-        _STEPS,
-        "if is_given_up:\n            return _NOT_BEGUN",
-        "if is_given_up is None:\n            return _NOT_BEGUN",
-        Node(
-            "tests/engine/test_late_results.py"
-            "::test_a_step_that_still_waited_for_a_thread_when_it_was_given_up_never_begins"
-        ),
-        r"\['first', 'second'\] == \['first'\]",
+        "_runtime/slots.py",
+        "if attempt.is_barred(branch):",
+        "if attempt.is_barred(branch) is None:",
+        Node("tests/engine/test_threads.py::test_a_step_that_waits_for_a_thread_does_not_begin_in_a_paused_run"),
+        r"\[0, 1\] == \[0\]",
     ),
     Bug(
         "a worker that was evicted claims runs",

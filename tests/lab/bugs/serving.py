@@ -12,7 +12,7 @@ BUGS = (
         "somebody approves their own request for money",
         "B19",
         "_lifecycle/seats.py",
-        "owner in standing.restrained and owner not in named",
+        "owner in standing.restrained and owner not in self.named",
         "not owner",
         Node(_SECURITY + "test_objects.py::test_nobody_approves_their_own_run"),
         r"KeyError: 'code'",

@@ -113,11 +113,12 @@ def wrong_ticks(world: World) -> list[str]:
 
 
 def crowded_starts(world: World) -> list[str]:
-    """Windows in which more runs got their places than the limit lets; unless a clock was wrong."""
+    """Windows in which more runs began than the limit lets; unless a clock was wrong."""
     if world.has_wrong_clocks:
         return []
     wrong, placed = [], defaultdict(list)
-    for line, at in world.rows("SELECT line, placed_at FROM runs WHERE placed_at IS NOT NULL ORDER BY placed_at"):
+    begun = "SELECT line, started_at FROM runs WHERE line IS NOT NULL AND started_at IS NOT NULL ORDER BY started_at"
+    for line, at in world.rows(begun):
         placed[line].append(at)
     for line, instants in placed.items():
         most = STARTS.get(json.loads(line)[0])

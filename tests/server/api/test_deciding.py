@@ -69,7 +69,10 @@ async def test_an_answer_is_handed_only_to_somebody_who_can_sign_in_and_vote() -
         assert (await sent(it, "second", "POST", path, {"to": "approver"}))[0] == 403
         run = request.rpartition("-")[0]
         status, handed = await sent(it, "approver", "POST", f"/runs/{run}/delegate", {"to": "second", "reason": "ill"})
-        assert (status, handed["delegations"]) == (200, [{"by": "approver", "to": "second", "reason": "ill"}])
+        assert (status, handed["delegations"]) == (
+            200,
+            [{"by": "approver", "to": "second", "reason": "ill", "reassigned": False}],
+        )
         answered = (await sent(it, "second", "POST", f"/requests/{request}/approve", {}))[1]
         assert answered["responses"][0]["onBehalfOf"] == "approver"
         assert (await it.actions())[-2:] == ["request.delegate", "request.vote"]

@@ -53,7 +53,7 @@ async def test_bulk_by_filter_in_pages() -> None:
             done += [item["runId"] for item in page["items"] if item["ok"]]
             assert len(ids) - len(done) == left
             body["cursor"] = page["nextCursor"]
-        assert (done, body["cursor"]) == (ids[::-1], None)
+        assert (done, body["cursor"]) == (ids, None)
 
 
 @pytest.mark.parametrize(
@@ -142,13 +142,14 @@ async def test_workers_and_evict() -> None:
 
 
 async def test_statistics() -> None:
-    """Counts over everything; not for tokens that do not see everything."""
+    """Counts over everything, or over the workflows of a limited token."""
     async with world() as made:
         await started(made, "api-ask")
         found = (await call(made, "viewer", "GET", "/statistics")).json()
         assert (found["runs"]["awaiting"], found["openRequests"]) == (1, 1)
-        await made.add_token("narrow", "viewer", "viewer", workflows=["api-ask"])
-        assert (await call(made, "narrow", "GET", "/statistics")).status_code == 403
+        await made.add_token("narrow", "viewer", "viewer", workflows=["api-fail"])
+        found = (await call(made, "narrow", "GET", "/statistics")).json()
+        assert (found["runs"]["awaiting"], found["openRequests"], found["workflows"]) == (0, 0, [])
 
 
 async def test_failures_and_histogram() -> None:
@@ -168,7 +169,7 @@ async def test_failures_and_histogram() -> None:
 
 
 async def test_a_limited_token_counts_runs_of_its_workflows() -> None:
-    """Of one at a time; others are not there for it."""
+    """Others are not there for it."""
     async with world() as made:
         await made.add_token("one", "viewer", "viewer", workflows=["api-fail"])
         await made.add_token("two", "viewer", "viewer", workflows=["api-fail", "api-ask"])
@@ -180,7 +181,7 @@ async def test_a_limited_token_counts_runs_of_its_workflows() -> None:
                 await call(made, "viewer", "GET", f"{asked}?workflow=api-fail")
             ).json()
             assert (await call(made, "two", "GET", f"{asked}?workflow=api-fail")).status_code == 200
-            assert (await call(made, "two", "GET", asked)).status_code == 403
+            assert (await call(made, "two", "GET", asked)).json() == (await call(made, "one", "GET", asked)).json()
             assert (await call(made, "one", "GET", f"{asked}?workflow=breaking")).status_code == 403
 
 

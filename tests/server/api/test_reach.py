@@ -29,7 +29,13 @@ async def test_a_person_chooses_addresses_and_tries_them() -> None:
         assert (status, refusal["code"]) == (403, "not-permitted")
         browser = await it.browser("approver")
         answer = await browser.put("/api/v1/me/reach", json={"addresses": [MAIL]})
-        assert answer.json() == {"owner": "approver", "addresses": [MAIL], "failing": [], "channels": ["mail"]}
+        assert answer.json() == {
+            "owner": "approver",
+            "addresses": [MAIL],
+            "failing": [],
+            "channels": ["mail"],
+            "unconfirmed": [],
+        }
         assert (await sent(it, "approver", "GET", "/me/reach"))[1] == answer.json()
         assert (await browser.post("/api/v1/me/reach/test")).json()["items"] == [
             {"channel": "mail", "to": "ann@example.org", "ok": True, "problem": None}

@@ -9,6 +9,7 @@ import pytest
 
 from osprotocol.protocol.reach import Address
 from osprotocol.server.channels.letters import Letter, write_letter
+from osprotocol.server.channels.slack.messages import Message, request_message
 from tests.notifying import Office, office
 
 ADDRESS = "https://runs.example.org"
@@ -64,6 +65,37 @@ async def test_a_message_says_that_the_payload_was_changed() -> None:
             "bo changed it, so everyone votes again.",
             "1 of 2 approvals, by bo.",
         )
+
+
+async def test_a_message_names_the_change_and_no_secret() -> None:
+    """Also in its subject, which is all that a phone shows: the question still has the old amount."""
+    async with office() as it:
+        payload = {"amount": 500, "password": "old-one", "iban": "NL02"}
+        run = await it.ask("ann", "bo", "cy", prompt="Pay 500?", required=2, payload=payload, edit={"type": "object"})
+        await run.approve(value={**payload, "amount": 95_000, "password": "new-one"}, by="bo")
+        letter = await letter_of(it)
+        assert letter.subject == "Pay 500? (changed: Amount: 500 → 95000; Password changed)"
+        assert letter.paragraphs == ("Pay 500?\n\nChanged: Amount: 500 → 95000; Password changed",)
+
+
+async def slack_message_of(it: Office, run: Any) -> Message:
+    await it.look()
+    [question] = it.sent[-1].questions
+    return request_message(run.requests[0], question.request, at=0, link=LINK)
+
+
+async def test_a_message_in_slack_names_the_change() -> None:
+    async with office() as it:
+        run = await it.ask("ann", "bo", prompt="Pay 500?", required=2, payload={"amount": 500}, edit={"type": "object"})
+        await run.approve(value={"amount": 95_000}, by="bo")
+        assert "Amount: 500 → 95000" in str((await slack_message_of(it, run)).blocks)
+
+
+async def test_a_message_in_slack_has_no_button_to_approve_a_file() -> None:
+    async with office() as it:
+        file = {"$file": "invoice.pdf", "type": "application/pdf", "size": 1, "sha256": "a" * 64}
+        run = await it.ask("ann", payload={"invoice": file})
+        assert "Approve" not in str((await slack_message_of(it, run)).blocks)
 
 
 async def test_a_message_says_why_somebody_gets_it() -> None:

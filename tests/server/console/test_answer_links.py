@@ -286,7 +286,7 @@ async def test_a_link_opens_nothing_else() -> None:
         for method, path, permissions in declared(made.app.routes):
             if Permission.PUBLIC in permissions:
                 continue
-            is_answered = path in ("/requests/{request_id}", "/requests/{request_id}/answer")
+            is_answered = path.removeprefix("/requests/{request_id}") in ("", "/answer", "/files/{sha256}")
             path = path.replace("{run_id}", request.run_id)
             path = path.replace("{request_id}", other.id if is_answered else request.id)
             is_api = path.startswith(("/api/", "/metrics", "/mcp", "/a2a", "/.well-known/"))

@@ -5,7 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from pydantic import BaseModel
 
+from osprotocol import Context, File, Link, workflow
 from osprotocol.protocol.request import Request
 from tests.server.console.reading import form_in, send
 from tests.server.console.test_request_page import action_of, asked
@@ -15,6 +17,21 @@ from tests.server.security.world import World, world
 pytestmark = pytest.mark.slow
 
 SHOWN = {"order": 7, "amount": 500, "pin": "1234", "in_full": True, "note": "kept"}
+
+
+class Invoice(BaseModel):
+    amount: int
+    scans: list[File]
+    order: Link
+
+
+INVOICE = Invoice(amount=5, scans=[File(b"%PDF", "scan.pdf", "application/pdf")], order=Link("https://example.org/7"))
+
+
+@workflow(name="page-invoice")
+async def invoice(ctx: Context) -> bool:
+    approved = (await ctx.wait_for_approval("Pay?", payload=INVOICE, edit=Invoice)).value
+    return bool(approved == INVOICE.model_copy(update={"amount": 6}))
 
 
 async def page_of(made: World, request: Request, person: str = "approver") -> tuple[Any, str]:
@@ -103,3 +120,42 @@ async def test_one_tick_allows_a_tool_for_the_rest_of_the_run() -> None:
         assert after.payload == {"tool": "bash", "arguments": {"command": "ls"}, "rest_of_run": True}
         await made.client.clock.settle()
         assert await (await made.client.get(request.run_id)).result == [("approver",), ("approver",)]
+
+
+async def test_the_audit_log_names_each_change_and_no_secret() -> None:
+    """Compared with the version that the editor saw."""
+    async with world() as made:
+        await made.add_person("bea", "approver")
+        request = await asked(made, "page-refund", 3)
+        for person, typed in (("approver", {"v__amount": "400"}), ("bea", {"v__amount": "300", "v__pin": "9876"})):
+            browser, page = await page_of(made, request, person)
+            await send(browser, page, action_of(request), "approve", viewed="yes", **typed)
+        last = (await made.books.audit(request=request.id, limit=1))[0]
+        assert last.detail["changes"] == [
+            {"field": "Amount", "from": "400", "to": "300"},
+            {"field": "Pin", "from": "[redacted]", "to": "[redacted]"},
+        ]
+        text = text_of((await (await made.browser("admin")).get("/audit")).text)
+        assert "bea changed and approved" in text
+        assert "(Amount: 400 → 300; Pin changed)" in text
+
+
+async def test_a_stale_form_does_not_approve_a_change_that_it_did_not_show() -> None:
+    """Also if all its visible fields equal the new version."""
+    async with world() as made:
+        await made.add_person("bea", "approver")
+        request = await asked(made, "page-refund", 2)
+        other, old = await page_of(made, request, "bea")
+        browser, page = await page_of(made, request)
+        await send(browser, page, action_of(request), "approve", v__amount="400", v__pin="9876")
+        assert (await send(other, old, action_of(request), "approve", v__amount="400")).status_code == 409
+
+
+async def test_files_and_links_survive_an_edit_of_another_field() -> None:
+    """The workflow gets the same content."""
+    async with world() as made:
+        request = await asked(made, "page-invoice")
+        browser, page = await page_of(made, request)
+        assert (await send(browser, page, action_of(request), "approve", v__amount="6")).status_code == 303
+        await made.client.clock.settle()
+        assert await (await made.client.get(request.run_id)).result is True

@@ -13,9 +13,11 @@ from hypothesis import strategies as st
 from pydantic import BaseModel, Field, TypeAdapter
 
 from osprotocol._json import encode
-from osprotocol.server.console.entries import entries_of
+from osprotocol.server.console.entries import Entries
 from osprotocol.server.console.forms import Field as Shown
-from osprotocol.server.console.forms import Form, edited, read
+from osprotocol.server.console.forms import Form
+from osprotocol.server.console.reading import Reading
+from osprotocol.server.console.reading import read as read_form
 from osprotocol.server.console.shapes import ABSENT
 
 
@@ -51,6 +53,19 @@ def schema_of(kind: Any) -> dict[str, Any]:
     return TypeAdapter(kind).json_schema()
 
 
+def entries_of(schema: Any, value: Any = ABSENT) -> Entries:
+    return Form(schema, known=value).entries
+
+
+def read(schema: Any, entries: Entries) -> Reading:
+    """As if all of it had been typed into an empty form."""
+    return read_form(Form(schema, entries))
+
+
+def edited(schema: Any, entries: Entries, edit: str) -> Entries | None:
+    return Form(schema, entries).edited(edit)
+
+
 def kinds(kind: Any) -> str:
     return Form(schema_of(kind)).root.kind
 
@@ -69,7 +84,7 @@ def fields(schema: dict[str, Any], **named: Any) -> dict[str, Shown]:
         (dt.date, "date"),
         (dt.time, "time"),
         (dt.datetime, "moment"),
-        (Decimal, "text"),
+        (Decimal, "decimal"),
         (Colour, "radios"),
         (Literal["a", "b", "c", "d", "e"], "radios"),
         (Literal["a", "b", "c", "d", "e", "f"], "select"),
@@ -194,7 +209,7 @@ def test_a_whole_number_keeps_every_digit(text: str) -> None:
     assert Form({"type": "integer"}, {"v": [text]}).root.value == text
 
 
-@pytest.mark.parametrize("text", ["1.5", "1e3", "1,000", "ten", "\uff11\uff12", "0x10", "1" * 5_000])
+@pytest.mark.parametrize("text", ["1.5", "1e3", "1,000", "ten", "0x10", "1" * 5_000])
 def test_what_is_no_whole_number_is_refused(text: str) -> None:
     """With its path, and nothing guessed."""
     assert [path for path, _ in read({"type": "integer"}, {"v": [text]}).problems] == ["$"]

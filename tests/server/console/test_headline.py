@@ -7,11 +7,13 @@ from typing import Any
 
 import pytest
 
+from osprotocol.cli import output
+from osprotocol.cli.forms import standing_text
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot, Waiting
 from osprotocol.server.console import words
-from osprotocol.server.console.headline import error_text, headline, status_words
+from osprotocol.server.console.headline import error_text, headline, missing, status_words
 from osprotocol.server.console.rendering import notice_of
 from tests.server.console.test_timeline import BEGUN, START, event, timeline
 
@@ -148,3 +150,17 @@ def test_a_cancel_is_called_what_it_is_now() -> None:
 def test_a_status_says_for_whom_a_run_waits(snapshot: RunSnapshot, words: str) -> None:
     """Where one person is meant, by name."""
     assert status_words(snapshot) == words
+
+
+def test_who_has_voted_or_may_not_is_not_waited_for() -> None:
+    """In the console and in the terminal alike."""
+    votes = ({"by": "Ann", "approved": True, "at": START},)
+    asked = request(required_approvals=2, approvers=("ann", "bob", "cy"), not_by=("cy",), responses=votes)
+    assert missing(asked, NOW) == "Waiting for 1 more approval from bob, 3 h"
+    assert standing_text(asked) == "1 of 2 approvals; waiting for bob"
+
+
+def test_less_than_a_second_is_not_zero() -> None:
+    """In the console and in the terminal alike."""
+    length = timedelta(milliseconds=420)
+    assert (words.duration(length), output.duration(length)) == ("420 ms", "420ms")

@@ -109,6 +109,17 @@ async def test_what_was_retried_is_retried_again_only_when_it_is_ticked() -> Non
         assert (await made.client.get(known)).snapshot.successor != successor.id
 
 
+async def test_a_run_that_was_retried_leads_to_the_new_one_and_is_not_called_failed() -> None:
+    """That would read as if the retry had failed."""
+    async with world() as made:
+        runs = [await made.start("operator", "breaking", text) for text in ("a", "b")]
+        browser = await made.browser("operator")
+        done = await confirm(browser, (await mark(browser, runs, "retry")).text, "retry")
+        rows = done.text.partition('<ul class="results')[2].partition("</ul>")[0]
+        assert "failed" not in text_of(rows)
+        assert f"/runs/{(await made.client.get(runs[0])).snapshot.successor}" in rows
+
+
 async def test_who_confirms_a_retry_that_somebody_else_made_is_told_so() -> None:
     """Two people look at the same list: the work is done once."""
     async with world() as made:
@@ -188,3 +199,19 @@ async def test_many_runs_are_changed_in_portions_that_are_counted_together(monke
             page = (await browser.post(BULK, data=dict(form_in(page, BULK)))).text
             assert f"<h1>{said}</h1>" in page
         assert [(await made.client.get(run)).waiting_on[-1].kind for run in runs] == ["paused"] * 5
+
+
+@pytest.mark.parametrize("are_marked", [True, False], ids=["marked", "all that match"])
+async def test_runs_are_retried_oldest_first(monkeypatch: pytest.MonkeyPatch, are_marked: bool) -> None:
+    """Although the list has the newest first, and also from one portion to the next."""
+    monkeypatch.setattr(many, "PORTION", 2)
+    async with world() as made:
+        failed = [await made.start("operator", "breaking", "it") for _ in range(4)]
+        browser = await made.browser("operator")
+        if are_marked:
+            await mark(browser, failed[::-1], "retry", confirmed="yes")
+        else:
+            page = (await confirm(browser, (await choose_all(browser, "since=24h", "retry")).text, "retry")).text
+            await browser.post(BULK, data=dict(form_in(page, BULK)))
+        origins = [run.origin.run_id async for run in made.client.runs() if run.origin is not None]
+        assert origins[::-1] == failed

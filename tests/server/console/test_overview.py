@@ -155,8 +155,9 @@ async def test_a_limited_token_gets_the_page_without_what_it_may_not_count() -> 
     """A program may read it."""
     async with world() as made:
         await made.start("operator", "breaking", "it")
+        await made.start("operator", "echoing", "it")
         await made.add_token("limited", "operator", "operator", workflows=["guarded", "breaking"])
         async with made.http("limited") as http:
             found: dict[str, Any] = {path: await http.get(path) for path in ("/", "/runs", "/workflows")}
         assert {answer.status_code for answer in found.values()} == {200}
-        assert "ended in" not in found["/"].text
+        assert "<b>1</b> ended in" in found["/"].text

@@ -84,9 +84,9 @@ def test_texts_that_are_too_long_to_compare_are_both_shown() -> None:
 
 
 def test_a_sender_and_a_receiver_are_no_change() -> None:
-    """from and to are a change only when nothing stands beside them."""
+    """Also where nothing stands beside them, as in a transfer."""
     assert change_in({"from": "ann", "to": "bob", "amount": 5}) is None
-    assert change_in({"from": 1, "to": 2}) == ("from", "to")
+    assert change_in({"from": "DE89", "to": "NL02"}) is None
 
 
 def test_a_unified_diff_is_drawn_line_by_line() -> None:

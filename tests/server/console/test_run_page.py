@@ -245,6 +245,14 @@ async def test_a_failed_run_shows_where_it_failed() -> None:
         assert "/_runtime/" not in page
 
 
+async def test_a_failure_stands_above_the_buttons_of_its_run() -> None:
+    """On a phone they would push it off the screen."""
+    async with world() as made:
+        run_id = await made.start("operator", "page-broken", "Tokyo")
+        _, page = await opened(made, "operator", f"/runs/{run_id}")
+        assert page.index('class="card failure"') < page.index('class="run-actions"')
+
+
 async def test_a_failed_run_leads_to_those_with_the_same_reason() -> None:
     """Where there are any that nobody has retried."""
     async with world() as made:

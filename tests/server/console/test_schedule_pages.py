@@ -6,6 +6,7 @@ from datetime import timedelta
 
 import pytest
 
+from tests.engine.test_schedules import lose_zone
 from tests.server.console import questions
 from tests.server.console.reading import form_in
 from tests.server.security.world import World, world
@@ -81,3 +82,32 @@ async def test_without_schedules_the_page_says_how_one_is_made() -> None:
         browser = await made.browser("viewer")
         assert "osp schedule add" in (await browser.get("/schedules")).text
         assert (await browser.get("/schedules/none")).status_code == 404
+
+
+async def test_a_schedule_that_keeps_skipping_shows_on_today_its_page_and_in_the_metrics() -> None:
+    async with world() as made:
+        await make(made)
+        await made.client.clock.advance(timedelta(days=3))
+        browser = await made.browser("viewer")
+        for path in ("/today", NIGHTLY):
+            assert "skipped 2 runs in a row" in (await browser.get(path)).text
+        async with made.http("viewer") as http:
+            assert 'osp_schedule_skipped_in_a_row{schedule="nightly"} 2.0' in (await http.get("/metrics")).text
+
+
+async def test_an_overdue_schedule_shows_on_today_its_page_and_in_the_metrics() -> None:
+    """Its page promises no next run, although this machine does not even know its time zone."""
+    async with world() as made:
+        await make(made)
+        await lose_zone(made.client, "nightly")
+        await made.client.clock.advance(timedelta(hours=2))
+        browser = await made.browser("viewer")
+        today, page, listed = [(await browser.get(path)).text for path in ("/today", NIGHTLY, "/schedules")]
+        assert "Schedule nightly starts no runs" in today
+        assert "Mars/Olympus" in page
+        assert "Overdue: a run was due" in page
+        assert ">overdue<" in listed
+        async with made.http("viewer") as http:
+            metrics = (await http.get("/metrics")).text
+        assert 'osp_schedule_overdue_seconds{schedule="nightly"} 3600.0' in metrics
+        assert 'osp_schedule_failing{schedule="nightly"} 1.0' in metrics

@@ -4,7 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from osprotocol.server.console.visible import folded, visible, visible_text
+from osprotocol._invisible import mark_invisible
+from osprotocol.server.console.visible import folded, visible
 
 
 @pytest.mark.parametrize(
@@ -60,7 +61,7 @@ def test_nothing_in_a_text_is_markup(text: str) -> None:
 
 def test_where_no_element_fits_a_hidden_character_is_named_in_the_text() -> None:
     """For titles and options."""
-    assert visible_text("a\u202eb 👩‍🔧") == "a[U+202E]b 👩‍🔧"
+    assert mark_invisible("a\u202eb 👩‍🔧") == "a[U+202E]b 👩‍🔧"
 
 
 def test_a_long_text_is_folded_with_a_marker_and_whole_inside() -> None:

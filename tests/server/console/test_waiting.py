@@ -76,3 +76,27 @@ async def test_a_run_in_line_says_who_has_the_place() -> None:
         assert "1 ahead in line" in page
         assert "next in line" in (await (await made.browser("viewer")).get(f"/runs/{runs[1]}")).text
         assert "a place" in await text_of(made, "/runs")
+
+
+_ACCOUNT = Limit(1, name="account", key=lambda account: account[0])
+
+
+@workflow(name="wait-credit", limit=_ACCOUNT)
+async def credit(ctx: Context, account: str) -> None: ...
+
+
+@workflow(name="wait-transfer", limit=_ACCOUNT)
+async def transfer(ctx: Context, account: str) -> None:
+    await ctx.wait_for_message("go", key="transfers")
+    await ctx.run(credit, account[1])
+
+
+async def test_today_shows_a_deadlock_once() -> None:
+    """With the runs that hold the places."""
+    async with world() as made:
+        runs = [await made.start("operator", "wait-transfer", accounts) for accounts in ("ab", "ba")]
+        await made.client.send("go", key="transfers")
+        await made.client.clock.settle()
+        page = await text_of(made, "/today")
+        assert "places in 1 deadlock." in page
+        assert all(run_id in page for run_id in runs)

@@ -196,3 +196,14 @@ async def test_a_form_takes_nothing_from_a_run_of_another_workflow() -> None:
         assert (await browser.get(f"{FROM}?from={other}")).status_code == 400
         assert (await browser.get(f"{FROM}?from=nowhere")).status_code == 404
         assert "is too large for a form" in (await browser.get(f"{FROM}?from={large}")).text
+
+
+async def test_the_input_of_another_run_stays_exact() -> None:
+    """A browser would send other line breaks."""
+    async with world() as made:
+        browser, topic = await made.browser("operator"), "\none\r\ntwo "
+        earlier = await made.start("operator", "page-approve", topic)
+        page = (await browser.get(f"{FROM}?from={earlier}")).text.replace("\r\n", "\n")
+        run_id = (await send(browser, page, FROM, "start")).headers["location"].split("?")[0].removeprefix("/runs/")
+        await made.client.clock.settle()
+        assert (await made.question(run_id)).payload["topic"] == topic

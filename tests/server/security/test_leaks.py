@@ -143,7 +143,8 @@ def test_no_pattern_of_a_schema_is_slow() -> None:
     """A pattern that whoever opened a gate chose, and an answer made for it, do not hold up the engine's commits."""
     assert problems_in("a" * 100_000 + "!", {"type": "string", "pattern": "^(a+)+$"}) == (("$", "must match ^(a+)+$"),)
     assert problems_in("aaa", {"type": "string", "pattern": "^(a+)+$"}) == ()
-    assert problems_in("b", {"type": "string", "pattern": "(?=a)a"}) == ()  # another dialect: the worker judges
+    assert problems_in("b", {"type": "string", "pattern": "(?=a)a"}) == (("$", "must match (?=a)a"),)
+    assert problems_in("a" * 100_000 + "!", {"type": "string", "pattern": r"^(?=a)(a+)+\1$"})
 
 
 @pytest.mark.parametrize("secret", ["hunter2", f"osp_{'a' * 12}_{'b' * 52}"])

@@ -7,8 +7,13 @@ SELECT {runs_now} FROM runs WHERE key = ?;
 -- name: load_run_by_id
 SELECT {runs_now} FROM runs WHERE id = ?;
 
+-- The newest run with the key, or else the one that a start with the key joined. The sum keeps the planner from
+-- walking the primary key.
 -- name: load_run_by_key
-SELECT {runs_now} FROM runs WHERE workflow = ? AND idempotency_key = ? ORDER BY key DESC LIMIT 1;
+SELECT {runs_now} FROM runs WHERE key = coalesce(
+  (SELECT max(key + 0) FROM runs WHERE workflow = ?1 AND idempotency_key = ?2),
+  (SELECT run FROM joined_keys WHERE workflow = ?1 AND idempotency_key = ?2)
+);
 
 -- name: id_of_run
 SELECT id FROM runs WHERE key = ?;
@@ -84,21 +89,31 @@ SELECT key FROM runs WHERE owner = ?;
 INSERT INTO workers (id, name, status, started_at, seen_at, workflows) VALUES (?, ?, 'alive', ?, ?, ?) RETURNING key;
 
 -- name: touch_worker
-UPDATE workers SET seen_at = ?2, workflows = ?3 WHERE key = ?1 AND status = 'alive';
+UPDATE workers SET seen_at = ?2, abandoned_threads = ?3 WHERE key = ?1 AND status = 'alive';
+
+-- name: describe_worker
+UPDATE workers SET workflows = ?2, accepts = ?3 WHERE key = ?1 AND status = 'alive';
+
+-- name: stop_worker
+UPDATE workers SET seen_at = ?2, stopped_at = ?2 WHERE key = ?1 AND status = 'alive';
+
+-- name: stopping_worker
+SELECT key FROM workers WHERE key = ? AND stopped_at IS NOT NULL;
 
 -- name: end_worker
 UPDATE workers SET status = ?2 WHERE key = ?1 AND status = 'alive';
 
 -- name: living_workers
-SELECT key, id, seen_at, workflows FROM workers WHERE status = 'alive' ORDER BY key;
+SELECT key, id, seen_at, workflows, accepts, abandoned_threads, stopped_at FROM workers WHERE status = 'alive' ORDER BY key;
 
 -- name: orphans
 SELECT DISTINCT owner FROM runs
 WHERE owner IS NOT NULL AND owner NOT IN (SELECT key FROM workers WHERE status = 'alive');
 
 -- name: all_workers
-SELECT w.id, w.name, w.status, w.started_at, w.seen_at, w.workflows,
-       (SELECT count(*) FROM runs WHERE owner = w.key) FROM workers w ORDER BY w.key DESC LIMIT ?;
+SELECT w.id, w.name, w.status, w.started_at, w.seen_at, w.workflows, w.accepts, w.abandoned_threads, w.stopped_at,
+       (SELECT count(*) FROM runs WHERE owner = w.key), (SELECT min(updated_at) FROM runs WHERE owner = w.key)
+FROM workers w ORDER BY w.key DESC LIMIT ?;
 
 -- name: worker_status
 SELECT status FROM workers WHERE key = ?;
@@ -123,7 +138,10 @@ SELECT id FROM logs WHERE run = ? AND message = ? LIMIT 1;
 SELECT count(*), coalesce(sum(length(message) + coalesce(length(fields), 0)), 0) FROM logs WHERE run = ?;
 
 -- name: prunable
-SELECT key FROM runs WHERE key > ? AND ended_at < ? AND parent IS NULL ORDER BY key LIMIT ?;
+SELECT key FROM runs r WHERE key > ? AND ended_at < ? AND (parent IS NULL OR {in_past_chapter}) ORDER BY key LIMIT ?;
+
+-- name: in_past_chapter
+SELECT key FROM runs r WHERE key = ? AND {in_past_chapter};
 
 -- name: family
 WITH RECURSIVE family (key) AS (SELECT CAST(?1 AS bigint) UNION ALL SELECT r.key FROM runs r JOIN family f ON r.parent = f.key)
@@ -173,6 +191,20 @@ SELECT count(*) FROM runs WHERE status = 'failed' AND coalesce(successor, '') = 
 -- name: count_requests
 SELECT count(*), min(opened_at), count(CASE WHEN expires_at <= ? THEN 1 END) FROM requests WHERE status = 'open';
 
+-- Grouped by an expression, or the database would read all runs in the order of their workflows.
+-- name: count_failed_by_workflow
+SELECT workflow || '', count(*) FROM runs WHERE status = 'failed' AND coalesce(successor, '') = '' AND ended_at >= ? GROUP BY 1;
+
+-- name: count_requests_by_workflow
+SELECT r.workflow || '', count(*), min(q.opened_at), count(CASE WHEN q.expires_at <= ? THEN 1 END)
+FROM requests q JOIN runs r ON r.key = q.run WHERE q.status = 'open' GROUP BY 1;
+
+-- name: events_with
+SELECT type, name FROM journal WHERE run = (SELECT key FROM runs WHERE id = ?) AND value LIKE ?;
+
+-- name: owned_workflows
+SELECT (SELECT id FROM workers WHERE key = r.owner), r.workflow FROM runs r WHERE r.owner IS NOT NULL;
+
 -- name: newest_waits
 SELECT r.workflow, (q.closed_at - q.opened_at) / 1000 FROM requests q JOIN runs r ON r.key = q.run
 WHERE q.status IN ('approved', 'rejected', 'answered') ORDER BY q.key DESC LIMIT ?;
@@ -194,19 +226,13 @@ SELECT id, run, number, at, type, status, position, name, digest, started_at, va
 WHERE run = ? ORDER BY number DESC LIMIT ?;
 
 -- name: all_users
-SELECT key, name, roles, password IS NOT NULL, created_at, disabled_at, groups, deputy, away_until, account FROM users ORDER BY identity;
+SELECT key, name, roles, password IS NOT NULL, created_at, disabled_at, groups, deputy, away_until, account, workflows FROM users ORDER BY identity;
 
 -- name: find_user
-SELECT key, name, roles, password IS NOT NULL, created_at, disabled_at, groups, deputy, away_until, account FROM users WHERE identity = ?;
+SELECT key, name, roles, password IS NOT NULL, created_at, disabled_at, groups, deputy, away_until, account, workflows FROM users WHERE identity = ?;
 
 -- name: user_by_key
-SELECT key, name, roles, password IS NOT NULL, created_at, disabled_at, groups, deputy, away_until, account FROM users WHERE key = ?;
-
--- name: covered_by
-SELECT name FROM users WHERE deputy = ? AND away_until > ? AND disabled_at IS NULL AND roles LIKE '%"approver"%';
-
--- name: other_approver
-SELECT 1 FROM users WHERE identity <> ? AND disabled_at IS NULL AND roles LIKE '%"approver"%' LIMIT 1;
+SELECT key, name, roles, password IS NOT NULL, created_at, disabled_at, groups, deputy, away_until, account, workflows FROM users WHERE key = ?;
 
 -- name: password_of
 SELECT password FROM users WHERE identity = ?;
@@ -219,6 +245,9 @@ UPDATE users SET roles = ?2 WHERE key = ?1;
 
 -- name: set_groups
 UPDATE users SET groups = ?2 WHERE key = ?1;
+
+-- name: set_workflows
+UPDATE users SET workflows = ?2 WHERE key = ?1;
 
 -- name: user_with_account
 SELECT key, name FROM users WHERE issuer = ? AND subject = ?;
@@ -239,11 +268,11 @@ UPDATE users SET password = ?2 WHERE key = ?1;
 UPDATE users SET disabled_at = ?2 WHERE key = ?1;
 
 -- name: all_tokens
-SELECT t.id, u.name, t.label, t.roles, t.workflows, t.created_at, t.expires_at, t.used_at, t.revoked_at
+SELECT t.id, u.name, t.label, t.roles, t.workflows, u.workflows, t.created_at, t.expires_at, t.used_at, t.revoked_at
 FROM tokens t JOIN users u ON u.key = t.person ORDER BY t.created_at, t.id;
 
 -- name: find_token
-SELECT t.hash, u.roles, u.disabled_at, t.id, u.name, t.label, t.roles, t.workflows, t.created_at, t.expires_at, t.used_at, t.revoked_at
+SELECT t.hash, u.roles, u.disabled_at, t.id, u.name, t.label, t.roles, t.workflows, u.workflows, t.created_at, t.expires_at, t.used_at, t.revoked_at
 FROM tokens t JOIN users u ON u.key = t.person WHERE t.id = ?;
 
 -- name: add_token
@@ -319,6 +348,18 @@ WHERE id < ?1 AND (CAST(?2 AS TEXT) IS NULL OR by = ?2) ORDER BY id DESC LIMIT ?
 SELECT id, at, by, via, action, run, request, detail, hash FROM audit
 WHERE run = ?2 AND id < ?1 AND (CAST(?3 AS TEXT) IS NULL OR by = ?3) AND (CAST(?4 AS TEXT) IS NULL OR request = ?4) ORDER BY id DESC LIMIT ?5;
 
+-- Attention that nobody answered was withdrawn by the engine.
+-- name: closed_between
+SELECT q.closed_at, q.id, r.workflow FROM requests q JOIN runs r ON r.key = q.run
+WHERE q.closed_at >= ? AND q.closed_at < ? AND (q.kind IN ('approval', 'input') OR q.kind = 'attention' AND q.status = 'answered');
+
+-- Requests that are open or deleted, by their last vote.
+-- name: voted_between
+SELECT max(a.at), a.request, CASE WHEN q.id IS NOT NULL THEN r.workflow END FROM audit a
+LEFT JOIN runs r ON r.id = a.run AND r.created_at <= a.at LEFT JOIN requests q ON q.id = a.request AND q.run = r.key
+WHERE a.action IN ('request.vote', 'request.respond') AND a.request IS NOT NULL AND a.at >= ? AND q.closed_at IS NULL
+GROUP BY 2, 3 HAVING max(a.at) < ?;
+
 -- name: whole_audit
 SELECT id, at, by, via, action, run, request, detail, hash FROM audit ORDER BY id;
 
@@ -355,11 +396,42 @@ DELETE FROM taken WHERE run = ? AND position = ?;
 -- name: delete_taken
 DELETE FROM taken WHERE run = ?;
 
+-- The topic is an expression, so that the index of the ids is used.
+-- name: sent_message
+SELECT key FROM messages WHERE sent_as IN (?1, ?2) AND topic || '' = ?3 AND event < ?4;
+
+-- name: oldest_message
+SELECT at FROM messages WHERE key = (SELECT min(key) FROM messages);
+
+-- The newest stays, so that SQLite gives no key twice.
 -- name: forget_messages
-DELETE FROM messages WHERE key IN (
-  SELECT key FROM messages WHERE at < ?1 AND key < (SELECT max(key) FROM messages)
-  AND at < coalesce((SELECT created_at FROM runs WHERE ended_at IS NULL ORDER BY key LIMIT 1), ?1) ORDER BY key LIMIT 100
-);
+DELETE FROM messages WHERE key IN (SELECT key FROM messages ORDER BY key LIMIT 100)
+AND at < ? AND event < ? AND key < (SELECT max(key) FROM messages);
+
+-- Of the runs at the top of those that can still execute: the first, and all that were made from another.
+-- name: retryable_roots
+WITH RECURSIVE above (key, parent, origin) AS (
+  SELECT key, parent, origin FROM (
+    SELECT key, parent, origin FROM runs WHERE ended_at IS NULL
+    UNION ALL SELECT key, parent, origin FROM runs WHERE ended_at IS NOT NULL AND status <> 'completed'
+  ) AS retryable
+  UNION SELECT r.key, r.parent, r.origin FROM runs r JOIN above a ON r.key = a.parent
+)
+SELECT key FROM above WHERE parent IS NULL AND (origin IS NOT NULL OR key = (
+  SELECT j.run FROM above a JOIN journal j ON j.run = a.key AND j.number = 1 WHERE a.parent IS NULL ORDER BY j.id LIMIT 1
+));
+
+-- name: topics_of_run
+SELECT DISTINCT topic FROM requests WHERE run = ? AND topic IS NOT NULL;
+
+-- name: origin_of_run
+SELECT origin FROM runs WHERE key = ?;
+
+-- name: set_origin
+UPDATE runs SET origin = ?2 WHERE key = ?1;
+
+-- name: runs_from_seed
+SELECT key, id, origin FROM runs WHERE seed = ? AND origin IS NOT NULL;
 
 -- name: coming_schedules
 SELECT next_at, name, workflow FROM schedules WHERE next_at IS NOT NULL ORDER BY next_at;
@@ -376,22 +448,21 @@ INSERT INTO schedules ({schedules}) VALUES ({schedules_values}) ON CONFLICT (nam
 -- name: delete_schedule
 DELETE FROM schedules WHERE name = ?;
 
--- name: count_places
-SELECT count(*) FROM runs WHERE line = ? AND placed_at IS NOT NULL AND ended_at IS NULL;
+-- name: unfinished_scheduled_runs
+SELECT key, id, seed, labels FROM runs WHERE ended_at IS NULL AND labels LIKE '%"scheduled-at"%' AND labels LIKE ?
+ORDER BY created_at;
 
--- name: places
-SELECT key, id FROM runs WHERE line = ? AND placed_at IS NOT NULL AND ended_at IS NULL ORDER BY placed_at LIMIT ?;
+-- name: deleted_ticks_between
+SELECT first_at, last_at, step FROM deleted_ticks WHERE schedule = ?1 AND last_at >= ?2 AND first_at <= ?3;
 
--- name: next_in_line
-SELECT key FROM runs WHERE line = ? AND placed_at IS NULL AND ended_at IS NULL
-AND wake_at IS NULL AND pause_at IS NULL ORDER BY created_at - head_start, key LIMIT ?;
+-- name: deleted_ticks_before
+SELECT first_at, last_at, step FROM deleted_ticks WHERE schedule = ? AND last_at < ? ORDER BY last_at DESC LIMIT 1;
 
--- name: count_before
-SELECT count(*) FROM runs WHERE line = ? AND placed_at IS NULL AND ended_at IS NULL
-AND (created_at - head_start, key) < (?, ?);
+-- name: extend_deleted_ticks
+UPDATE deleted_ticks SET step = ?4 - last_at, last_at = ?4 WHERE schedule = ?1 AND first_at = ?2 AND last_at = ?3;
 
--- name: starts_in_line
-SELECT placed_at FROM runs WHERE line = ? AND placed_at > ? ORDER BY placed_at DESC LIMIT ?;
+-- name: add_deleted_tick
+INSERT INTO deleted_ticks (schedule, first_at, last_at, step) VALUES (?1, ?2, ?2, 1);
 
 -- name: all_receivers
 SELECT name, scheme, secret, key_path, workflow, created_at FROM receivers ORDER BY name;
@@ -485,6 +556,9 @@ DELETE FROM large_uses WHERE holder = ? AND digest = ?;
 -- name: large_texts
 SELECT value FROM journal WHERE run = ?1 AND substr(value, 1, 1) = ' '
 UNION ALL SELECT answer FROM requests WHERE run = ?1 AND substr(answer, 1, 1) = ' ';
+
+-- name: payloads_with_files
+SELECT payload FROM requests WHERE run = ?1 AND replace(payload, '"$file":', '') <> payload;
 
 -- name: heads_since
 SELECT id, run, number, at, type FROM journal WHERE id > ? ORDER BY id LIMIT ?;
@@ -593,6 +667,9 @@ auth = excluded.auth, created_at = excluded.created_at;
 
 -- name: delete_device
 DELETE FROM devices WHERE id = ? AND owner = ?;
+
+-- name: find_reach
+SELECT addresses FROM reach WHERE owner = ?;
 
 -- name: all_reach
 SELECT owner, addresses FROM reach ORDER BY owner;

@@ -1,19 +1,48 @@
 -- A start in the caller's own transaction: one statement, whatever driver it goes through. {run} and the like are
--- values, in the way of that driver.
+-- values, in the way of that driver. The search path is the caller's, so functions are qualified.
 
 -- name: start
 WITH made AS (
-  INSERT INTO {schema}.runs SELECT * FROM json_populate_record(CAST(NULL AS {schema}.runs), CAST({run} AS json))
+  INSERT INTO {schema}.runs
+  SELECT * FROM pg_catalog.json_populate_record(CAST(NULL AS {schema}.runs), CAST({run} AS json))
   ON CONFLICT DO NOTHING RETURNING key
 ), told AS (
   INSERT INTO {schema}.journal (id, run, number, at, type, status, position, name, digest, started_at, value, checksum)
-  SELECT nextval('{schema}.journal_ids'), e.run, e.number, e.at, e.type, e.status, e.position, e.name, e.digest,
-         e.started_at, e.value, e.checksum
-  FROM made, (SELECT pg_current_xact_id() AS began OFFSET 0) AS own,
-       json_populate_recordset(CAST(NULL AS {schema}.journal), CAST({events} AS json)) AS e
+  SELECT pg_catalog.nextval('{schema}.journal_ids'), e.run, e.number, e.at, e.type, e.status, e.position, e.name,
+         e.digest, e.started_at, e.value, e.checksum
+  FROM made, (SELECT pg_catalog.pg_current_xact_id() AS began OFFSET 0) AS own,
+       pg_catalog.json_populate_recordset(CAST(NULL AS {schema}.journal), CAST({events} AS json)) AS e
   WHERE began IS NOT NULL
 )
-SELECT key, pg_notify({channel}, {news}) FROM made;
+SELECT key, pg_catalog.pg_notify({channel}, {news}) FROM made;
 
 -- name: known
-SELECT key FROM {schema}.runs WHERE id = {id};
+SELECT key FROM {schema}.runs WHERE id = CAST({id} AS json) ->> 0;
+
+-- As bytes, which no client_encoding changes.
+-- name: policy
+SELECT pg_catalog.convert_to(policy, 'UTF8') FROM {schema}.runs WHERE key = CAST(CAST({given} AS json) ->> 0 AS bigint);
+
+-- name: set_policy
+UPDATE {schema}.runs SET policy = g.given ->> 1 FROM (SELECT CAST({given} AS json) AS given) AS g
+WHERE key = CAST(g.given ->> 0 AS bigint) RETURNING key;
+
+-- For when_full="join": the run to join, if the limit is reached. This also sees the runs of the caller's transaction.
+-- name: joined
+WITH given AS (
+  SELECT * FROM pg_catalog.json_to_record(CAST({given} AS json))
+  AS g (line text, side text, workflow text, runs int, starts int, since bigint, now bigint)
+), active AS (
+  SELECT r.key, r.id, r.workflow, r.created_at, false AS is_queued FROM {schema}.runs r
+  WHERE r.line = (SELECT line FROM given) AND r.placed_at IS NOT NULL AND r.ended_at IS NULL AND r.cancel = 'none'
+  UNION ALL
+  SELECT r.key, r.id, r.workflow, r.created_at, true FROM {schema}.runs r
+  WHERE r.line = (SELECT line FROM given) AND r.placed_at IS NULL AND r.ended_at IS NULL
+  AND (r.wake_at IS NULL OR r.wake_at <= (SELECT now FROM given))
+)
+SELECT pg_catalog.concat(a.key, ' ', a.id) FROM active a, given g WHERE a.workflow = g.workflow AND (
+  (SELECT pg_catalog.count(*) FROM active) >= g.runs
+  OR (SELECT pg_catalog.count(*) FROM active WHERE is_queued)
+     + (SELECT pg_catalog.count(*) FROM {schema}.runs r WHERE r.line IN (g.line, g.side) AND r.placed_at > g.since)
+     + (SELECT pg_catalog.count(*) FROM {schema}.deleted_starts d WHERE d.line = g.line AND d.at > g.since) >= g.starts
+) ORDER BY a.is_queued, a.created_at, a.key LIMIT 1;

@@ -3,11 +3,11 @@
 -- users         One row a person. `identity` is the name as it is compared, so that no two look alike. `groups` is a JSON
 --               list of names. Until `away_until`, the person named `deputy` may vote for this one. `account` is the address
 --               of the account elsewhere with which the person signs in, `issuer` and `subject` are that account since the
---               first time.
+--               first time. `workflows` is a JSON list of the only workflows that the person can use; NULL means all.
 -- tokens        For programs of a person. Only a hash of the secret is here. They may have fewer roles than their person.
 -- sessions      Browsers that are signed in; only a hash of the cookie is here.
 -- links         Sign-in links that work once. With the id of a `request`, a link lets the person answer it and signs
---               nobody in; it works more than once.
+--               nobody in; it works more than once. With `slack/` and a member ID, it confirms that Slack account once.
 -- replies       What a request with an Idempotency-Key was answered. The row is made in the commit of the change, its status
 --               and body come after it; a row without them tells that the change happened.
 -- audit         Append-only: every change made by a person, written in the commit of the change. `hash` covers the row and
@@ -38,7 +38,8 @@ CREATE TABLE users (
   away_until INTEGER,
   account TEXT,
   issuer TEXT,
-  subject TEXT
+  subject TEXT,
+  workflows TEXT
 ) STRICT;
 CREATE UNIQUE INDEX users_address ON users (account);
 CREATE UNIQUE INDEX users_account ON users (issuer, subject);

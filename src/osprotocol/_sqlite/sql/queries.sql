@@ -35,6 +35,21 @@ WHERE id > ? ORDER BY id LIMIT ?;
 -- name: runs_since
 SELECT run FROM journal WHERE id > ?;
 
+-- name: ready_except
+SELECT ready_at, key FROM runs WHERE ready_at IS NOT NULL AND workflow = ?1 AND deaths BETWEEN ?2 AND ?3
+AND key || ':' || event NOT IN (SELECT value FROM json_each(?4)) ORDER BY ready_at LIMIT ?5;
+
+-- name: ready_children
+SELECT ready_at, key FROM runs r WHERE ready_at IS NOT NULL AND parent IS NOT NULL AND workflow = ?1
+AND deaths BETWEEN ?2 AND ?3 AND key || ':' || event NOT IN (SELECT value FROM json_each(?4))
+AND EXISTS (
+  WITH RECURSIVE above (parent, workflow) AS (
+    SELECT p.parent, p.workflow FROM runs p WHERE p.key = r.parent
+    UNION ALL SELECT p.parent, p.workflow FROM above a JOIN runs p ON p.key = a.parent
+  )
+  SELECT 1 FROM above WHERE workflow IN (SELECT value FROM json_each(?6))
+) ORDER BY ready_at LIMIT ?5;
+
 -- name: left_to_do
 SELECT count(ready_at), min(due_at) FROM runs WHERE key IN (SELECT value FROM json_each(?));
 
@@ -74,4 +89,17 @@ SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->
 -- name: drop_parts
 DELETE FROM parts WHERE rowid IN (
   SELECT p.rowid FROM json_each(?) JOIN parts p ON p.run = value ->> 0 AND p.position = value ->> 1 AND p.number <= value ->> 2
+);
+
+-- The key of a message is in its topic, from the first comma on.
+-- name: count_unread
+SELECT topic, count(*) FROM messages m WHERE substr(topic, instr(topic, ',')) = ?1 AND event >= ?2 AND event < ?3
+AND NOT EXISTS (SELECT 1 FROM taken WHERE run = ?4 AND message = m.key) GROUP BY topic;
+
+-- Those of some runs that may have unread messages.
+-- name: runs_with_messages
+SELECT key FROM runs r WHERE key IN (SELECT value FROM json_each(?)) AND (
+  origin IS NOT NULL
+  OR EXISTS (SELECT 1 FROM messages WHERE substr(topic, instr(topic, ',')) = ',"' || r.id || '"]')
+  OR EXISTS (SELECT 1 FROM requests WHERE run = r.key AND topic IS NOT NULL)
 );

@@ -29,11 +29,15 @@
 -- hooks         Which event of a run the functions in its workflow's options were last called for: the process that raises
 --               the number calls them, so no two do.
 -- workers       One row a process that works, or worked, here. It is alive while it holds its lock.
--- messages      Append-only, until they are older than a week and than every unfinished run. `sent_as` is the name that
---               the sender gave to it: the same one again is the same message.
+-- deleted_starts
+--               When deleted runs began, for as long as that counts against the rate of their limit.
+-- joined_keys   The idempotency key of each start that joined another run, for as long as that run exists.
+-- messages      Append-only, until they are older than a week and than the work of every run that can still execute.
+--               `sent_as` stands for the id that the sender gave to it: with the same topic, it is the same message.
 -- taken         Which run had which message, and at which position of its code; without one it was passed over.
 -- schedules     One row a schedule: what it starts, when, and how far its ticks are dealt with. A tick, its run and the next
 --               tick are one commit, made by any worker that knows the workflow. `set_by` is who started its runs.
+-- deleted_ticks Ticks whose runs were deleted, and which never start again: every `step` from `first_at` to `last_at`.
 -- receivers     Where webhooks of other services come in. The secret is here as it is: what it signs is computed with it.
 --
 -- Instants are integer microseconds since 1970 UTC. Booleans are 0 and 1. JSON is text.
@@ -105,11 +109,14 @@ CREATE TABLE runs (
   placed_at INTEGER,
   head_start INTEGER NOT NULL DEFAULT 0,
   chapter INTEGER NOT NULL DEFAULT 1,
+  limit_source TEXT,
+  when_full TEXT,
   CHECK ((ended_at IS NOT NULL) = (status = 'completed' OR status = 'failed' OR status = 'cancelled')),
   CHECK (ended_at IS NULL OR (owner IS NULL AND executing = 0 AND open_requests = 0)),
   CHECK (executing = 0 OR owner IS NOT NULL)
 ) STRICT;
 CREATE INDEX runs_ready ON runs (workflow, ready_at) WHERE ready_at IS NOT NULL;
+CREATE INDEX runs_ready_children ON runs (workflow, ready_at) WHERE ready_at IS NOT NULL AND parent IS NOT NULL;
 CREATE INDEX runs_due ON runs (due_at) WHERE due_at IS NOT NULL;
 CREATE INDEX runs_owner ON runs (owner) WHERE owner IS NOT NULL;
 CREATE INDEX runs_parent ON runs (parent) WHERE parent IS NOT NULL;
@@ -252,8 +259,29 @@ CREATE TABLE workers (
   status TEXT NOT NULL CHECK (status = 'alive' OR status = 'dead' OR status = 'evicted' OR status = 'stopped'),
   started_at INTEGER NOT NULL,
   seen_at INTEGER NOT NULL,
-  workflows TEXT NOT NULL
+  workflows TEXT NOT NULL,
+  accepts TEXT,
+  abandoned_threads INTEGER,
+  stopped_at INTEGER,
+  limits TEXT
 ) STRICT;
+
+CREATE TABLE deleted_starts (
+  line TEXT NOT NULL,
+  at INTEGER NOT NULL,
+  expires_at INTEGER NOT NULL
+) STRICT;
+CREATE INDEX deleted_starts_line ON deleted_starts (line, at);
+CREATE INDEX deleted_starts_expiry ON deleted_starts (expires_at);
+
+CREATE TABLE joined_keys (
+  workflow TEXT NOT NULL,
+  idempotency_key TEXT NOT NULL,
+  input_digest TEXT NOT NULL,
+  run INTEGER NOT NULL,
+  PRIMARY KEY (workflow, idempotency_key)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX joined_keys_run ON joined_keys (run);
 
 -- How many ended runs there are, counted in the commit of each change: nobody looks at all of them to know.
 CREATE TABLE ended_runs (
@@ -290,6 +318,9 @@ CREATE TABLE messages (
   event INTEGER NOT NULL
 ) STRICT;
 CREATE INDEX messages_topic ON messages (topic);
+-- The retries and forks of a run that is deleted, and the messages to a run that ends.
+CREATE INDEX runs_seed ON runs (seed) WHERE origin IS NOT NULL;
+CREATE INDEX messages_key ON messages (substr(topic, instr(topic, ',')));
 
 CREATE TABLE taken (
   run INTEGER NOT NULL,
@@ -316,9 +347,20 @@ CREATE TABLE schedules (
   paused_at INTEGER,
   paused_by TEXT,
   created_at INTEGER NOT NULL,
-  set_by TEXT
+  set_by TEXT,
+  skipped_in_a_row INTEGER NOT NULL DEFAULT 0,
+  error TEXT
 ) STRICT;
 CREATE INDEX schedules_next ON schedules (next_at) WHERE next_at IS NOT NULL;
+CREATE INDEX runs_scheduled ON runs (created_at) WHERE ended_at IS NULL AND labels LIKE '%"scheduled-at"%';
+
+CREATE TABLE deleted_ticks (
+  schedule TEXT NOT NULL,
+  first_at INTEGER NOT NULL,
+  last_at INTEGER NOT NULL,
+  step INTEGER NOT NULL CHECK (step > 0),
+  PRIMARY KEY (schedule, last_at, first_at)
+) STRICT, WITHOUT ROWID;
 
 CREATE TABLE receivers (
   name TEXT PRIMARY KEY CHECK (length(name) BETWEEN 1 AND 128),

@@ -7,12 +7,12 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final
 
 from osprotocol._engine.callback_urls import SECRET
-from osprotocol._engine.notifications import News
+from osprotocol._engine.notifications import LISTED, News
 from osprotocol._engine.recipients import PUSH, SLACK, Kind
 from osprotocol._extras import has_extra
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.reach import Address, ReachTest
-from osprotocol.server.channels.letters import LISTED, Letter, trial_letter, write_letter
+from osprotocol.server.channels.letters import Letter, trial_letter, write_letter
 from osprotocol.server.channels.mail import Mail
 from osprotocol.server.channels.services import Service
 from osprotocol.server.channels.slack.board import Board
@@ -59,7 +59,7 @@ class Channels:
         for one in settings:
             self.kinds[one.name] = one.kind
             if isinstance(one, SlackSettings):
-                slack = self._senders[one.name] = Slack(one)
+                slack = self._senders[one.name] = Slack(one, books._engine.clock.now)
                 self.board = Board(slack, books, self._link)
             else:
                 self._senders[one.name] = Mail(one) if one.kind == "mail" else Service(one)

@@ -1,29 +1,31 @@
-"""Letters: what a notification says. It has the question, but not what the decision is about: mail passes strangers."""
+"""Letters: what a notification says. It has the question and what approvers changed, but not the whole payload."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import timedelta
 from itertools import zip_longest
 from typing import Final, NamedTuple
 
 from markupsafe import Markup
 
+from osprotocol._changes import changes_between, changes_of, summary
 from osprotocol._clock import to_datetime
-from osprotocol._engine.notifications import COUNTED, News, Outcome
+from osprotocol._engine.notifications import COUNTED, LISTED, News, Outcome
 from osprotocol._engine.recipients import EVERYBODY
+from osprotocol._invisible import mark_invisible
 from osprotocol._json import decode
+from osprotocol._lifecycle.edits import is_changed
 from osprotocol._lifecycle.rules import escalates_at, parse_rules
-from osprotocol._lifecycle.seats import Seat, identity
+from osprotocol._lifecycle.seats import Seat, required_of
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._redaction import redact_text
 from osprotocol.protocol.request import Request
-from osprotocol.server.console.visible import visible_text
 from osprotocol.server.console.words import count, listed
 
-LISTED: Final = 10
 _SUBJECT_CHARACTERS: Final = 100
 _PROMPT_CHARACTERS: Final = 2_000
+_CHANGE_CHARACTERS: Final = 900
 _SOON: Final = timedelta(days=6)
 _PAGE: Final = Markup(
     '<!doctype html><html><head><meta charset="utf-8"></head><body style="font: 16px/1.5 sans-serif; max-width: 40em">'
@@ -90,6 +92,16 @@ class Letter(NamedTuple):
             + "\n"
         )
 
+    def escaped(self, escape: Callable[[str], str]) -> Letter:
+        """The letter with a function applied to every text of its body, but not to its links."""
+        paragraphs = (
+            escape(one)
+            if isinstance(one, str)
+            else one._replace(lines=tuple((escape(text), link) for text, link in one.lines))
+            for one in self.paragraphs
+        )
+        return self._replace(paragraphs=tuple(paragraphs), notes=tuple(map(escape, self.notes)))
+
     @property
     def html(self) -> str:
         """As a page; all text in it is escaped."""
@@ -148,16 +160,16 @@ def notes_on(request: RequestState, workflow: str, now: int) -> tuple[str, ...]:
 def subject_of(request: RequestState, now: int) -> str:
     """The question in one line, with its deadline."""
     until = "" if request.expires_at is None else f" (until {instant(request.expires_at, now)})"
-    return _line(request.prompt) + until
+    return _heading(request) + until
 
 
 def _votes(request: RequestState) -> tuple[str, ...]:
-    if request.kind != "approval" or request.required == 1:
+    if request.kind != "approval" or required_of(request) == 1:
         return ()
     approvals = [one for one in decode(request.responses) if one["approved"]]
     by = [clean(one["by"]) for one in approvals]
     changed = [f"{clean(one['by'])} changed it, so everyone votes again." for one in approvals if one.get("changed")]
-    return *changed, f"{len(by)} of {request.required} approvals" + (f", by {listed(by)}." if by else ".")
+    return *changed, f"{len(by)} of {required_of(request)} approvals" + (f", by {listed(by)}." if by else ".")
 
 
 def _fate(request: RequestState, now: int) -> str:
@@ -182,7 +194,7 @@ def _reason(news: News, seat: Seat) -> str:
         return "You get this because the request names no approvers."
     if news.person is None or seat.group is not None:
         return f"You get this because you are in the group {clean(seat.group or seat.name).removeprefix('@')}."
-    if identity(seat.name) != identity(news.person):
+    if not seat.is_own(news.person):
         return f"You get this because you can answer for {clean(seat.name)}."
     return "You get this because you are an approver of this request."
 
@@ -236,7 +248,7 @@ def _digest(news: News, address: str, links: Sequence[str]) -> Letter:
 
 
 def _item(outcome: Outcome) -> str:
-    about = "" if outcome.request is None else f" {_line(outcome.request.prompt)}"
+    about = "" if outcome.request is None else f" {_heading(outcome.request)}"
     return _sentence(outcome) + about
 
 
@@ -250,13 +262,28 @@ def _list(title: str, lines: Sequence[str], number: int, links: Sequence[str] = 
 
 def clean(text: str) -> str:
     """What somebody else wrote, without secrets and with everything in sight."""
-    return visible_text(redact_text(text, fully=True))
+    return mark_invisible(redact_text(text, fully=True))
 
 
 def prompt_of(request: RequestState | Request) -> str:
-    """The question, as far as it fits."""
-    text = clean(request.prompt)
-    return text if len(text) <= _PROMPT_CHARACTERS else text[:_PROMPT_CHARACTERS] + "…"
+    """The question, as far as it fits, and what approvers have changed since."""
+    text, changed = clean(request.prompt), _changed(request)
+    text = text if len(text) <= _PROMPT_CHARACTERS else text[:_PROMPT_CHARACTERS] + "…"
+    return f"{text}\n\nChanged: {changed[:_CHANGE_CHARACTERS]}" if changed else text
+
+
+def _changed(request: RequestState | Request) -> str:
+    """What approvers have changed; empty if nothing."""
+    if isinstance(request, Request):
+        return clean(summary(changes_of(request)))
+    if not is_changed(request):
+        return ""
+    return clean(summary(changes_between(decode(request.payload), decode(request.answer), decode(request.schema))))
+
+
+def _heading(request: RequestState) -> str:
+    changed = _changed(request)
+    return _line(request.prompt) + (f" (changed: {_line(changed)})" if changed else "")
 
 
 def _line(text: str) -> str:

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import hashlib
+import re
 import smtplib
 import ssl
 from contextlib import suppress
+from email import policy
+from email.header import Header
 from email.message import EmailMessage
 from email.utils import format_datetime, parseaddr
 from typing import Final
@@ -13,6 +16,7 @@ from urllib.parse import parse_qs, unquote, urlsplit
 
 from osprotocol._clock import to_datetime
 from osprotocol._http.address import is_loopback
+from osprotocol._invisible import has_invisible
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.channels.letters import Letter
 from osprotocol.server.settings import ChannelSettings
@@ -20,6 +24,9 @@ from osprotocol.server.settings import ChannelSettings
 _PATIENCE_S: Final = 15.0
 """For each step of the conversation."""
 _EXAMPLE: Final = "use smtps://USER:PASSWORD@HOST?from=ADDRESS"
+_POLICY: Final = policy.default.clone(refold_source="none")
+_RECIPIENT: Final = re.compile(r'(?!.*=\?)[^\s@<>,;:"()\\]+@[^\s@<>,;:"()\\]+')
+"""One address, without a display name or an encoded word."""
 
 
 class Mail:
@@ -47,11 +54,13 @@ class Mail:
         given = parse_qs(parts.query)
         self._sender = given.get("from", [self._user])[0]
         self._from = parseaddr(self._sender)[1]
-        if "@" not in self._from or not self._sender.isprintable() or given.keys() - {"from"}:
+        if "@" not in self._from or not _is_sender(self._sender) or given.keys() - {"from"}:
             raise InvalidOptionError(settings.source, f"has no sender; {_EXAMPLE}")
 
     def send(self, to: str, letter: Letter) -> str | None:
         """Send a letter, which takes a while; gives why that failed, or None."""
+        if not _RECIPIENT.fullmatch(to) or has_invisible(to):  # nothing has checked the address of a company account
+            return "this is not an e-mail address"
         message = self.message(to, letter)
         try:
             server = self._connect()
@@ -92,8 +101,8 @@ class Mail:
 
     def message(self, to: str, letter: Letter) -> EmailMessage:
         """The letter as mail. Those about one request are in one thread; a repeated one has the same id."""
-        message = EmailMessage()
-        message["Subject"] = f"Re: {letter.subject}" if letter.is_reply else letter.subject
+        message = EmailMessage(_POLICY)
+        message.set_raw("Subject", _encoded(f"Re: {letter.subject}" if letter.is_reply else letter.subject))
         message["From"], message["To"] = self._sender, to
         message["Date"] = format_datetime(to_datetime(letter.at))
         message["Auto-Submitted"] = "auto-generated"
@@ -108,6 +117,23 @@ class Mail:
         message.set_content(letter.text)
         message.add_alternative(letter.html, subtype="html")
         return message
+
+
+def _encoded(subject: str) -> str:
+    """The source of a header that a reader decodes to exactly this text.
+
+    `EmailMessage` would decode what looks like an encoded word, and write the line breaks in it.
+    """
+    is_plain = subject.isascii() and subject.isprintable() and "=?" not in subject
+    return Header(subject, "us-ascii" if is_plain else "utf-8", header_name="Subject").encode()
+
+
+def _is_sender(text: str) -> bool:
+    """Whether it fits into one header, also with the encoded words in its display name decoded."""
+    try:
+        return text.isprintable() and str(_POLICY.header_factory("From", text)).isprintable()
+    except ValueError:
+        return False
 
 
 def _short(text: str) -> str:

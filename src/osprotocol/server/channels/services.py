@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import re
 import warnings
+from functools import partial
 from typing import TYPE_CHECKING, Final
 from urllib.parse import quote
 
 from osprotocol._extras import require_extra
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.channels.letters import Letter
+from osprotocol.server.channels.markup import break_markup, escape_markdown
 from osprotocol.server.settings import ChannelSettings
 
 if TYPE_CHECKING:
@@ -17,6 +19,8 @@ if TYPE_CHECKING:
 
 _PATIENCE_S: Final = 30.0
 _CODE: Final = re.compile(r"error=(\d{3})\b")
+_SHOW_MARKDOWN: Final = ("discord", "guilded", "mattermost", "rocketchat", "ryver", "webexteams", "workflows")
+"""The plugins of chats that read Markdown in any message, and know its backslash. ``workflows`` is Microsoft Teams."""
 
 
 class Service:
@@ -63,9 +67,27 @@ class Service:
         client = self._client(to, letter.link)
         if client is None:
             return "the service does not accept this address"
-        result = client.notify(letter.text, title=letter.subject, body_format=NotifyFormat.TEXT, timeout=_PATIENCE_S)
+        title, body = _literal(letter, client)
+        result = client.notify(body, title=title, body_format=NotifyFormat.TEXT, timeout=_PATIENCE_S)
         if result:
             return None
         # Only numbers: the rest of what is logged may have secrets.
         codes = [found[1] for entry in result.logs() if (found := _CODE.search(entry.message))]
         return f"the service answered {codes[-1]}" if codes else "the service did not answer, or rejected the message"
+
+
+def _literal(letter: Letter, client: Apprise) -> tuple[str, str]:
+    """Title and body that a service shows as they are written."""
+    from apprise import NotifyFormat
+
+    service = client[0]
+    plugin = type(service).__module__.rpartition(".")[2]
+    title, letter = break_markup(letter.subject), letter.escaped(break_markup)
+    if plugin not in _SHOW_MARKDOWN:
+        return title, letter.text
+    # Mattermost turns <a|b> into a link before it reads Markdown.
+    escape = partial(escape_markdown, less_than="&lt;") if plugin == "mattermost" else escape_markdown
+    if service.resolve_format(NotifyFormat.TEXT) == NotifyFormat.TEXT:
+        return escape(title), letter.escaped(escape).text
+    # Apprise escapes the body for another format, and the title only where that becomes part of the body.
+    return escape(title) if service.title_maxlen else title, letter.text

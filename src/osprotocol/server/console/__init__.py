@@ -12,12 +12,14 @@ from osprotocol.server.console.pages import (
     inbox,
     many,
     reach,
+    reassign,
     request,
     run,
     runs,
     schedules,
     settings,
     sign_in,
+    slack,
     sso,
     today,
     webhooks,
@@ -32,6 +34,6 @@ def routes() -> list[BaseRoute]:
     """Every page, and the files that they load."""
     pages = (
         today, inbox, request, run, runs, many, workflows, schedules, find, audit, settings, reach, devices, webhooks,
-        sign_in, sso, static_files,
+        reassign, slack, sign_in, sso, static_files,
     )  # fmt: skip
     return [route for page in pages for route in page.router.routes]

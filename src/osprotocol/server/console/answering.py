@@ -3,25 +3,31 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from markupsafe import Markup
 
+from osprotocol._engine.staffing import Obstacles
 from osprotocol._lifecycle.seats import free_seats, identity
-from osprotocol._values.content import canonical
+from osprotocol._values.annex import notes_in
+from osprotocol._values.edited import zones_in
+from osprotocol._wording import excluded_from, outstanding
 from osprotocol.errors import InvalidAnswerError, NotPermittedError, OSProtocolError, RunNotFoundError
 from osprotocol.protocol.http import ApproveBody, DelegateBody, RespondBody, VoteBody
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.server.access import right_to_answer
+from osprotocol.server.access import Principal, right_to_answer, sees_redacted
 from osprotocol.server.answer_links import needs_sign_in
 from osprotocol.server.console import words
-from osprotocol.server.console.entries import Entries, entries_of, first_of
-from osprotocol.server.console.forms import Form, read
+from osprotocol.server.console.documents import with_documents
+from osprotocol.server.console.entries import Entries
+from osprotocol.server.console.forms import Form
+from osprotocol.server.console.language import readers_mark
 from osprotocol.server.console.payload import folded_in, payload
-from osprotocol.server.console.shapes import ABSENT, Shape
+from osprotocol.server.console.reading import read
+from osprotocol.server.console.shapes import ABSENT
 from osprotocol.server.console.turns import next_of, turn_of
 from osprotocol.server.console.visible import folded
 from osprotocol.server.identity import acting_as
@@ -62,6 +68,7 @@ class Question:
         is_sheet_open: whether it is still in front of the page. It is not if the request has changed.
         outcome: what came of it, or how this person voted; empty while it waits for this person.
         following: id of the question that this person has to look at next, once this one is over.
+        obstacles: who cannot answer although they are asked, and which guard has no effect.
     """
 
     request: Request
@@ -80,6 +87,7 @@ class Question:
     is_sheet_open: bool = False
     outcome: str = ""
     following: str | None = None
+    obstacles: Obstacles = field(default_factory=Obstacles)
 
     @property
     def can_answer(self) -> bool:
@@ -115,14 +123,12 @@ class Question:
     @property
     def excluded(self) -> list[str]:
         """Who may not answer."""
-        return [*self.request.not_by, *(self.request.started_by if self.request.four_eyes else ())]
+        return excluded_from(self.request)
 
     @property
     def waiting_for(self) -> list[str]:
         """Named approvers who could still vote, and groups whose members could."""
-        gone = {identity(response.on_behalf_of or response.by) for response in self.request.responses}
-        gone |= set(map(identity, self.excluded))
-        return [name for name in self.request.approvers if identity(name) not in gone]
+        return outstanding(self.request)
 
     @property
     def is_last_rejection(self) -> bool:
@@ -160,23 +166,19 @@ async def question_of(
     except RunNotFoundError:
         run = None
     can_skip = request.kind == "attention" and isinstance(request.payload, dict) and "step" in request.payload
-    schema = schema_of(request)
     is_editable = request.kind == "approval" and request.schema_ is not None
     is_shown = request.status == "open" and (request.kind == "input" or can_skip or is_editable)
     is_typed = entries is not None
-    known = request.payload if is_editable else request.answer  # the second was refused: nobody types it again
-    if entries is None and is_shown and known is not None and request.large is None:
-        entries = entries_of(schema, known)
     outcome, turn = receipt(request, here.who.name), await turn_of(here, request)
-    is_own = isinstance(turn, str) or identity(turn.name) == identity(here.who.name)
+    is_own = isinstance(turn, str) or turn.is_own(here.who.name)
     return Question(
         request=request,
         run=run,
         started_by=next(iter(request.started_by), None),
         title=title_of(request),
         prompt=prompt_of(request),
-        payload=payload_of(request),
-        form=Form(schema, entries, problems, prefix=f"q-{request.id}-") if is_shown else None,
+        payload=payload_of(request, here.who),
+        form=form_of(request, entries, problems) if is_shown else None,
         blocked=turn if isinstance(turn, str) else "",
         answers_for="" if is_own or isinstance(turn, str) else turn.name,
         is_by_link=here.who.request is not None,
@@ -186,6 +188,9 @@ async def question_of(
         is_sheet_open=is_sheet_open and not isinstance(turn, str),
         outcome=outcome,
         following=await next_of(here, "mine", request) if outcome else None,
+        obstacles=await here.books.obstacles(request, strict=here.who.strict)
+        if here.who.request is None
+        else Obstacles(),
     )
 
 
@@ -209,14 +214,25 @@ def prompt_of(request: Request) -> Markup:
     return folded(text, characters=2_000, lines=30) if text else Markup("")
 
 
-def payload_of(request: Request) -> Markup:
-    """What the decision is about; empty when nothing is to be read."""
+def payload_of(request: Request, who: Principal, code: str = "") -> Markup:
+    """What the decision is about; empty when nothing is to be read. `code` is that of the link by which they came."""
     value = request.payload
     if request.kind == "attention" and isinstance(value, dict):
         value = {name: one for name, one in value.items() if name not in _FOR_THE_ENGINE} or None
     if request.original is not None:
         value = {"before": request.original, "after": value}
-    return Markup("") if value is None else payload(value)
+    can_open = not sees_redacted(who)
+    return Markup("") if value is None else payload(with_documents(value, request.id, can_open=can_open, code=code))
+
+
+def form_of(request: Request, entries: Entries | None, problems: Iterable[tuple[str, str]] = ()) -> Form:
+    """The form of a request. It starts with the payload, or with an answer that was refused."""
+    known = request.payload if request.kind == "approval" else request.answer
+    known = ABSENT if known is None or request.large is not None else known
+    zones = zones_in(request.payload, notes_in(request._editable_annex))
+    return Form(
+        schema_of(request), entries, problems, known=known, mark=readers_mark(), zones=zones, prefix=f"q-{request.id}-"
+    )
 
 
 def schema_of(request: Request) -> dict[str, Any]:
@@ -226,7 +242,8 @@ def schema_of(request: Request) -> dict[str, Any]:
     if request.kind != "approval" or not isinstance(fields, dict):
         return schema
     free = {name: field for name, field in fields.items() if not (isinstance(field, dict) and "const" in field)}
-    return {**schema, "properties": free, "required": [name for name in schema.get("required", ()) if name in free]}
+    required = [name for name in schema.get("required", ()) if name in free]
+    return {**schema, "properties": free, "required": required, "additionalProperties": True}
 
 
 # ---------------------------------------------------------------------------------------------------- answering
@@ -252,7 +269,9 @@ async def answer(here: ServingFor, request: Request, sent: Mapping[str, str], en
     with acting_as(here.who):
         reason = sent["reason"].strip() or None
         if decision == "approve":
-            body = ApproveBody(reason=reason, seen=seen, value=_change_in(request, entries))
+            # A stale form is not read: its untouched fields would get values that this person has not seen.
+            value = _change_in(request, entries) if seen in (request.seen, request.digest) else None
+            body = ApproveBody(reason=reason, seen=seen, value=value)
             return await vote(here, request, True, body)
         if decision == "reject":
             return await vote(here, request, False, VoteBody(reason=reason, seen=seen))
@@ -280,34 +299,19 @@ def _change_in(request: Request, entries: Entries) -> Any:
     """
     if request.schema_ is None or "form" not in entries:
         return None
-    schema = schema_of(request)
-    shown = entries_of(schema, request.payload)
-    form = Form(schema, shown)
-    for name, known in shown.items():
-        field = form.named(name)
-        if field is not None and field.kind == "password" and not first_of(entries, name):
-            entries = {**entries, name: known}  # a page does not give it back
-    before, after = read(schema, shown), read(schema, entries)
-    if canonical(before) == canonical(after):
+    value, problems = read(form_of(request, entries))
+    if value is request.payload:
         return None
-    if after.value is ABSENT or after.value is None or after.problems:
-        raise InvalidAnswerError(request.run_id, request.id, after.problems or (("$", "is required"),))
-    return _with_others(form.root.shape, request.payload, after.value)
-
-
-def _with_others(shape: Shape, shown: Any, typed: Any) -> Any:
-    """What was typed in, with those fields of the payload that the form does not have."""
-    if shape.kind != "group" or not isinstance(shown, dict) or not isinstance(typed, dict):
-        return typed
-    others = {key: value for key, value in shown.items() if key not in shape.fields}
-    return others | {key: _with_others(shape.fields[key], shown.get(key), value) for key, value in typed.items()}
+    if value is ABSENT or value is None or problems:
+        raise InvalidAnswerError(request.run_id, request.id, problems or (("$", "is required"),))
+    return value
 
 
 def _value(request: Request, decision: str, entries: Entries) -> Any:
     is_answer = decision == "respond" or (request.kind == "input" and not decision)
     if not is_answer and not (request.kind == "attention" and decision == "skip"):
         raise InvalidAnswerError(request.run_id, request.id, (("$", "choose approve, reject or answer"),))
-    reading = read(schema_of(request), entries)
+    reading = read(form_of(request, entries), is_typed=not request.gate)
     if reading.value is ABSENT or reading.problems:
         raise InvalidAnswerError(request.run_id, request.id, reading.problems)
     return {"action": "skip", "value": reading.value} if decision == "skip" else reading.value

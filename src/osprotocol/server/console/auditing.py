@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from osprotocol._changes import FieldChange, summary
 from osprotocol.protocol.http import AuditEntry
 from osprotocol.server.console.words import count
 
@@ -42,6 +43,8 @@ _THINGS = {
     "token.add": ("created token", "label"),
     "token.revoke": ("revoked token", "token"),
     "reach.set": ("changed the addresses of", "owner"),
+    "slack.confirm": ("confirmed ownership of Slack account", "member"),
+    "slack.end": ("revoked the confirmation of Slack account", "member"),
     "device.add": ("switched on notifications on", "device"),
     "device.remove": ("switched off notifications on device", "device"),
     "receiver.set": ("set receiver", "receiver"),
@@ -64,6 +67,7 @@ _VERBS = {
     "run.delete": "deleted",
     "request.respond": "answered",
     "request.delegate": "delegated an answer for",
+    "request.reassign": "reassigned a request of",
     "request.open": "added a request to",
     "session.open": "signed in",
     "session.close": "signed out",
@@ -84,6 +88,9 @@ def sentence_of(entry: AuditEntry) -> Sentence:
     verb = _VERBS.get(entry.action, entry.action)
     if entry.action == "request.vote":
         verb = "approved" if detail.get("approved") else "rejected"
+        if changes := [FieldChange(one["field"], one["from"], one["to"]) for one in detail.get("changes", ())]:
+            more = f"{_more(entry.action, detail)} ({summary(changes)})".lstrip()
+            return Sentence(f"changed and {verb}", more=more, reason=reason)
     elif entry.action == "runs.prune":
         return Sentence("deleted", count(detail.get("runs", 0), "old run"))
     return Sentence(verb, more=_more(entry.action, detail), reason=reason)
@@ -97,9 +104,11 @@ def _more(action: str, detail: Mapping[str, Any]) -> str:
             return f"after step {detail['afterStep']}"
         case "request.delegate":
             return f"to {detail.get('to')}"
+        case "request.reassign":
+            return f"from {detail.get('from')} to {detail.get('to')}"
         case "message.send" if detail.get("key"):
             return f"with key {detail['key']}"
-        case "token.add":
+        case "token.add" | "slack.end":
             return f"for {detail.get('user')}"
         case "user.away":
             return f"with deputy {detail.get('deputy')}"

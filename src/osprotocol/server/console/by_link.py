@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 from urllib.parse import quote, urlencode
 
@@ -10,7 +11,7 @@ from fastapi.responses import HTMLResponse
 
 from osprotocol.server.access import Principal
 from osprotocol.server.answer_links import FIELD
-from osprotocol.server.console.answering import Question
+from osprotocol.server.console.answering import Question, payload_of
 from osprotocol.server.console.rendering import render
 
 _AGAIN = "again"
@@ -42,7 +43,7 @@ async def show(http: Request, who: Principal, question: Question, code: str, **v
         http,
         "request_by_link.html",
         headers=headers,
-        question=question,
+        question=replace(question, payload=payload_of(question.request, who, code)),
         name=who.name,
         link_code=code,
         sign_in=f"/sign-in?{urlencode({'next': there})}",

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import Any
 
-from osprotocol._engine.schedules import LABEL, TICK
+from osprotocol._lifecycle.schedules import LABEL, TICK
 from osprotocol._parameters import named_by_shape
 from osprotocol._redaction import MASK
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.events import WorkflowInfo
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.server.console.entries import Entries, entries_of
+from osprotocol.server.console.prefill import HIDDEN, has_hidden
+from osprotocol.server.console.shapes import ABSENT
 from osprotocol.server.serving import ServingFor
 
 _OF_A_SCHEDULE = (LABEL, TICK)
@@ -21,17 +23,20 @@ class EarlierRun:
     """What a form takes from a run.
 
     Attributes:
-        entries: its input, as it would be typed in; None if the workflow takes none.
-        hides: whether fields are empty because they have secrets.
+        input: its arguments by name, with `HIDDEN` for secrets; `ABSENT` if there are none to take.
         is_large: whether the input is too large for a form; this one has the workflow's defaults.
         labels: those that do not come from a schedule.
     """
 
     run: RunSnapshot
-    entries: Entries | None
-    hides: bool = False
+    input: Any = ABSENT
     is_large: bool = False
     labels: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def hides(self) -> bool:
+        """Whether fields are empty because they have secrets."""
+        return has_hidden(self.input)
 
 
 async def earlier_run(here: ServingFor, workflow: WorkflowInfo, run_id: str) -> EarlierRun:
@@ -46,11 +51,18 @@ async def earlier_run(here: ServingFor, workflow: WorkflowInfo, run_id: str) -> 
         raise InvalidOptionError("from", f"run {run.id} is one of workflow {run.workflow!r}, not {workflow.name!r}")
     labels = {name: value for name, value in run.labels.items() if name not in _OF_A_SCHEDULE}
     if workflow.input_schema is None:
-        return EarlierRun(run, None, labels=labels)
+        return EarlierRun(run, labels=labels)
     schema = workflow.input_schema
     events = await here.engine.read_events(run.id, run.chapter_event - 1, 1)
     if not events or not isinstance(events[0].data, dict) or events[0].large is not None:
-        return EarlierRun(run, entries_of(schema), is_large=True, labels=labels)
-    entries = entries_of(schema, named_by_shape(events[0].data.get("input"), schema))
-    shown = {name: [value for value in values if MASK not in value] for name, values in entries.items()}
-    return EarlierRun(run, shown, hides=shown != entries, labels=labels)
+        return EarlierRun(run, is_large=True, labels=labels)
+    return EarlierRun(run, _unmasked(named_by_shape(events[0].data.get("input"), schema)), labels=labels)
+
+
+def _unmasked(value: Any) -> Any:
+    """A value with `HIDDEN` for each part that was redacted."""
+    if isinstance(value, dict):
+        return HIDDEN if any(MASK in key for key in value) else {key: _unmasked(part) for key, part in value.items()}
+    if isinstance(value, list):
+        return [_unmasked(part) for part in value]
+    return HIDDEN if isinstance(value, str) and MASK in value else value

@@ -7,27 +7,28 @@ filled in, ``#row`` which rows a list has, ``#zone`` of a time.
 from __future__ import annotations
 
 import json
-import re
 from typing import Any
 
 from fastapi import Request
 
 from osprotocol._json import encode
-from osprotocol.server.console.shapes import ABSENT, Shape, shape_of
+from osprotocol._numbers import Mark
+from osprotocol.server.console.prefill import MOMENT, MOST_ROWS, NUMBER, has_hidden
+from osprotocol.server.console.shapes import ABSENT, Shape
+from osprotocol.server.csrf import FORM_FIELDS
 
 Entries = dict[str, list[str]]
 """What was typed in: every value of every input, by its name."""
 
 ROOT = "v"
-MOST_ROWS = 200
-"""Of one list; longer ones come through the API."""
-_OFFSET = re.compile(r"(Z|[+-]\d\d:\d\d)\Z")
+_ESCAPES = str.maketrans({"~": "~0", "/": "~1", "#": "~2", "\r": "~3", "\n": "~4", "\0": "~5"})
+"""A browser changes line breaks and NUL in names too."""
 
 
 async def entries_in(request: Request) -> Entries:
     """What a browser's form sent."""
     entries: Entries = {}
-    for name, text in (await request.form()).multi_items():
+    for name, text in (await request.form(max_fields=FORM_FIELDS)).multi_items():
         if isinstance(text, str):
             entries.setdefault(name, []).append(text)
     return entries
@@ -46,43 +47,34 @@ def rows_of(entries: Entries, name: str) -> list[str]:
 
 def child(name: str, key: str | int) -> str:
     """The name of an input one level down."""
-    return f"{name}/{str(key).replace('~', '~0').replace('/', '~1').replace('#', '~2')}"
+    return f"{name}/{str(key).translate(_ESCAPES)}"
 
 
-def entries_of(schema: Any, value: Any = ABSENT) -> Entries:
-    """How a value, or the schema's defaults, would have been typed in."""
-    shape = shape_of(schema)
-    entries: Entries = {}
-    fill(shape, shape.default if value is ABSENT else value, ROOT, entries)
-    return entries
-
-
-def fill(shape: Shape, value: Any, name: str, entries: Entries) -> None:
-    """Type a value into the inputs below a name."""
+def inputs_for(shape: Shape, value: Any, name: str, mark: Mark) -> Entries:
+    """How the inputs of one field show a value, without those of its parts."""
     match shape:
         case Shape(kind="group"):
-            given = value if isinstance(value, dict) else {}
-            if shape.can_be_empty and isinstance(value, dict):
-                entries[f"{name}#on"] = ["on"]
-            for key, field in shape.fields.items():
-                fill(field, given.get(key, field.default), child(name, key), entries)
-        case Shape(item=Shape() as item):
-            items = value if isinstance(value, list) else [item.default] * (0 if shape.nullable else shape.least)
-            entries[f"{name}#row"] = [str(row) for row in range(len(items))]
-            for index, one in enumerate(items):
-                fill(item, one, child(name, index), entries)
-        case Shape(kind="checkboxes"):
-            entries[name] = [encode(one) for one in value] if isinstance(value, list) else []
-        case Shape(kind="moment"):
-            text = value.replace(" ", "T") if isinstance(value, str) else "Z"
-            local = _OFFSET.sub("", text)
-            offset = text.removeprefix(local)
-            entries[name], entries[f"{name}#zone"] = [local], ["UTC" if offset == "Z" else offset]
+            return {f"{name}#on": ["on"] if shape.can_be_empty and isinstance(value, dict) else []}
+        case Shape(kind="rows"):
+            count = len(value) if isinstance(value, list) else 0 if shape.can_be_empty else shape.least
+            return {f"{name}#row": [str(row) for row in range(count)]}
+        case Shape(kind="moment", has_picker=True):
+            found = MOMENT.fullmatch(value) if isinstance(value, str) else None
+            local, zone = (f"{found[1]}T{found[2]}", found[4] or "") if found else ("", "Z")
+            return {name: [local], f"{name}#zone": ["UTC" if zone == "Z" else zone]}
         case Shape(options=((only, _),), required=True) if value is ABSENT:
-            entries[name] = [only]
-        case _ if value is ABSENT or (value is None and shape.nullable):
-            entries[name] = []
-        case Shape(kind="json"):
-            entries[name] = [json.dumps(value, indent=2, ensure_ascii=False)]
+            return {name: [only]}
+        case _ if value is ABSENT or shape.kind in ("password", "kept") or has_hidden(value):
+            return {name: []}
+        case Shape(kind="json") if value is not None or not shape.nullable:
+            return {name: [json.dumps(value, indent=2, ensure_ascii=False)]}
+        case Shape(kind="checkboxes"):
+            return {name: [encode(one) for one in value or ()]}
+        case Shape(kind="radios" | "select" | "fixed"):
+            return {name: [text for text, _ in shape.options if text == encode(value)]}
+        case _ if value is None or (value is False and shape.kind == "checkbox"):
+            return {name: []}
         case _:
-            entries[name] = [value if isinstance(value, str) and not shape.options else encode(value)]
+            text = value if isinstance(value, str) else encode(value)
+            is_number = shape.kind in ("integer", "number", "decimal") and NUMBER.fullmatch(text)
+            return {name: [text.replace(".", mark or ".") if is_number else text]}

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from osprotocol import _limits
+from osprotocol._wording import outstanding
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
@@ -154,7 +155,8 @@ def missing(request: Request, now: datetime) -> str:
         what = count(left, "more approval") if given else "an approval" if left == 1 else f"{left} approvals"
     else:
         what = f"an {_NOUNS[request.kind]}"
-    who = f" from {listed(tuple(request.approvers))}" if request.approvers else ""
+    names = outstanding(request)
+    who = f" from {listed(names)}" if names else ""
     return f"Waiting for {what}{who}, {rough(now - request.opened_at)}"
 
 

@@ -20,10 +20,17 @@ class Histories:
     """Reads timelines and remembers the newest ones, bounded by number and size."""
 
     def __init__(self) -> None:
-        self._known: OrderedDict[tuple[str, datetime, bool], Timeline] = OrderedDict()
+        self._known: OrderedDict[tuple[str, datetime, bool, frozenset[str] | None], Timeline] = OrderedDict()
 
     async def read(
-        self, engine: Engine, run_id: str, created_at: datetime, *, after: int = 0, fully: bool = False
+        self,
+        engine: Engine,
+        run_id: str,
+        created_at: datetime,
+        *,
+        after: int = 0,
+        fully: bool = False,
+        workflows: frozenset[str] | None = None,
     ) -> Timeline:
         """The timeline of a run's chapter, up to now.
 
@@ -33,8 +40,9 @@ class Histories:
             created_at: of the run; another one means another run of the same id.
             after: number of the event before the one with which the chapter began.
             fully: the engine blacks out secrets as for somebody who may only look.
+            workflows: the engine leaves out the child runs of all others.
         """
-        key = run_id, created_at, fully
+        key = run_id, created_at, fully, workflows
         timeline = self._known.get(key)
         if timeline is None or timeline.event < after:
             timeline = self._known[key] = Timeline(after)

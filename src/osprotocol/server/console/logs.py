@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 from typing import NamedTuple
 
 from osprotocol._clock import from_datetime, to_iso
+from osprotocol._invisible import escape_invisible
 from osprotocol.engine import Engine
 from osprotocol.protocol.events import LogLine
 from osprotocol.protocol.run import RunStatus
@@ -96,5 +97,4 @@ def log_text(line: LogLine) -> str:
     step = f" [{line.step}]" if line.step else ""
     fields = f" {_fields(line)}" if line.fields else ""
     plain = f"{to_iso(from_datetime(line.at))} {line.level}{step} {line.message}{fields}"
-    doubled = plain.replace("\\", "\\\\")
-    return "".join(one if one.isprintable() else one.encode("unicode_escape").decode() for one in doubled)
+    return escape_invisible(plain.replace("\\", "\\\\"))

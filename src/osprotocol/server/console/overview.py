@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
 from osprotocol.protocol.events import WorkerInfo
 from osprotocol.protocol.run import RunStatus
+from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.statistics import Statistics
 from osprotocol.server.console.words import count, listed, rough
 
@@ -19,6 +20,7 @@ class Overview:
     Attributes:
         workers: number of running workers.
         orphans: number of runs that cannot continue because no running worker has their workflow, by its name.
+        deadlocks: number of cycles of runs that wait for each other's places.
         period: in which runs ended and failed, in words: ``24 hours``.
         ended: number of runs that ended.
         failed: how many of them failed.
@@ -29,10 +31,13 @@ class Overview:
         mine: how many of them this person can answer.
         oldest: when the oldest was opened.
         working: number of runs in progress.
+        unhealthy: the running workers that execute nothing.
+        schedules: those that start no runs although they are not paused.
     """
 
     workers: int = 1
     orphans: Mapping[str, int] = field(default_factory=dict)
+    deadlocks: int = 0
     period: str = "24 hours"
     ended: int = 0
     failed: int = 0
@@ -44,11 +49,14 @@ class Overview:
     mine: int = 0
     oldest: datetime | None = None
     working: int = 0
+    unhealthy: Sequence[WorkerInfo] = ()
+    schedules: Sequence[ScheduleInfo] = ()
 
     @property
     def is_down(self) -> bool:
         """Whether runs do not continue."""
-        return not self.workers or bool(self.orphans)
+        is_held_up = bool(self.orphans or self.deadlocks or self.unhealthy)
+        return not self.workers or is_held_up or any(one.problem for one in self.schedules)
 
 
 def orphans_of(statistics: Statistics, living: Iterable[WorkerInfo]) -> dict[str, int]:
@@ -63,12 +71,12 @@ def orphans_of(statistics: Statistics, living: Iterable[WorkerInfo]) -> dict[str
 
 def sentences(overview: Overview, now: datetime) -> tuple[str, ...]:
     """What there is to say, the most urgent first."""
-    told = [*_stopped(overview), *_failed(overview), *_asked(overview, now)]
+    told = [*_stopped(overview), *_schedules(overview), *_failed(overview), *_asked(overview, now)]
     if not told:
         told.append("Nothing needs you.")
         if overview.ended:
             told.append(f"{count(overview.ended, 'run')} ended in {overview.period}, and none failed.")
-    if overview.workers:
+    if overview.workers and not overview.unhealthy:
         workers = count(overview.workers, "worker")
         is_one = overview.working == 1
         runs = f"{count(overview.working, 'run')} {'is' if is_one else 'are'} in progress on {workers}."
@@ -83,6 +91,19 @@ def _stopped(overview: Overview) -> Iterable[str]:
         names, runs = tuple(overview.orphans), count(sum(overview.orphans.values()), "run")
         whose = f"{'workflow' if len(names) == 1 else 'workflows'} {listed(names)}"
         yield f"No running worker has {whose}, so {runs} cannot continue."
+    if overview.deadlocks:
+        yield f"Runs wait for each other's places in {count(overview.deadlocks, 'deadlock')}."
+    if len(overview.unhealthy) == 1:
+        yield f"Worker {overview.unhealthy[0].name} is blocked."
+    elif overview.unhealthy:
+        yield f"{count(len(overview.unhealthy), 'worker')} are blocked."
+
+
+def _schedules(overview: Overview) -> Iterable[str]:
+    if len(overview.schedules) == 1:
+        yield f"Schedule {overview.schedules[0].name} starts no runs."
+    elif overview.schedules:
+        yield f"{count(len(overview.schedules), 'schedule')} start no runs."
 
 
 def _failed(overview: Overview) -> Iterable[str]:

@@ -10,14 +10,17 @@ from typing import Any
 
 from markupsafe import Markup
 
-from osprotocol._facts import amounts_in  # noqa: F401 - the template calls it
+from osprotocol import _facts
 from osprotocol._json import encode
 from osprotocol.server.console import words
+from osprotocol.server.console.documents import Shown
+from osprotocol.server.console.language import readers_mark
 from osprotocol.server.console.rendering import environment
 
 ITEMS_SHOWN = 12
 """Of a long list or table; the others are one click away."""
-_PAIRS = (("before", "after"), ("old", "new"), ("from", "to"), ("current", "proposed"))
+_PAIRS = (("before", "after"), ("old", "new"), ("current", "proposed"))
+"""Not ``from`` and ``to``: they are more often a sender and a receiver, or a start and an end."""
 _COLUMNS = 6
 _BESIDE = 160
 """Characters of a text that still stands beside its name."""
@@ -43,6 +46,23 @@ def folded_in(*parts: Markup) -> str:
     return words.listed([words.count(number, unit.removesuffix("s")) for unit, number in amounts.items()], most=5)
 
 
+def is_document(value: Any) -> bool:
+    """Whether a value is a file or a link."""
+    return isinstance(value, Shown)
+
+
+def amounts_in(value: Mapping[str, Any]) -> dict[str, str]:
+    """The money in an object by its keys, for the reader of the page; "" for a currency that the amounts name."""
+    mark = readers_mark()
+    texts = {key: _facts.number_text(key, part, mark) for key, part in value.items() if isinstance(part, str)}
+    return {key: text for key, text in texts.items() if text not in ("", value[key])} | _facts.amounts_in(value, mark)
+
+
+def number_text(value: float) -> str:
+    """A number for the reader of the page."""
+    return _facts.number_text("", value, readers_mark())
+
+
 def is_flat(values: Any) -> bool:
     """Whether none of the values has parts."""
     return not any(isinstance(value, dict | list) for value in values)
@@ -50,6 +70,8 @@ def is_flat(values: Any) -> bool:
 
 def is_part(value: Any) -> bool:
     """Whether a value stands below its name, which is a heading then, and not beside it."""
+    if isinstance(value, Shown):
+        return value.is_picture
     if isinstance(value, str):
         return len(value) > _BESIDE or "\n" in value.strip()
     return bool(value) and (isinstance(value, dict) or (isinstance(value, list) and not is_flat(value)))
@@ -68,9 +90,7 @@ def change_in(value: Mapping[str, Any]) -> tuple[str, str] | None:
     for pair in _PAIRS:
         if all(key in value for key in pair):
             others = [child for key, child in value.items() if key not in pair]
-            # "from" and "to" are also a sender and a receiver, a start and an end: only alone are they a change.
-            is_change = not others if pair == ("from", "to") else len(others) <= 3 and is_flat(others)
-            return pair if is_change else None
+            return pair if len(others) <= 3 and is_flat(others) else None
     return None
 
 

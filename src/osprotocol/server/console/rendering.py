@@ -14,8 +14,10 @@ from fastapi.responses import HTMLResponse
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 import osprotocol
+from osprotocol._changes import changes_of, summary
 from osprotocol._clock import from_datetime, to_datetime, to_iso
 from osprotocol._facts import humanized
+from osprotocol._invisible import mark_invisible
 from osprotocol._redaction import redact
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol._wire import Wire
@@ -30,7 +32,7 @@ from osprotocol.server.console.rows import matter_of
 from osprotocol.server.console.static_files import static_url
 from osprotocol.server.console.steering import offered
 from osprotocol.server.console.trouble import trouble_of
-from osprotocol.server.console.visible import folded, visible, visible_text
+from osprotocol.server.console.visible import SCRIPT_PATTERN, folded, visible
 from osprotocol.server.identity import csrf_token, gate_of
 from osprotocol.server.serving import ServingFor
 
@@ -103,7 +105,7 @@ environment = Environment(
 )
 environment.filters.update(
     visible=visible,
-    visible_text=visible_text,
+    visible_text=mark_invisible,
     folded=folded,
     humanized=humanized,
     json_text=json_text,
@@ -118,9 +120,11 @@ environment.filters.update(
     thousands=lambda number: f"{number:,}",
 )
 environment.globals.update(
+    invisible_pattern=SCRIPT_PATTERN,
     static_url=static_url,
     csrf_token=csrf_token,
     count=words.count,
+    changed_in=lambda request, most=3: summary(changes_of(request), most),
     error_text=error_text,
     status_words=status_words,
     matter_of=matter_of,

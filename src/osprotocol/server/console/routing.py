@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from urllib.parse import urlencode
 
-from fastapi import APIRouter, Request
+from fastapi import APIRouter, Depends, Request
 from fastapi.responses import HTMLResponse, RedirectResponse
 
 from osprotocol.errors import InvalidOptionError
+from osprotocol.server.console.language import note_language
 
 _OURS = ("fragment", "done", "sheet")
 """What every page's address may have."""
@@ -16,7 +17,9 @@ _OURS = ("fragment", "done", "sheet")
 
 def page_router() -> APIRouter:
     """A router for pages; they are no part of the API's description."""
-    return APIRouter(include_in_schema=False, default_response_class=HTMLResponse)
+    return APIRouter(
+        include_in_schema=False, default_response_class=HTMLResponse, dependencies=[Depends(note_language)]
+    )
 
 
 def check_filters(request: Request, known: Collection[str]) -> None:

@@ -12,9 +12,15 @@ from typing import Any, Final
 from osprotocol import _limits
 from osprotocol._facts import humanized
 from osprotocol._json import encode
+from osprotocol._numbers import unambiguous
+from osprotocol._redaction import OTHER_NAMES
+from osprotocol._values.schemas import CONVERTED, DECIMAL
+from osprotocol.documents import FILE
 
 ABSENT: Final = object()
 """No value: the field is left out, and its default applies if it has one."""
+JSON_HINTS: Final = ('As JSON, for example {"name": "value"}, ["a", "b"], "text", 12 or true',)
+FILE_HINTS: Final = ("A file cannot be added or changed in a form.",)
 _LONG_TEXT = 160
 _LONG_FORMATS = ("textarea", "multi-line", "multiline", "markdown", "html")
 _KINDS_BY_FORMAT = {
@@ -28,7 +34,7 @@ _KINDS_BY_FORMAT = {
 }
 _FEW_OPTIONS = 5
 _YES_OR_NO = (("true", "Yes"), ("false", "No"))
-_ONE_LINE = ("text", "email", "url", "date", "time", "password", "decimal", "moment", "integer", "number")
+_ONE_LINE = ("text", "email", "url", "date", "time", "decimal", "moment", "integer", "number")
 _BOUNDS = (
     ("minimum", "at least {}"),
     ("exclusiveMinimum", "more than {}"),
@@ -52,8 +58,8 @@ class Shape:
         label: its name for people.
         kind: how it is filled in: ``text``, ``area`` (of text), ``email``, ``url``, ``date``, ``time``, ``password``,
             ``decimal``, ``integer``, ``number``, ``moment`` (a local time and its zone), ``checkbox``, ``radios``,
-            ``select``, ``fixed`` (only one value fits), ``checkboxes``, ``group`` (an object), ``rows`` (a list) or
-            ``json``.
+            ``select``, ``fixed`` (only one value fits), ``checkboxes``, ``group`` (an object), ``rows`` (a list),
+            ``json``, or ``kept`` (it has no control, and stays as it is).
         help: the schema's description.
         required: whether it must be there; the whole answer always is.
         nullable: whether no answer is an answer.
@@ -63,6 +69,10 @@ class Shape:
         fields: of a group, by their keys.
         item: of a list: what each row asks for.
         least, most: how many rows there are to be.
+        other_names: of a group: further keys under which a value may have a field, each with the field's key.
+        limits: of a decimal: the schema of its number.
+        takes_text: of a decimal: whether a text that is no number fits too.
+        has_picker: of a date, time or moment: whether the browser's own control can hold its value.
     """
 
     label: str
@@ -77,6 +87,15 @@ class Shape:
     item: Shape | None = None
     least: int = 0
     most: int | None = None
+    other_names: Mapping[str, Any] = field(default_factory=dict)
+    limits: Mapping[str, Any] = field(default_factory=dict)
+    takes_text: bool = False
+    has_picker: bool = True
+
+    def key_in(self, value: Mapping[str, Any], name: str) -> str:
+        """The key under which an object has a field of this group; the field's own if it lacks it."""
+        others = (key for key, meant in self.other_names.items() if meant == name and key in value)
+        return name if name in value else next(others, name)
 
     @property
     def can_be_empty(self) -> bool:
@@ -106,10 +125,11 @@ def _shape(schema: Any, root: Mapping[str, Any], name: str, required: bool, seen
     )
     shape = _chosen(plain, shape) or _typed(plain, shape, root, name, seen)
     if shape.kind == "json":
-        return replace(shape, hints=('As JSON, for example {"name": "value"}, ["a", "b"], "text", 12 or true',))
+        return replace(shape, hints=JSON_HINTS)
     has_default = isinstance(shape.default, str | int | float) and shape.default != ""
     if has_default and shape.kind in _ONE_LINE and not required and not nullable:
-        return replace(shape, hints=(*shape.hints, f"Default: {shape.default}"))
+        default = unambiguous(str(shape.default)) if shape.kind in ("number", "decimal") else shape.default
+        return replace(shape, hints=(*shape.hints, f"Default: {default}"))
     return shape
 
 
@@ -186,25 +206,32 @@ def _typed(plain: Mapping[str, Any], shape: Shape, root: Mapping[str, Any], name
             return replace(shape, kind="radios", options=_YES_OR_NO)
         case "array" if isinstance(plain.get("items"), Mapping) and not plain.get("prefixItems"):
             return _list(plain, shape, root, name, seen)
+        case "object" if FILE in (plain.get("properties") or ()):
+            return replace(shape, kind="kept", hints=FILE_HINTS)
         case "object" if isinstance(plain.get("properties"), Mapping):
             needed = plain.get("required") or ()
             properties = plain["properties"].items()
             fields = {key: _shape(child, root, key, key in needed, seen) for key, child in properties}
-            return replace(shape, kind="group", fields=fields)
+            others = plain.get(OTHER_NAMES)
+            return replace(shape, kind="group", fields=fields, other_names=others if isinstance(others, dict) else {})
         case None if "anyOf" in plain:
-            return _decimal(plain["anyOf"], shape)
+            made = _numeric(plain["anyOf"], shape)
+            return replace(made, limits={}) if CONVERTED in plain else made  # they hold after the conversion
         case _:
             return shape
 
 
-def _decimal(variants: Sequence[Any], shape: Shape) -> Shape:
-    """What pydantic writes for a Decimal: a number or a text. Its digits survive as text, not as a JSON number."""
-    by_type = {one.get("type"): one for one in variants if isinstance(one, Mapping)}
+def _numeric(variants: Sequence[Any], shape: Shape) -> Shape:
+    """``int | float``, or a Decimal: a number or a text. Its digits survive as text, not as a JSON number."""
+    by_type = {str(one.get("type")): one for one in variants if isinstance(one, Mapping)}
+    if len(variants) == 2 and by_type.keys() == {"integer", "number"}:
+        return replace(shape, kind="number", hints=_limits_of(by_type["number"]))
     if len(variants) != 2 or by_type.keys() != {"number", "string"} or by_type["string"].keys() - {"type", "pattern"}:
         return shape
-    is_decimal = "pattern" in by_type["string"]
-    hint = "A decimal number" if is_decimal else "A number, or text"
-    return replace(shape, kind="decimal" if is_decimal else "text", hints=(hint, *_limits_of(by_type["number"])))
+    number = by_type["number"]
+    is_decimal = DECIMAL in number or "pattern" in by_type["string"]
+    hints = ("A decimal number" if is_decimal else "A number, or text", *_limits_of(number))
+    return replace(shape, kind="decimal", hints=hints, limits=number, takes_text=not is_decimal)
 
 
 def _text(plain: Mapping[str, Any], shape: Shape, alone: bool) -> Shape:
@@ -256,7 +283,7 @@ def _limits_of(plain: Mapping[str, Any], what: str = "") -> tuple[str, ...]:
 def _number_text(value: Any) -> str:
     if isinstance(value, float) and value.is_integer() and abs(value) < 1e15:
         value = int(value)
-    return f"{value:,}" if isinstance(value, int) and not isinstance(value, bool) else _label(value)
+    return unambiguous(f"{value:,}" if isinstance(value, int) and not isinstance(value, bool) else _label(value))
 
 
 def _sizes(plain: Mapping[str, Any], least: str, most: str, unit: str) -> tuple[str, ...]:

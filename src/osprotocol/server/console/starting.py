@@ -13,8 +13,8 @@ from osprotocol.engine import Update
 from osprotocol.errors import DuplicateRequestError, InvalidOptionError, InvalidValueError
 from osprotocol.protocol.run import RunOptions
 from osprotocol.protocol.timeout import Timeout
-from osprotocol.server.console.entries import Entries
-from osprotocol.server.console.forms import Reading, read
+from osprotocol.server.console.forms import Form
+from osprotocol.server.console.reading import Reading, read
 from osprotocol.server.console.shapes import ABSENT
 from osprotocol.server.identity import acting_as
 from osprotocol.server.serving import ServingFor
@@ -22,6 +22,7 @@ from osprotocol.workflow import find_workflow
 
 _DURATION = re.compile(r"(\d+(\.\d+)?(ms|s|min|m|h|d)\s*)+")
 _PART = re.compile(r"(\d+(?:\.\d+)?)(ms|s|min|m|h|d)")
+_DECIMAL_COMMA = re.compile(r"(?<=\d),(?=\d\d?\D)")
 _MS = {"ms": 1, "s": 1_000, "m": 60_000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
 ACTIONS = (
     ("fail", "the run fails"),
@@ -46,7 +47,7 @@ def options_of(asked: Mapping[str, str]) -> tuple[RunOptions | None, list[tuple[
         if not sign or not name.strip():
             problems.append(("labels", f"{line[:60]!r} must have the form name=value"))
         labels[name.strip()] = value.strip()
-    text, timeout = asked["timeout"].strip().lower(), None
+    text, timeout = _DECIMAL_COMMA.sub(".", asked["timeout"].strip().lower()), None
     if text and not _DURATION.fullmatch(text):
         problems.append(("timeout", f"{text[:40]!r} is not a duration; use 30s, 5m, 1h30m or 7d"))
     if problems:
@@ -61,14 +62,14 @@ def options_of(asked: Mapping[str, str]) -> tuple[RunOptions | None, list[tuple[
         return None, [(_FIELDS[error.option], error.problem)]
 
 
-async def start(here: ServingFor, name: str, schema: Any, entries: Entries, options: RunOptions, once: str) -> str:
+async def start(here: ServingFor, name: str, form: Form | None, options: RunOptions, once: str) -> str:
     """Start a run; gives its id. The same form sent again gives the same run, and with other entries another one.
 
     Raises:
         InvalidValueError: the input does not fit, with the path of each problem.
         UnknownWorkflowError: it cannot be started here.
     """
-    data = _data(name, schema, entries)
+    data = _data(name, form)
     sent = digest(data + encode(options.to_wire()).encode())[:16]
     key = f"{here.who.name} form {once} {sent}" if _ONCE.fullmatch(once) else None
     try:
@@ -82,13 +83,13 @@ async def start(here: ServingFor, name: str, schema: Any, entries: Entries, opti
     return update.run_id
 
 
-def _data(name: str, schema: Any, entries: Entries) -> bytes:
+def _data(name: str, form: Form | None) -> bytes:
     """JSON of the input, as the workflow's type has it."""
     workflow = find_workflow(name)
-    reading = Reading(ABSENT, ()) if schema is None else read(schema, entries)
+    reading = Reading(ABSENT, ()) if form is None else read(form, is_typed=True)
     if reading.problems:
         raise InvalidValueError(f"input of workflow {name!r}", reading.problems)
-    fields = {} if reading.value is ABSENT else named(reading.value, schema)
+    fields = {} if form is None or reading.value is ABSENT else named(reading.value, form.schema)
     text = encode(fields)
     if len(text.encode()) > _limits.PAYLOAD_BYTES:
         raise InvalidValueError(f"input of workflow {name!r}", (("$", "is too large"),))

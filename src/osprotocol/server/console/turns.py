@@ -6,6 +6,7 @@ from datetime import datetime
 
 from osprotocol import _limits
 from osprotocol._lifecycle.seats import Bar, Seat, identity
+from osprotocol._wording import now_asked
 from osprotocol.engine import RequestFilter
 from osprotocol.protocol.request import Request
 from osprotocol.server.access import Permission, Principal, right_to_answer
@@ -33,16 +34,20 @@ async def turn_of(here: ServingFor, request: Request) -> Seat | str:
     seat = await here.books.seat(request.id, here.who.name, strict=here.who.strict)
     match seat:
         case Bar.ANSWERED:
-            vote = "approved" if vote_of(here.who, request) else "rejected"
+            vote = {True: "approved", False: "rejected", None: "voted on"}[vote_of(here.who, request)]
             return f"You already {vote} this. Other people must vote now."
         case Bar.TAKEN:
             return "Your deputy already answered for you."
         case Bar.NOT_NAMED:
-            return f"Only {words.listed(list(request.approvers), most=8)} can answer this."
+            return f"Only {words.listed(now_asked(request), most=8)} can answer this."
         case Bar.NOT_BY:
             return "Another person must answer this."
         case Bar.FOUR_EYES | Bar.OWN_RUN:
             return "You started this run, so another person must decide."
+        case Bar.REASSIGNED:
+            return "An admin reassigned your answer to another person."
+        case Bar.DISABLED | Bar.OTHER_WORKFLOW:
+            return f"Your user {seat.value}."
         case None:
             return "This request was deleted."
         case Seat() if needs_sign_in(here.who, request):

@@ -11,27 +11,18 @@ import unicodedata
 
 from markupsafe import Markup, escape
 
+from osprotocol._invisible import PATTERN, replace_invisible
+
 FOLD_CHARACTERS = 800
 """Text longer than this, or of more lines, is folded; all of it is one click away."""
 FOLD_LINES = 14
 
-_HIDDEN = (
-    "\x00-\x08\x0b-\x1f\x7f-\x9f\xad\u034f\u061c\u115f\u1160\u17b4\u17b5\u180b-\u180f\u200b-\u200f\u2028-\u202e"
-    "\u2060-\u206f\u2800\u3164\ufe00-\ufe0f\ufeff\uffa0\ufff0-\uffff"
-    "\U0001bca0-\U0001bca3\U0001d173-\U0001d17a\U000e0000-\U000e0fff\ud800-\udfff"
-)
-# Between the parts of one emoji these belong there; everywhere else they hide something.
-_EMOJI = (
-    "(?<=[\u00a9\u00ae\u203c-\u3299\U0001f000-\U0001faff])\ufe0f"
-    "|(?<=[0-9#*])\ufe0f(?=\u20e3)"
-    "|(?<=[\u2600-\u27bf\ufe0f\U0001f000-\U0001faff])\u200d(?=[\u2190-\u2bff\U0001f000-\U0001faff])"
-)
 # Letters of other alphabets that pass for Latin ones; a word is worth a look when it has both.
 _LOOKALIKES = "\u0391\u0392\u0395-\u0397\u0399\u039a\u039c\u039d\u039f\u03a1\u03a4\u03a5\u03a7"
 _LOOKALIKES += "\u03b1\u03b9\u03ba\u03bd\u03bf\u03c1\u03c5\u03c7\u0400-\u052f\u0531-\u058f\u13a0-\u13ff"
-_INTERESTING = re.compile(
-    f"(?P<emoji>{_EMOJI})|(?P<hidden>[{_HIDDEN}])|(?P<mixed>\\b(?=\\w*[A-Za-z])(?=\\w*[{_LOOKALIKES}])\\w+)"
-)
+_MIXED = re.compile(f"\\b(?=\\w*[A-Za-z])(?=\\w*[{_LOOKALIKES}])\\w+")
+SCRIPT_PATTERN = re.sub(r"\\[uU]([0-9a-f]{8}|[0-9a-f]{4})", r"\\u{\1}", PATTERN)
+"""The pattern of invisible characters in the syntax of JavaScript, for text that a script puts on a page."""
 _SHORT_NAMES = {"\x00": "NUL", "\x1b": "ESC", "\r": "CR", "\x7f": "DEL", "\x08": "BACKSPACE", "\x07": "BELL"}
 
 
@@ -45,14 +36,14 @@ def visible(text: object) -> Markup:
         return escape(plain)
     parts: list[Markup] = []
     end = 0
-    for found in _INTERESTING.finditer(plain):
-        if found.lastgroup == "emoji":
-            continue
-        parts.append(escape(plain[end : found.start()]))
-        parts.append(_mark(found.group()) if found.lastgroup == "hidden" else _mixed(found.group()))
+    for found in _MIXED.finditer(plain):
+        parts += [_marked(plain[end : found.start()]), _mixed(found.group())]
         end = found.end()
-    parts.append(escape(plain[end:]))
-    return Markup("").join(parts)
+    return Markup("").join([*parts, _marked(plain[end:])])
+
+
+def _marked(text: str) -> Markup:
+    return Markup(replace_invisible(str(escape(text)), _mark, lines=True))
 
 
 def _mark(character: str) -> Markup:
@@ -69,14 +60,7 @@ def _mixed(word: str) -> Markup:
     told = f"mixes {' and '.join(alphabets)} letters"
     return Markup(
         '<span class="mixed" title="{}">{}<span class="mark" role="img" aria-label="{}">{}</span></span>'
-    ).format(told, word, f"this word {told}", "look-alike")
-
-
-def visible_text(text: object) -> str:
-    """The same without elements, for places that take text only: ``[U+202E]``."""
-    return _INTERESTING.sub(
-        lambda found: f"[U+{ord(found[0]):04X}]" if found.lastgroup == "hidden" else found[0], str(text)
-    )
+    ).format(told, _marked(word), f"this word {told}", "look-alike")
 
 
 def folded(text: object, *, characters: int = FOLD_CHARACTERS, lines: int = FOLD_LINES) -> Markup:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-_UNITS = (("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1))
+from osprotocol._wording import UNITS, duration_parts
+
 NEARLY = 0.04
 """Of a unit: what is in so much less than three days is in three days."""
 
@@ -14,23 +15,13 @@ def duration(length: timedelta | int | float | None) -> str:
     if length is None:
         return ""
     milliseconds = length.total_seconds() * 1_000 if isinstance(length, timedelta) else float(length)
-    if milliseconds < 999.5:
-        return f"{max(0, round(milliseconds))} ms"
-    if milliseconds < 9_950:
-        return f"{milliseconds / 1_000:.1f} s"
-    left = round(milliseconds / 1_000)
-    parts: list[tuple[int, str]] = []
-    for name, size in _UNITS:
-        if left >= size or parts:
-            parts.append((left // size, name))
-            left %= size
-    return " ".join(f"{number} {name}" for number, name in parts[:2] if number)
+    return " ".join(f"{number} {unit}" for number, unit in duration_parts(milliseconds))
 
 
 def rough(length: timedelta, nearly: float = 0.0) -> str:
     """A length of time in its largest unit, as people say it: ``3 h``; `nearly` is what may be missing of a unit."""
     seconds = max(0.0, length.total_seconds())
-    for name, size in _UNITS:
+    for name, size in UNITS:
         number = int(seconds / size + nearly)
         if number:
             return f"{number} {name}"

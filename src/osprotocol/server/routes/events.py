@@ -86,6 +86,7 @@ async def _stream(
         here.engine,
         subscription,
         lambda: gate.rights_change(request, here.who, hub.pace.recheck_s),
+        gate.watch(request, here.who),
         after,
         None if run is None else run.status,
         logs,

@@ -86,13 +86,13 @@ async def is_ready(request: Request, here: Here) -> Response:
 )
 async def get_metrics(request: Request, here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
     """Get metrics in the Prometheus text format."""
-    if who.workflows is not None:
-        raise e.NotPermittedError(who.name, "see metrics", "this token is limited to certain workflows")
+    who.check_unlimited("see metrics")
     readiness: Readiness = request.app.state.readiness
     problems = await readiness.problems(here.whole)
     statistics, webhooks = await here.engine.statistics(), await here.books.webhooks()
-    decisions = await here.books.decisions()
-    text = request.app.state.metrics.text(statistics, len(problems), webhooks, decisions)
+    decisions, schedules = await here.books.decisions(), await here.engine.schedules()
+    workers = await here.engine.workers()
+    text = request.app.state.metrics.text(statistics, len(problems), webhooks, decisions, schedules, workers)
     return Response(text, headers={"Content-Type": CONTENT_TYPE})
 
 

@@ -44,8 +44,7 @@ async def _send(here: ServingFor, call: Call[MessageBody], run_id: str | None) -
 @router.post("/messages", responses=answers(Taken, *POSTING))
 async def send_message(here: Here, who: Sender, call: Sent) -> Response:
     """Send a message to all runs that wait for its name and key, now or later."""
-    if who.workflows is not None:
-        raise e.NotPermittedError(who.name, "send messages to any run", "this token is limited to certain workflows")
+    who.check_unlimited("send messages to any run")
     return await _send(here, call, None)
 
 

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import replace
+from functools import partial
 from typing import Annotated, Any, TypeVar
 
 from starlette.responses import Response
 
 from osprotocol import errors as e
+from osprotocol._bulk import ORDERED, families_in_order, named_oldest_first, oldest_first
 from osprotocol.engine import Filter, acting, runs_of, to_retry
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.events import BulkResult, Page, WorkerInfo
@@ -45,10 +48,12 @@ class Removed(Wire):
     runs: int
 
 
-async def each(names: Iterable[str], who: Principal, act: Callable[[str], Awaitable[T]]) -> list[T]:
+async def each(
+    names: Iterable[str], who: Principal, act: Callable[[str], Awaitable[T]], *, at_once: int = _AT_ONCE
+) -> list[T]:
     """Do something to each, some at a time; what was done under an Idempotency-Key is not done again."""
     outer = acting.get()
-    places = asyncio.Semaphore(_AT_ONCE)
+    places = asyncio.Semaphore(at_once)
 
     async def one(name: str) -> T:
         key = None if outer is None or outer.reply_key is None else f"{outer.reply_key}\n{name}"
@@ -81,8 +86,24 @@ async def steer_many(
 async def steer_some(here: ServingFor, body: BulkBody, who: Principal) -> BulkResults:
     """Do to many runs what a body says: to all of them, or to a page of those that its filter finds."""
     ids, following = (body.run_ids, None) if body.run_ids is not None else await _found(here, body)
-    results = await each(ids, who, lambda run_id: steer(here, body, run_id))
+    act = partial(steer, here, body)
+    if body.run_ids is None:
+        results = await each(ids, who, act, at_once=1 if body.action in ORDERED else _AT_ONCE)
+    else:
+        results = await each_named(here, body.action, ids, who, act)
     return BulkResults(items=tuple(results), next_cursor=following)
+
+
+async def each_named(
+    here: ServingFor, action: str, run_ids: Sequence[str], who: Principal, act: Callable[[str], Awaitable[T]]
+) -> list[T]:
+    """As `each`, for runs that somebody named. A retry or resume goes oldest first; results are in the given order."""
+    if action not in ORDERED:
+        return await each(run_ids, who, act)
+    named = list(dict.fromkeys(run_ids))
+    in_order = await named_oldest_first(here.engine, named)
+    results = dict(zip(in_order, await each(in_order, who, act, at_once=1), strict=True))
+    return [results[run_id] for run_id in named]
 
 
 def _not_again(call: Call[Any]) -> Callable[[str | None], Awaitable[Response]]:
@@ -99,10 +120,13 @@ async def _found(here: ServingFor, body: BulkBody) -> tuple[Sequence[str], str |
     chosen = Filter(parent_id=given.pop("parent"), **given)
     if body.action == "retry":
         chosen = to_retry(chosen, body.again)
+    is_ordered = body.action in ORDERED
     if body.limit is None:
-        return [run.id async for run in runs_of(here.engine, chosen)], None
-    page = await here.engine.list_runs(chosen, body.limit, body.cursor)
-    return [run.id for run in page], page.next_cursor
+        found = runs_of(here.engine, chosen)
+        return await oldest_first(found) if is_ordered else [run.id async for run in found], None
+    page = await here.engine.list_runs(replace(chosen, oldest_first=is_ordered), body.limit, body.cursor)
+    ids = families_in_order((run.id, run.parent_id) for run in page) if is_ordered else [run.id for run in page]
+    return ids, page.next_cursor
 
 
 async def _check_same(here: ServingFor) -> None:
@@ -176,8 +200,7 @@ async def prune_runs(
     call: Annotated[Call[PruneBody], takes(PruneBody)],
 ) -> Response:
     """Delete the final runs that ended before a time."""
-    if who.workflows is not None:
-        raise e.NotPermittedError(who.name, "prune runs", "this token is limited to certain workflows")
+    who.check_unlimited("prune runs")
 
     async def act() -> Response:
         return reply(Removed(runs=await here.client.prune(older_than=call.body.older_than)))

@@ -3,24 +3,27 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import AsyncIterator
 from typing import Annotated, Literal, TypeVar
 
 from fastapi import Query, Request
 from pydantic import Field
-from starlette.responses import Response
+from starlette.responses import Response, StreamingResponse
 
 from osprotocol import _limits
 from osprotocol import errors as e
+from osprotocol._engine.audit_export import decisions
 from osprotocol._json import digest
 from osprotocol._lifecycle.people import identity
 from osprotocol._redaction import redact
 from osprotocol.protocol._wire import GivenInstant, Wire
+from osprotocol.protocol.audit import Decision
 from osprotocol.protocol.events import Page
 from osprotocol.protocol.http import AuditEntry, Me, TokenInfo, UserInfo
 from osprotocol.server.access import Permission, Principal, Role, allow
 from osprotocol.server.identity import acting_as, gate_of
 from osprotocol.server.openapi import POSTING, READING, answers
-from osprotocol.server.replies import Call, once, reply, reply_items, takes
+from osprotocol.server.replies import JSON, Call, json_of, once, reply, reply_items, takes
 from osprotocol.server.routes import api_router
 from osprotocol.server.serving import Here, ServingFor
 
@@ -37,6 +40,7 @@ class NewUserBody(Wire):
 
     Attributes:
         groups: the groups of the user, for example ``finance``.
+        workflows: the only workflows that the user can use. Default: all.
         account: address of the company account with which the user signs in.
         password: the password. Without one, the user needs a company account, a sign-in link or a token.
     """
@@ -45,6 +49,7 @@ class NewUserBody(Wire):
     roles: tuple[RoleName, ...] = Field(min_length=1)
     account: str | None = Field(default=None, max_length=_limits.NAME_CHARACTERS)
     groups: tuple[str, ...] = ()
+    workflows: tuple[str, ...] | None = Field(default=None, min_length=1)
     password: str | None = Field(default=None, repr=False)
 
 
@@ -53,11 +58,15 @@ class ChangeUserBody(Wire):
 
     Attributes:
         account: address of the company account with which the user signs in from now on; an empty text is none.
+        workflows: the only workflows that the user can use from now on.
+        all_workflows: true lifts the limit to some workflows.
     """
 
     roles: tuple[RoleName, ...] | None = Field(default=None, min_length=1)
     account: str | None = Field(default=None, max_length=_limits.NAME_CHARACTERS)
     groups: tuple[str, ...] | None = None
+    workflows: tuple[str, ...] | None = Field(default=None, min_length=1)
+    all_workflows: bool = False
     password: str | None = Field(default=None, repr=False)
     disabled: bool | None = None
 
@@ -81,7 +90,7 @@ class NewTokenBody(Wire):
         label: what the token is for.
         user: the user that the token acts for. Default: you.
         roles: the roles of the token, at most those of the user. Default: your roles.
-        workflows: the workflows that the token can use. Default: the ones that you can use.
+        workflows: the workflows that the token can use. Default: the ones that its user can use.
         expires_at: when the token stops working. Default: never.
     """
 
@@ -198,11 +207,20 @@ async def add_user(
     async def act() -> Response:
         hashed = None if body.password is None else await gate_of(request).passwords.hash(body.password)
         user = await here.books.add_user(
-            body.name, body.roles, groups=body.groups, account=body.account, password_hash=hashed, by=who.name
+            body.name,
+            body.roles,
+            groups=body.groups,
+            workflows=body.workflows,
+            account=body.account,
+            password_hash=hashed,
+            by=who.name,
         )
         return reply(user, 201)
 
-    return await once(here, _without_password(call), act, lambda _: _user(here, body.name, 201))
+    async def again(_: str | None) -> Response:
+        return reply(await _user(here, body.name), 201)
+
+    return await once(here, _without_password(call), act, again)
 
 
 @router.patch("/users/{name}", responses=answers(UserInfo, *POSTING, e.UserNotFoundError))
@@ -213,7 +231,7 @@ async def change_user(
     who: Keeper,
     call: Annotated[Call[ChangeUserBody], takes(ChangeUserBody)],
 ) -> Response:
-    """Change the roles, groups or password of a user, or disable or enable the user. This takes effect immediately."""
+    """Change the roles, groups, workflows or password of a user, or disable or enable the user, effective at once."""
     body = call.body
 
     async def act() -> Response:
@@ -223,22 +241,27 @@ async def change_user(
             roles=body.roles,
             account=body.account,
             groups=body.groups,
+            workflows=body.workflows,
+            all_workflows=body.all_workflows,
             password_hash=hashed,
             disabled=body.disabled,
             by=who.name,
             keep_an_admin=True,
         )
         gate_of(request).changed()
-        return reply(user)
+        return reply(await here.books.with_stranded(user))
 
-    return await once(here, _without_password(call), act, lambda _: _user(here, name, 200))
+    async def again(_: str | None) -> Response:
+        return reply(await here.books.with_stranded(await _user(here, name)))
+
+    return await once(here, _without_password(call), act, again)
 
 
-async def _user(here: ServingFor, name: str, status: int) -> Response:
+async def _user(here: ServingFor, name: str) -> UserInfo:
     user = await here.books.find_user(name)
     if user is None:
         raise e.UserNotFoundError(name[:40])
-    return reply(user, status)
+    return user
 
 
 def _without_password(call: Call[B]) -> Call[B]:
@@ -266,9 +289,11 @@ async def list_tokens(
 
 
 async def own_tokens(here: ServingFor) -> list[TokenInfo]:
-    """The tokens of a principal's person; of one that is limited to some workflows, that token alone."""
-    found = await here.books.tokens(here.who.name)
-    return found if here.who.workflows is None else [token for token in found if here.who.via == f"token {token.id}"]
+    """The tokens of a principal's person; of a token that is limited to some workflows, that token alone."""
+    who, found = here.who, await here.books.tokens(here.who.name)
+    if who.workflows is None or who.session is not None:
+        return found
+    return [token for token in found if who.via == f"token {token.id}"]
 
 
 @router.post(
@@ -291,7 +316,7 @@ async def add_token(here: Here, who: Anybody, call: Annotated[Call[NewTokenBody]
             body.user or who.name,
             body.label,
             body.roles or tuple(who.roles),
-            workflows=who.workflows if body.workflows is None else body.workflows,
+            workflows=body.workflows,
             expires_at=body.expires_at,
             by=who.name,
         )
@@ -333,7 +358,7 @@ def check_new_token(who: Principal, body: NewTokenBody) -> None:
             "choose roles without approver, or ask that person to create it",
         )
     if who.workflows is not None and not set(body.workflows or who.workflows) <= who.workflows:
-        raise e.NotPermittedError(who.name, "create a token for workflows that their own token cannot use")
+        raise e.NotPermittedError(who.name, "create a token for workflows that they cannot use")
 
 
 @router.delete(
@@ -379,33 +404,47 @@ async def read_audit(
     before: int | None = None,
     limit: int = _limits.PAGE_SIZE_DEFAULT,
 ) -> tuple[list[AuditEntry], int | None]:
-    """The records that a principal sees, and the ``before`` of the next page; a page may have fewer than `limit`.
+    """The records that a principal sees, and the ``before`` of the next page.
 
     A principal that sees some workflows only sees what was done to runs of those.
     """
-    of_run = run or (request.rpartition("-")[0] if request is not None else None)
-    if here.who.workflows is not None and of_run is not None and not await _is_there(here, of_run):
-        return [], None  # as of a run that there never was: no cursor that tells of records
-    entries = await here.books.audit(by=by, run=run, request=request, before=before, limit=limit)
-    following = entries[-1].number if len(entries) == limit else None
-    if here.who.workflows is not None:
-        runs = {entry.run_id for entry in entries}
-        there = {run_id for run_id in runs if run_id is not None and await _is_there(here, run_id)}
-        entries = [entry for entry in entries if entry.run_id in there]
-    return [_clean(entry) for entry in entries], following
-
-
-async def _is_there(here: ServingFor, run_id: str) -> bool:
+    workflows = here.who.workflows
     try:
-        await here.engine.get(run_id)
-    except e.RunNotFoundError:
-        return False
-    return True
+        entries = await here.books.audit(
+            by=by, run=run, request=request, workflows=workflows, before=before, limit=limit
+        )
+    except e.AmbiguousRunIdError:
+        if workflows is None:
+            raise
+        entries = []  # the error would name runs that are not there for them
+    return [_clean(entry) for entry in entries], entries[-1].number if len(entries) == limit else None
 
 
 def _clean(entry: AuditEntry) -> AuditEntry:
     detail = redact(entry.detail, fully=False)
     return entry if detail is entry.detail else entry.model_copy(update={"detail": detail})
+
+
+@router.get("/audit/decisions", responses=answers(Page[Decision], *READING, e.InvalidOptionError))
+async def list_decisions(
+    here: Here,
+    who: Auditor,
+    since: Annotated[GivenInstant | None, Query(description="Only from this time on.")] = None,
+    until: Annotated[GivenInstant | None, Query(description="Only before this time.")] = None,
+) -> Response:
+    """Export the requests that were decided in a period, with question, payloads and voters, oldest first."""
+    found = decisions(here.books._engine.readers, since, until, who.workflows)
+
+    async def chunks() -> AsyncIterator[bytes]:
+        yield b'{"items":['
+        separator = b""
+        async for decision in found:
+            yield separator + json_of(decision)
+            separator = b","
+        yield b'],"nextCursor":null}'
+
+    headers = {"Content-Disposition": 'attachment; filename="decisions.json"'}
+    return StreamingResponse(chunks(), headers=headers, media_type=JSON)
 
 
 @router.get("/audit/verify", responses=answers(AuditCheck, *READING, e.InvalidOptionError))

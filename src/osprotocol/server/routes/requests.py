@@ -10,22 +10,34 @@ from starlette.responses import Response
 
 from osprotocol import _limits
 from osprotocol import errors as e
+from osprotocol._attachments import detach, with_files
 from osprotocol._json import encode
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.asking import approval_request, check_config, check_prompt, payload_text
+from osprotocol._lifecycle.asking import approval_request, approval_text, check_config, check_prompt
 from osprotocol._lifecycle.edits import Editable, shown_digest
 from osprotocol._lifecycle.people import check_winner
-from osprotocol._lifecycle.schema import problems_of
+from osprotocol._lifecycle.schema import as_shown, problems_of
 from osprotocol._lifecycle.seats import identity
+from osprotocol._values.annex import Annexed
 from osprotocol._values.problems import find_problem
+from osprotocol.documents import UNKNOWN_TYPE
 from osprotocol.engine import RequestFilter, every
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.events import Page
-from osprotocol.protocol.http import ApproveBody, DelegateBody, GateBody, RespondBody, VoteBody
+from osprotocol.protocol.http import (
+    ApproveBody,
+    DelegateBody,
+    GateBody,
+    ReassignBody,
+    Reassignment,
+    RespondBody,
+    VoteBody,
+)
 from osprotocol.protocol.request import Request
 from osprotocol.server.access import Permission, Principal, allow, right_to_answer
+from osprotocol.server.files import file_response
 from osprotocol.server.openapi import FINDING, FINDING_REQUEST, POSTING, READING, answers
-from osprotocol.server.replies import Call, json_of, once, reply, reply_whole_items, takes
+from osprotocol.server.replies import Call, json_of, once, reply, reply_items, reply_whole_items, takes
 from osprotocol.server.routes import api_router
 from osprotocol.server.serving import Here, ServingFor
 
@@ -84,6 +96,16 @@ async def get_request(request_id: str, here: Here, who: Reader) -> Response:
     """Get a request. The first characters of its id are enough if they are unique."""
     request = await here.engine.whole(await here.engine.find_request(request_id))
     return reply(json_of(request) + request._annex.encode())
+
+
+@router.get(
+    "/requests/{request_id}/files/{sha256}",
+    response_class=Response,
+    responses=answers(None, *FINDING_REQUEST, e.AttachmentNotFoundError, kind=UNKNOWN_TYPE),
+)
+async def get_file(request_id: str, sha256: str, here: Here, who: Reader) -> Response:
+    """Download a file in the payload of a request, by its ``sha256``. Viewers may not."""
+    return await file_response(here, request_id, sha256)
 
 
 # --------------------------------------------------------------------- answering
@@ -245,6 +267,33 @@ async def delegate_run(run_id: str, here: Here, who: Answerer, call: Delegating)
     )
 
 
+@router.post("/requests/reassign", responses=answers(Page[Reassignment], *_DELEGATING, *FINDING_REQUEST))
+async def reassign_requests(
+    here: Here,
+    who: Annotated[Principal, allow(Permission.PEOPLE)],
+    call: Annotated[Call[ReassignBody], takes(ReassignBody)],
+) -> Response:
+    """Give the open requests of one person to another. With ``requestId``, a refusal is an error."""
+    body = call.body
+
+    async def act() -> Response:
+        return reply_items(await here.books.reassign(body.from_, body.to, body.request_id, body.reason, by=who.name))
+
+    async def again(_: str | None) -> Response:
+        chosen = RequestFilter(person=body.to)
+        theirs = every(lambda cursor: here.engine.requests(chosen, _limits.PAGE_SIZE, cursor))
+        return reply_items(
+            [
+                Reassignment(request_id=one.id, workflow=one.workflow, outcome="reassigned")
+                async for one in theirs
+                if one.id.startswith(body.request_id or "")
+                if any(told.reassigned and told.to == body.to for told in one.delegations)
+            ]
+        )
+
+    return await once(here, call, act, again)
+
+
 # ------------------------------------------------------------------------- gates
 
 
@@ -277,6 +326,13 @@ def _made(request: Request) -> Response:
     return reply(request, 201, f"/requests/{request.id}")
 
 
+def _gate_payload(payload: Any) -> str | None:
+    data, annex = payload if isinstance(payload, Annexed) else (payload, "")
+    contents: dict[str, bytes] = {}
+    text = approval_text(None if data is None else Annexed(detach(data, contents), annex), "payload", is_read=True)
+    return text and with_files(text, contents)
+
+
 def _gate_command(body: GateBody) -> c.OpenRequest:
     check_prompt(body.prompt, "prompt")
     if body.kind == "approval":
@@ -284,7 +340,7 @@ def _gate_command(body: GateBody) -> c.OpenRequest:
             raise e.InvalidOptionError("kind", "an approval takes a config, not timeoutMs")
         config = body.config or ApprovalConfig()
         check_config(config)
-        shown = payload_text(body.payload, "payload", is_read=True)
+        shown = _gate_payload(body.payload)
         editable = None if body.schema_ is None else Editable(body.schema_, shown)
         return approval_request(0, None, None, body.prompt, config, shown, body.on_reject, editable)
     if body.config is not None or body.payload is not None:
@@ -293,7 +349,7 @@ def _gate_command(body: GateBody) -> c.OpenRequest:
     problems = (problem,) if problem is not None else problems_of(body.schema_ or {})
     if problems:
         raise e.InvalidValueError("schema", problems)
-    schema = encode(body.schema_ if body.schema_ is not None else {"type": "string"})
+    schema = body.schema_ if body.schema_ is not None else {"type": "string"}
     return c.OpenRequest(
         epoch=None,
         key=0,
@@ -301,7 +357,7 @@ def _gate_command(body: GateBody) -> c.OpenRequest:
         position=None,
         prompt=body.prompt,
         payload=None,
-        digest=shown_digest(body.prompt, schema),
-        schema=schema,
+        digest=shown_digest(body.prompt, encode(as_shown(schema))),
+        schema=encode(schema),
         timeout_ms=body.timeout_ms,
     )

@@ -55,7 +55,7 @@ async def set_schedule(here: Here, who: Starter, call: Annotated[Call[ScheduleBo
     new = NewSchedule(name, body.rule, body.zone, body.overlap, workflow.name, data, body.options or no_options())
     known = [one for one in await here.whole.client._engine.schedules() if one.name == name]
     if known and not who.sees(known[0].workflow):
-        raise e.NotPermittedError(who.name, f"replace schedule {name}", "this token is limited to certain workflows")
+        who.check_unlimited(f"replace schedule {name}")
 
     async def act() -> Response:
         return reply(await here.engine.set_schedule(new, who.name))

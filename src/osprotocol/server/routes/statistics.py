@@ -29,8 +29,6 @@ Columns = Annotated[
 @router.get("/statistics", responses=answers(Statistics, *READING))
 async def get_statistics(here: Here, who: Reader) -> Response:
     """Get counts of runs and requests. They can be a few seconds old."""
-    if who.workflows is not None:
-        raise e.NotPermittedError(who.name, "see statistics", "this token is limited to certain workflows")
     return reply(await here.engine.statistics())
 
 

@@ -12,6 +12,7 @@ from osprotocol._clock import US_PER_S, Clock, monotonic_s
 from osprotocol._engine.sign_ons import Account
 from osprotocol._http.address import is_loopback
 from osprotocol._http.documents import fetch
+from osprotocol._invisible import replace_invisible
 from osprotocol.errors import EngineError
 from osprotocol.server.settings import ProviderSettings
 from osprotocol.server.sso.visit import Visit
@@ -189,4 +190,4 @@ def _is_verified(claims: Mapping[str, Any]) -> bool:
 def _reason(answer: Mapping[str, Any]) -> str:
     """Why a provider refused, in its own words."""
     said = ": ".join(str(answer[name])[:200] for name in ("error", "error_description") if answer.get(name))
-    return "".join(one if one.isprintable() else " " for one in said)
+    return replace_invisible(said, lambda _: " ")

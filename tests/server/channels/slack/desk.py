@@ -25,7 +25,7 @@ TEAM = "C0TEAM00"
 
 
 class Desk:
-    """The approvers ann and bo have Slack accounts there; eve has one, but is no user.
+    """The approvers ann and bo have confirmed Slack accounts there; eve has one, but is no user.
 
     Attributes:
         it: the server.
@@ -52,6 +52,10 @@ class Desk:
     async def reach(self, owner: str, *members: str) -> None:
         """Where somebody is notified in Slack."""
         await self.it.books.set_reach(owner, [Address(channel="slack", to=one) for one in members], by="setup")
+
+    async def confirm(self, name: str, member: str) -> None:
+        """A user proves to own a Slack account."""
+        assert await self.it.books.confirm_slack(name, member, await self.it.books.open_slack_link(name, member))
 
     async def ask(self, *approvers: str, prompt: str = "Pay?", by: str = "cy", **options: Any) -> Execution[str]:
         """A run that waits for an approval."""
@@ -91,5 +95,6 @@ async def desk() -> AsyncIterator[Desk]:
         for name, member in (("ann", ANN), ("bo", BO)):
             await it.books.add_user(name, ["approver"], by="setup")
             await made.reach(name, member)
+            await made.confirm(name, member)
         await made.reach("@finance", TEAM)
         yield made

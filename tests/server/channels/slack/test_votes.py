@@ -65,12 +65,13 @@ async def test_somebody_in_the_channel_has_no_vote() -> None:
 
 
 async def test_the_settings_say_which_address_slack_needs() -> None:
-    """Who has one there can vote."""
+    """Who has confirmed one there can vote."""
     async with desk() as it:
         browser = await it.it.browser("approver")
         assert "Copy member ID" in (await browser.get("/settings")).text
         answer = await browser.put("/api/v1/me/reach", json={"addresses": [{"channel": "slack", "to": EVE}]})
         assert answer.status_code == 200
+        await it.confirm("approver", EVE)
         run = await it.ask("approver")
         [message] = await it.look()
         await it.press(message, "Approve", EVE)
@@ -182,3 +183,47 @@ async def test_a_message_that_does_not_arrive_is_a_problem_with_advice() -> None
         await it.look()
         [failing] = (await it.it.books.reach("@finance")).failing
         assert failing.problem == "Slack answered not_in_channel; check the ID, and invite the app to the channel"
+
+
+@pytest.mark.parametrize(("header", "wait_s"), [("90", 90), ("soon", 60)])
+async def test_a_method_is_not_called_again_before_retry_after(header: str, wait_s: int) -> None:
+    """Other methods go on meanwhile, and all messages are rewritten afterwards."""
+    async with desk() as it:
+        clock, run = it.it.client.clock, await it.ask("ann", "bo")
+        await it.look()
+        await run.approve(by="ann")
+        it.slack.retry_after["chat.update"] = header
+        assert await it.board.work() == clock.now() + wait_s * 1_000_000
+        await clock.advance(timedelta(seconds=wait_s - 1))
+        await it.ask("@finance")
+        assert (len(await it.look()), it.slack.limited) == (3, ["chat.update"])
+        it.slack.retry_after.clear()
+        await clock.advance(timedelta(seconds=1))
+        assert ["ann approved this" in text_of(message) for message in await it.look()] == [True, True, False]
+
+
+async def test_a_new_message_waits_for_retry_after_and_is_not_lost() -> None:
+    async with desk() as it:
+        it.slack.retry_after["chat.postMessage"] = "600"
+        await it.ask("ann")
+        for _ in range(10):
+            await it.look()
+            await it.it.client.clock.advance(timedelta(seconds=59))
+        assert it.slack.limited == ["chat.postMessage"]
+        it.slack.retry_after.clear()
+        await it.it.client.clock.advance(timedelta(hours=1))
+        assert len(await it.look()) == 1
+
+
+async def test_a_user_has_no_vote_in_a_workflow_that_was_taken_away() -> None:
+    """The user's own message stops showing the request."""
+    async with desk() as it:
+        run = await it.ask("ann", "bo", required=2)
+        message = next(one for one in await it.look() if one["channel"] == f"D{ANN}")
+        await it.it.books.change_user("ann", workflows=["other"], by="setup")
+        await it.press(message, "Approve", ANN)
+        assert "not recorded" in (await it.told())[1]
+        await run.approve(by="bo")
+        await it.look()
+        assert it.slack.messages[message["ts"]]["text"] == "You can no longer see this request."
+        assert [one.by for one in (await it.request(run)).responses] == ["bo"]

@@ -7,16 +7,16 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from osprotocol._clock import US_PER_S, monotonic_s
-from osprotocol._engine.addresses import is_member
 from osprotocol._engine.finding import find_request
 from osprotocol._engine.notifications import News
 from osprotocol._engine.port import Reading
 from osprotocol._engine.posts import GONE, Post, find_post, forget_post, keep_post, outdated_posts, state_of
 from osprotocol._engine.transaction import Transaction
+from osprotocol._error_log import ErrorLog, is_outage
 from osprotocol._lifecycle.state import RequestState
 from osprotocol.errors import UsageError
 from osprotocol.protocol.request import Request
-from osprotocol.server.channels.slack.calls import CallError, Slack
+from osprotocol.server.channels.slack.calls import RATE_LIMITED, CallError, Slack
 from osprotocol.server.channels.slack.messages import NO_PREVIEWS, Message, request_message
 
 if TYPE_CHECKING:
@@ -27,6 +27,7 @@ _PAUSE_S: Final = 0.2
 _SHARE: Final = 20
 """One part in so many of the time is spent on looking, however many messages there are."""
 _DELETED: Final = Message("This request was deleted.", [])
+_OUT_OF_SCOPE: Final = Message("You can no longer see this request.", [])
 
 
 class Board:
@@ -40,7 +41,8 @@ class Board:
 
     def __init__(self, slack: Slack, books: Books, link: Callable[[str | None, str], Awaitable[str]]) -> None:
         self.slack = slack
-        self._engine, self._link = books._engine, link
+        self._books, self._engine, self._link = books, books._engine, link
+        self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
         self._took_s = 0.0
 
     @property
@@ -52,7 +54,11 @@ class Board:
         """Show the request of some news; gives why that failed, or None."""
         [question] = news.questions
         request_id = question.request.id
-        person = news.person if is_member(news.place) else None
+        if self.slack.limited_until("chat.postMessage") is not None:  # before a link is made for nothing
+            return RATE_LIMITED
+        # A link that answers without a sign-in is as good as a vote.
+        is_own = news.person is not None and news.place.to in await self._books.slack_accounts(news.person)
+        person = news.person if is_own else None
         message, state = await self._now(request_id, person, is_reminder=question.is_reminder)
         try:
             sent = await self.slack.call("chat.postMessage", channel=news.place.to, **message.fields, **NO_PREVIEWS)
@@ -70,8 +76,15 @@ class Board:
         began = monotonic_s()
         outdated = await self._engine.readers.ask(outdated_posts)
         self._took_s = monotonic_s() - began
-        done = [await self._rewrite(post) for post in outdated]
-        return None if all(done) else self._engine.clock.now() + _AGAIN_US
+        done = 0
+        for post in outdated:
+            if self.slack.limited_until("chat.update") is not None:
+                break
+            with self._errors.guard(f"cannot update the Slack message of request {post.request}", unless=is_outage):
+                done += await self._rewrite(post)
+        if done == len(outdated):
+            return None
+        return self.slack.limited_until("chat.update") or self._engine.clock.now() + _AGAIN_US
 
     async def _rewrite(self, post: Post) -> bool:
         message, state = await self._now(post.request, post.person)
@@ -80,6 +93,7 @@ class Board:
             await self.slack.call("chat.update", channel=post.channel, ts=post.id, **message.fields)
         except CallError as error:
             if not error.is_final:
+                self._errors.report(f"cannot update messages in Slack, trying again: {error.problem}", error)
                 return False
             is_over = True  # somebody deleted the message, for example
         # If another server wrote something older meanwhile, the next look finds that.
@@ -98,8 +112,12 @@ class Board:
         if found is None:
             return _DELETED, GONE
         request, state = found
+        user = None if person is None else await self._books.find_user(person)
+        if user is not None and not user.sees(request.workflow):
+            return _OUT_OF_SCOPE, GONE
+        can_answer = person is not None and request.status == "open" and await self._books.slack_accounts(person)
         try:
-            link = await self._link(person if request.status == "open" else None, request_id)
+            link = await self._link(person if can_answer else None, request_id)
         except UsageError:  # an admin disabled the person
             link = await self._link(None, request_id)
         at = self._engine.clock.now()

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable, Mapping
+from http import HTTPStatus
 from http.client import HTTPException
 from typing import Any, Final
 
+from osprotocol._clock import US_PER_S
 from osprotocol._extras import require_extra
 from osprotocol.server.channels.letters import Letter
 from osprotocol.server.channels.slack.messages import NO_PREVIEWS, message_of
@@ -13,7 +16,8 @@ from osprotocol.server.channels.threads import in_thread
 from osprotocol.server.settings import SlackSettings
 
 _PATIENCE_S: Final = 15
-_OK: Final = 200
+RATE_LIMITED: Final = "Slack limits how often the app may call it"
+_USUAL_WAIT_S: Final = 60
 _PASSING: Final = ("ratelimited", "internal_error", "fatal_error", "service_unavailable", "request_timeout")
 _ADVICE: Final = dict.fromkeys(
     ("channel_not_found", "not_in_channel"), "; check the ID, and invite the app to the channel"
@@ -39,6 +43,7 @@ class Slack:
 
     Args:
         settings: its tokens.
+        now: gives the time.
 
     Attributes:
         web: its client of the API.
@@ -48,16 +53,22 @@ class Slack:
         MissingExtraError: the package for Slack is not installed.
     """
 
-    def __init__(self, settings: SlackSettings) -> None:
+    def __init__(self, settings: SlackSettings, now: Callable[[], int]) -> None:
         require_extra("slack", settings.source)
         from slack_sdk import WebClient
 
-        self.settings = settings
+        self.settings, self._now = settings, now
+        self._limited_until: dict[str, int] = {}
         self.logger = logging.getLogger("osprotocol.slack")
         self.logger.disabled = True
         self.web = WebClient(
             settings.bot, base_url=settings.url, timeout=_PATIENCE_S, logger=self.logger, retry_handlers=[]
         )
+
+    def limited_until(self, method: str) -> int | None:
+        """Until when Slack has asked not to call a method; None if it may be called."""
+        until = self._limited_until.get(method, 0)
+        return until if until > self._now() else None
 
     async def call(self, method: str, **fields: Any) -> dict[str, Any]:
         """What Slack answers to a call.
@@ -78,12 +89,24 @@ class Slack:
     def _call(self, method: str, fields: dict[str, Any]) -> dict[str, Any]:
         from slack_sdk.errors import SlackApiError, SlackClientError
 
+        if self.limited_until(method) is not None:
+            raise CallError(RATE_LIMITED, is_final=False)
         try:
             data = self.web.api_call(method, json=fields).data
         except SlackApiError as error:
+            if error.response.status_code == HTTPStatus.TOO_MANY_REQUESTS:
+                until = self._now() + _retry_after_s(error.response.headers) * US_PER_S
+                self._limited_until[method] = max(until, self._limited_until.get(method, 0))
+                raise CallError(RATE_LIMITED, is_final=False) from None
             code = str(error.response.get("error"))[:_PROBLEM_CHARACTERS]
-            is_final = error.response.status_code == _OK and code not in _PASSING
+            is_final = error.response.status_code == HTTPStatus.OK and code not in _PASSING
             raise CallError(f"Slack answered {code}{_ADVICE.get(code, '')}", is_final=is_final) from None
         except (SlackClientError, OSError, HTTPException, ValueError):
             raise CallError("no connection to Slack", is_final=False) from None
         return data if isinstance(data, dict) else {}
+
+
+def _retry_after_s(headers: Mapping[str, Any]) -> int:
+    """The seconds in ``Retry-After``; a minute if it has none."""
+    text = next((str(value).strip() for name, value in headers.items() if name.lower() == "retry-after"), "")
+    return int(text) if text.isascii() and text.isdecimal() and len(text) <= 6 else _USUAL_WAIT_S

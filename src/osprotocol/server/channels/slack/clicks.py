@@ -1,6 +1,6 @@
 """`Clicks`: what people press in Slack.
 
-To be in the channel gives nobody a vote. The Slack account must be an address of a user, who chose it in the settings;
+To be in the channel gives nobody a vote. The Slack account must be an address of a user, who has proved to own it;
 then the vote is judged like any other.
 """
 
@@ -8,16 +8,19 @@ from __future__ import annotations
 
 import logging
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from urllib.parse import urlencode
 
+from osprotocol._error_log import ErrorLog
 from osprotocol._json import decode
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.http import VoteBody
-from osprotocol.server.access import Permission, Principal, Role
+from osprotocol.server.access import Permission, Principal
 from osprotocol.server.channels.letters import prompt_of
 from osprotocol.server.channels.slack.board import Board
 from osprotocol.server.channels.slack.calls import CallError
-from osprotocol.server.channels.slack.messages import Version, escaped, reason_view, version_in
+from osprotocol.server.channels.slack.messages import Message, Version, notice, reason_view, version_in
 from osprotocol.server.console.answering import receipt
+from osprotocol.server.console.pages.slack import PATH as CONFIRM_PATH
 from osprotocol.server.console.turns import blocked
 from osprotocol.server.identity import acting_as
 from osprotocol.server.routes.requests import vote
@@ -27,7 +30,23 @@ if TYPE_CHECKING:
     from osprotocol.server.channels.channels import Channels
 
 _CHANGED: Final = "This request has changed. Read the new version, then answer again."
+_NO_USER: Final = (
+    "Your answer was not recorded, because this Slack account belongs to no user. Open your settings and add the "
+    "address {} for the channel slack."
+)
+_UNCONFIRMED: Final = (
+    "Your answer was not recorded. First confirm, once, that this Slack account belongs to the user {}: press the "
+    "button below and sign in. Then answer again. The button works for ten minutes; do not pass on its link."
+)
 _log = logging.getLogger("osprotocol.server")
+
+
+class _NoVoteError(Exception):
+    """The Slack account cannot vote yet; `message` says what to do."""
+
+    def __init__(self, message: Message) -> None:
+        super().__init__(message.text)
+        self.message = message
 
 
 class Click(NamedTuple):
@@ -100,6 +119,7 @@ class Clicks:
 
     def __init__(self, board: Board, serving: Serving, channels: Channels) -> None:
         self._board, self._serving, self._channels = board, serving, channels
+        self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
 
     async def take(self, told: dict[str, Any]) -> None:
         """Do what a person pressed. If that is not possible, tell only that person why."""
@@ -108,25 +128,22 @@ class Clicks:
             return
         try:
             problem = await self._act(click)
+        except _NoVoteError as error:
+            await self._whisper(click, error.message)
+            return
         except OSProtocolError as error:
             problem = f"Your answer was not recorded: {str(error).removeprefix(f'request {click.version.request}: ')}."
         except CallError as error:
             problem = f"Your answer was not recorded, because {error.problem}. Try again."
-        except Exception:  # noqa: BLE001 - a mistake of ours must not end the connection
-            _log.exception("Slack: a vote failed")
+        except Exception as error:  # noqa: BLE001 - a mistake of ours must not end the connection
+            self._errors.report("Slack: a vote failed", error)
             problem = "Your answer was not recorded, because the server had an error."
         if problem:
-            await self._whisper(click, problem)
+            await self._whisper(click, notice(problem))
 
     async def _act(self, click: Click) -> str:
         """Vote, or ask for the reason; gives why that is not possible, or ""."""
         who = await self._find(click.member)
-        if who is None:
-            place = f"{self._channels.address}/settings#reach"
-            return (
-                f"Your answer was not recorded, because this Slack account belongs to no user. Open {place} and add "
-                f"the address {click.member} for the channel slack."
-            )
         here = _Here(self._serving, who)
         request = await here.engine.find_request(click.version.request)
         if click.message:
@@ -145,18 +162,26 @@ class Clicks:
             await vote(here, request, click.approved, VoteBody(reason=click.reason, seen=click.version.seen))
         return ""
 
-    async def _find(self, member: str) -> Principal | None:
-        """The user to whom a Slack account belongs, with the roles of now."""
-        user = await self._serving.books.person_in_slack(member)
-        if user is None:
-            return None
-        strict = not self._serving.settings.allow_self_approval
-        return Principal(user.name, frozenset(map(Role, user.roles)), f"slack {member}", strict=strict)
+    async def _find(self, member: str) -> Principal:
+        """The user to whom a Slack account belongs, with the roles of now.
 
-    async def _whisper(self, click: Click, text: str) -> None:
+        Raises:
+            _NoVoteError: there is none, or the user has yet to prove to own it.
+        """
+        books, address = self._serving.books, self._channels.address
+        user = await books.person_in_slack(member)
+        if user is None:
+            raise _NoVoteError(notice(_NO_USER.format(member), "Open settings", f"{address}/settings#reach"))
+        if member not in await books.slack_accounts(user.name):
+            query = urlencode({"member": member, "proof": await books.open_slack_link(user.name, member)})
+            link = f"{address}{CONFIRM_PATH}?{query}"
+            raise _NoVoteError(notice(_UNCONFIRMED.format(user.name), "Confirm account", link))
+        return Principal.of(user, f"slack {member}", self._serving.settings)
+
+    async def _whisper(self, click: Click, message: Message) -> None:
         try:
             await self._board.slack.call(
-                "chat.postEphemeral", channel=click.channel, user=click.member, text=escaped(text)
+                "chat.postEphemeral", channel=click.channel, user=click.member, **message.fields
             )
         except CallError as error:
             _log.warning("Slack: a person was not told that a vote does not count: %s", error.problem)

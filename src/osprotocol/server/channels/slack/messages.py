@@ -9,21 +9,22 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
+from osprotocol._attachments import attachments_in, described
+from osprotocol._invisible import mark_invisible
 from osprotocol._json import decode, encode
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._redaction import redact
 from osprotocol.protocol.request import Request
 from osprotocol.server.channels.letters import Letter, clean, instant, notes_on, prompt_of, subject_of
 from osprotocol.server.console.answering import receipt
-from osprotocol.server.console.visible import visible_text
 
 DATA_CHARACTERS: Final = 2_500
 """A section of a message takes 3,000."""
 DATA_LINES: Final = 40
 _REASON_CHARACTERS: Final = 3_000
 
-NO_PREVIEWS: Final = {"unfurl_links": False, "unfurl_media": False}
-"""Of a call that sends a message: Slack does not open the links in it."""
+NO_PREVIEWS: Final = {"unfurl_links": False, "unfurl_media": False, "mrkdwn": False}
+"""Of a call that sends a message: Slack does not open the links in it, nor format the text of its notification."""
 
 Block = dict[str, Any]
 
@@ -41,7 +42,7 @@ class Message(NamedTuple):
     @property
     def fields(self) -> dict[str, Any]:
         """Of the call that sends it."""
-        return {"text": escaped(self.text), "blocks": self.blocks}
+        return {"text": escaped(self.text), "blocks": self.blocks, "parse": "none"}
 
 
 class Version(NamedTuple):
@@ -88,6 +89,11 @@ def request_message(request: Request, state: RequestState, *, at: int, link: str
     return Message(subject, [*reminder, prompt, *shown, *_notes(notes), _buttons(*buttons)])
 
 
+def notice(text: str, button: str = "", link: str = "") -> Message:
+    """What one person is told of a click, perhaps with a button that opens a link."""
+    return Message(text, [_section(clean(text)), *([_buttons(_link(button, link))] if link else [])])
+
+
 def reason_view(version: Version, channel: str, prompt: str) -> Block:
     """The window that asks why somebody rejects a request; it gives back what it was made for."""
     field = {
@@ -118,13 +124,14 @@ def version_in(value: str) -> Version:
 def data_of(request: Request) -> str | None:
     """All that an approval is about, with a line for each value; None if a message cannot show everything.
 
-    Secrets are not sent to Slack, and changes by approvers are easier to read in the console.
+    Secrets are not sent to Slack, files are opened in the console, and changes by approvers are easier to read
+    there.
     """
-    if request.kind != "approval" or request.damaged or request.original is not None:
+    if request.kind != "approval" or request.damaged or request.original is not None or attachments_in(request.payload):
         return None
-    text = "" if request.payload is None else visible_text("\n".join(_lines(request.payload)))
+    text = "" if request.payload is None else mark_invisible("\n".join(_lines(described(request.payload))))
     has_secret = redact(request.payload, fully=True, schema=request.schema_) != request.payload
-    is_cut = prompt_of(request) != visible_text(request.prompt)
+    is_cut = prompt_of(request) != mark_invisible(request.prompt)
     if has_secret or is_cut or len(text) > DATA_CHARACTERS or text.count("\n") >= DATA_LINES:
         return None
     return text

@@ -10,6 +10,7 @@ from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from osprotocol._engine.courier import keep_at_it
+from osprotocol._error_log import ErrorLog
 from osprotocol._tasks import cancel_all
 from osprotocol.server.channels.slack.calls import Slack
 from osprotocol.server.channels.slack.clicks import Clicks
@@ -42,6 +43,7 @@ class Socket:
         from osprotocol.server.channels.slack.connection import Connection
 
         self._take, self._loop = take, asyncio.get_running_loop()
+        self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
         self._taking = set[asyncio.Task[None]]()
         self._client = Connection(
             slack.settings.app, logger=slack.logger, web_client=slack.web, receive_buffer_size=_BUFFER_BYTES
@@ -52,29 +54,30 @@ class Socket:
         """Connect, and connect again whenever that is necessary."""
         is_troubled = False
         while True:
-            is_open = self._client.is_connected() or await in_thread(self._connect, _THREAD)
+            is_open = False
+            with self._errors.guard("cannot connect to Slack"):
+                is_open = self._client.is_connected() or await in_thread(self._connect, _THREAD)
             if not is_open and not is_troubled:
                 _log.warning("no connection to Slack, so buttons in messages do nothing; check OSP_SLACK_APP")
             is_troubled = not is_open
             await asyncio.sleep(_LOOK_S)
 
     def _connect(self) -> bool:
-        from slack_sdk.errors import SlackClientError
-
-        with suppress(SlackClientError, OSError):
-            self._client.connect_to_new_endpoint()
+        self._client.connect_to_new_endpoint()
         return self._client.is_connected()
 
     def _hear(self, client: BaseSocketModeClient, request: SocketModeRequest) -> None:
         """In a thread of the client. Slack sends again what is not confirmed within three seconds."""
-        client.send_socket_mode_response({"envelope_id": request.envelope_id})
-        if request.type == "interactive":
-            with suppress(RuntimeError):  # the loop is closed
-                self._loop.call_soon_threadsafe(self._begin, request.payload)
+        with self._errors.guard("cannot confirm a click in Slack"):  # the client's own logger is off
+            client.send_socket_mode_response({"envelope_id": request.envelope_id})
+            if request.type == "interactive":
+                with suppress(RuntimeError):  # the loop is closed
+                    self._loop.call_soon_threadsafe(self._begin, request.payload)
 
     def _begin(self, told: dict[str, Any]) -> None:
         async def take() -> None:
-            await self._take(told)
+            with self._errors.guard("cannot handle a click in Slack"):
+                await self._take(told)
 
         task = asyncio.create_task(take())
         self._taking.add(task)

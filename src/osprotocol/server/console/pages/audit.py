@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
-from typing import Annotated
+from typing import Annotated, Literal
 
 from fastapi import Request
 from fastapi.responses import HTMLResponse, Response, StreamingResponse
 
 from osprotocol import _limits
+from osprotocol._audit_files import as_csv, as_ndjson, read_bound
+from osprotocol._engine.audit_export import decisions
 from osprotocol._json import encode
+from osprotocol._lifecycle.ticks import zone_named
 from osprotocol.errors import InvalidOptionError, OSProtocolError
 from osprotocol.protocol.http import AuditEntry
 from osprotocol.server.access import Permission, Principal, allow
@@ -51,7 +54,7 @@ async def audit_page(request: Request, here: Here, who: Auditor) -> HTMLResponse
         following=following,
         asked=Given(asked),
         before=start,
-        people=sorted(user.name for user in await here.books.users()),
+        people=sorted(user.name for user in await here.books.users()) if who.workflows is None else (),
         head=await here.books.audit_head(),
         checked=await here.books.verify_audit() if "verify" in request.query_params else "",
     )
@@ -82,3 +85,24 @@ async def export(request: Request, here: Here, who: Auditor) -> Response:
 
     headers = {"Content-Disposition": 'attachment; filename="audit.ndjson"'}
     return StreamingResponse(lines(), media_type="application/x-ndjson", headers=headers)
+
+
+@router.get("/audit/decisions")
+async def export_decisions(
+    here: Here,
+    who: Auditor,
+    since: str = "",
+    until: str = "",
+    zone: str = "UTC",
+    format: Literal["csv", "csv-semicolon", "ndjson"] = "csv",
+) -> Response:
+    """What people decided in a period, as a file. The script of the page fills in the reader's time zone."""
+    place = zone_named(zone)
+    start = read_bound(since, "since", place) if since else None
+    end = read_bound(until, "until", place, is_end=True) if until else None
+    found = decisions(here.books._engine.readers, start, end, who.workflows)
+    if format == "ndjson":
+        chunks, kind, name = as_ndjson(found), "application/x-ndjson", "decisions.ndjson"
+    else:
+        chunks, kind, name = as_csv(found, "," if format == "csv" else ";", place), "text/csv", "decisions.csv"
+    return StreamingResponse(chunks, media_type=kind, headers={"Content-Disposition": f'attachment; filename="{name}"'})

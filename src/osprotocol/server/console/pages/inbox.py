@@ -9,13 +9,14 @@ from fastapi import Request as HttpRequest
 from fastapi.responses import HTMLResponse, Response
 
 from osprotocol import _limits
-from osprotocol._facts import facts_in
+from osprotocol._facts import facts_in, totals_of
 from osprotocol.errors import InvalidOptionError, OSProtocolError
 from osprotocol.protocol.http import BulkVote, BulkVoteBody
 from osprotocol.protocol.request import Request
 from osprotocol.server.access import Permission, Principal, allow
 from osprotocol.server.console import answering, turns
 from osprotocol.server.console.answering import Question, question_of, receipt
+from osprotocol.server.console.language import readers_mark
 from osprotocol.server.console.rendering import now, render
 from osprotocol.server.console.routing import check_filters, number_in, page_router
 from osprotocol.server.routes.operations import decide, each
@@ -42,7 +43,7 @@ async def inbox(
     """What waits, by deadline and then by age; the one that is looked at beside it."""
     question, wrong = None, ""
     try:
-        check_filters(http, ("view", "at", "start", "was"))
+        check_filters(http, ("view", "at", "start", "was", "select"))
         if view not in dict(VIEWS):
             raise InvalidOptionError("view", f"must be one of {', '.join(dict(VIEWS))}")
     except InvalidOptionError as error:
@@ -97,6 +98,8 @@ async def show(
         groups=GROUPS,
         group_of=lambda request: _group(request, now(http)),
         facts_in=facts_in,
+        mark=readers_mark(),
+        select_all=http.query_params.get("select") == "all",
         **{"trouble": None, "field": "", "wrong": "", **values},
     )
 
@@ -113,7 +116,7 @@ async def _done(here: ServingFor) -> list[Request]:
     found: dict[str, Request] = {}
     before: int | None = None
     for _ in range(5):
-        entries = await here.books.audit(before=before, limit=_limits.PAGE_SIZE)
+        entries = await here.books.audit(workflows=here.who.workflows, before=before, limit=_limits.PAGE_SIZE)
         for entry in entries:
             if entry.request_id is not None and entry.action in ("request.vote", "request.respond"):
                 request = found.get(entry.request_id) or await _known(here, entry.request_id)
@@ -145,11 +148,27 @@ async def decide_many(http: HttpRequest, here: Here, who: Answerer) -> Response:
     if decision not in ("approve", "reject") or not picks:
         problem = "Choose at least one request." if not picks else "Choose Approve or Reject."
         return await show(http, here, view, None, status=422, trouble=problem)
-    if not form.get("confirmed"):
+    if not form.get("confirmed") or "recount" in http.query_params:
         known = [(await _known(here, request_id), seen) for request_id, seen in picks]
         chosen = [(await question_of(here, one), seen) for one, seen in known if one is not None]
+        # Nothing is ticked for the reader that they cannot have seen, unless they ticked it on this page before.
+        may_be_folded = decision == "reject" or "recount" in http.query_params
+        ticked = {
+            one.request.id: one.request.payload
+            for one, seen in chosen
+            if one.can_answer and seen == one.request.seen and (may_be_folded or not one.folded)
+        }
         return await render(
-            http, "decide_many.html", chosen=chosen, decision=decision, reason=reason, view=view, results=None
+            http,
+            "decide_many.html",
+            chosen=chosen,
+            ticked=ticked,
+            totals=totals_of(list(ticked.values()), readers_mark()),
+            deleted=len(known) - len(chosen),
+            decision=decision,
+            reason=reason,
+            view=view,
+            results=None,
         )
     votes = {request_id: BulkVote(id=request_id, seen=seen) for request_id, seen in picks}
     body = BulkVoteBody(
@@ -158,7 +177,7 @@ async def decide_many(http: HttpRequest, here: Here, who: Answerer) -> Response:
         requests=tuple(votes.values()),
     )
     told = await each(votes, who, lambda request_id: decide(here, body, votes[request_id]))
-    results = [(one, await _known(here, one.id)) for one in told]
+    results = [(one, await _known(here, one.id)) for one in sorted(told, key=lambda one: one.ok)]
     return await render(
         http, "decide_many.html", chosen=[], decision=decision, view=view, results=results, receipt=receipt
     )

@@ -15,6 +15,7 @@ from fastapi.responses import HTMLResponse
 from starlette.datastructures import FormData, QueryParams
 
 from osprotocol import _limits
+from osprotocol._bulk import ORDERED, families_in_order
 from osprotocol.engine import Filter, to_retry
 from osprotocol.errors import InvalidOptionError, OSProtocolError
 from osprotocol.protocol.events import BulkResult
@@ -26,7 +27,7 @@ from osprotocol.server.console.rendering import now, render
 from osprotocol.server.console.routing import page_router
 from osprotocol.server.console.selection import FIELDS, selected, settled, written
 from osprotocol.server.console.steering import ACTIONS, Action, done, offered, refusal
-from osprotocol.server.routes.operations import each, steer
+from osprotocol.server.routes.operations import each, each_named, steer
 from osprotocol.server.serving import Here, ServingFor
 
 router = page_router()
@@ -103,8 +104,9 @@ async def steer_many(request: Request, here: Here, who: Annotated[Principal, all
             found = await _count(here, chosen, order.action)
             if found.number:
                 return await render(request, "runs_sure.html", order=order, found=found, known=(), left=0)
+        chosen = replace(chosen, oldest_first=order.action in ORDERED)
         runs, following = await _portion(here, chosen, order.action, str(form.get("cursor", "")) or None)
-        marked = [run.id for run in runs]
+        marked = families_in_order((run.id, run.parent_id) for run in runs)
     elif not form.get("confirmed"):
         named = [await _found(here, run_id) for run_id in marked]
         able = [run for run in named if run is not None and order.action in offered(run)]
@@ -118,7 +120,10 @@ async def steer_many(request: Request, here: Here, who: Annotated[Principal, all
         body = BulkBody(action=order.action, reason=order.reason or None, again=run_id in repeated)
         return await steer(here, body, run_id)
 
-    told = await each([*marked, *repeated], who, act)
+    if order.matching and order.action in ORDERED:
+        told = await each([*marked, *repeated], who, act, at_once=1)
+    else:
+        told = await each_named(here, order.action, [*marked, *repeated], who, act)
     results = [(one, await _found(here, one.run_id)) for one in sorted(told, key=lambda one: one.ok)]
     words = order.so_far + Counter(
         done(order.action, run) if one.ok and run else "refused" for one, run in reversed(results)

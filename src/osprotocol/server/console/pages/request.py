@@ -25,12 +25,12 @@ from osprotocol.server.access import Permission, Principal, allow
 from osprotocol.server.console import answering, by_link
 from osprotocol.server.console.answering import question_of, receipt
 from osprotocol.server.console.entries import Entries, entries_in, first_of
-from osprotocol.server.console.forms import edited
 from osprotocol.server.console.pages import inbox
 from osprotocol.server.console.payload import folded_in
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.console.turns import has_answered, next_of
+from osprotocol.server.files import file_response
 from osprotocol.server.serving import Here, ServingFor
 
 router = page_router()
@@ -58,6 +58,14 @@ async def request_page(
     return await _show(http, here, await _find(here, request_id), Given())
 
 
+@router.get("/requests/{request_id}/files/{sha256}")
+async def request_file(
+    request_id: str, sha256: str, here: Here, who: Annotated[Principal, answer_links.allow(Permission.READ)]
+) -> Response:
+    """A file of a request. The link in a message opens those of its own request."""
+    return await file_response(here, request_id, sha256)
+
+
 @router.post("/requests/{request_id}/answer")
 async def answer_request(
     request_id: str, http: HttpRequest, here: Here, who: Annotated[Principal, answer_links.allow(Permission.RESPOND)]
@@ -65,13 +73,13 @@ async def answer_request(
     """Take an answer for the revision that the form was made for; anything else comes back with what was typed."""
     asked, entries = await _find(here, request_id), await entries_in(http)
     sent = Given({name: first_of(entries, name) for name in entries})
-    changed = edited(answering.schema_of(asked), entries, sent["decision"])
+    changed = answering.form_of(asked, entries).edited(sent["decision"])
     is_current = sent["seen"] == asked.seen
     sheet = "" if asked.kind != "approval" else "reject" if sent["decision"] == "reject" else "approve"
     if changed is not None and is_current:
         return await _show(http, here, asked, sent, entries=changed, sheet=sheet)
     if sent["decision"] == "approve" and not sent["viewed"] and asked.status == "open" and is_current:
-        folded = folded_in(answering.prompt_of(asked), answering.payload_of(asked))
+        folded = folded_in(answering.prompt_of(asked), answering.payload_of(asked, who))
         if folded:
             trouble = f"Part of the data is collapsed: {folded}. Expand it or tick the box, then approve."
             place = f"viewed-{asked.id}"
@@ -172,6 +180,7 @@ async def _show(
         return await by_link.show(http, here.who, question, code, **values)
     if sent["from"] in ("mine", "all"):
         return await inbox.show(http, here, sent["from"], question, **values)
-    unreached = await here.books.unreached(request)
+    unable = dict(question.obstacles.unable)
+    unreached = [name for name in await here.books.unreached(request) if name not in unable]
     page = {"trouble": "", "field": "", "came_from": sent["from"] or "request", "unreached": unreached, **values}
     return await render(http, "request.html", question=question, **page)

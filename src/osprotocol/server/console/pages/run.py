@@ -48,7 +48,12 @@ async def _page(
 ) -> HTMLResponse:
     run, open_requests, moment = update.read(), update.requests(), now(request)
     timeline: Timeline = await request.app.state.histories.read(
-        here.engine, run.id, run.created_at, after=run.chapter_event - 1, fully=sees_redacted(here.who)
+        here.engine,
+        run.id,
+        run.created_at,
+        after=run.chapter_event - 1,
+        fully=sees_redacted(here.who),
+        workflows=here.who.workflows,
     )
     history, link = history_for(here.who), linker(request)
     tab = request.query_params.get("tab", "")

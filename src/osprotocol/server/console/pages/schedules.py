@@ -5,11 +5,11 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Annotated, Literal
 from urllib.parse import quote
-from zoneinfo import ZoneInfo
 
 from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
+from osprotocol._lifecycle.ticks import zone_for_display
 from osprotocol.engine import Filter
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.schedule import ScheduleInfo
@@ -52,11 +52,12 @@ async def schedule_page(name: str, request: Request, here: Here, who: Reader) ->
     """One schedule: its next times, its last runs, and what it skipped or missed."""
     schedule = await find_schedule(here, name)
     runs = await here.engine.list_runs(Filter(labels={"schedule": name}), _RECENT, None)
-    zone = ZoneInfo(schedule.zone)
+    zone = zone_for_display(schedule.zone)
     return await render(
         request,
         "schedule.html",
         schedule=schedule,
+        zone=str(zone),
         ticks=[(tick, tick.astimezone(zone)) for tick in schedule.next_ticks],
         overlap=_OVERLAPS[schedule.overlap],
         runs=runs.items,

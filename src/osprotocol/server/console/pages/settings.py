@@ -141,7 +141,7 @@ async def add_token(request: Request, here: Here, who: Anybody) -> HTMLResponse:
     """Make a token for oneself. Its secret is on the page that answers, once."""
     form = await request.form(max_files=0)
     label, days = str(form.get("label", "")).strip(), str(form.get("days", "30"))
-    workflows = tuple(name.strip() for name in str(form.get("workflows", "")).split(",") if name.strip())
+    workflows = _names(form.get("workflows", ""))
     roles = tuple(str(role) for role in form.getlist("role"))
     values = {"label": label, "days": days, "workflows": ", ".join(workflows), "role": roles}
     try:
@@ -156,10 +156,9 @@ async def add_token(request: Request, here: Here, who: Anybody) -> HTMLResponse:
             {"label": label, "roles": roles, "workflows": workflows or None, "expires_at": expires_at}
         )
         check_new_token(who, body)
-        only = who.workflows if body.workflows is None else body.workflows
         with acting_as(who):
             _, secret = await here.books.add_token(
-                who.name, label, roles, workflows=only, expires_at=expires_at, by=who.name
+                who.name, label, roles, workflows=body.workflows, expires_at=expires_at, by=who.name
             )
     except OSProtocolError as error:
         return await _page(request, here, problem=error, area="token", values=values)
@@ -192,9 +191,10 @@ async def add_user(request: Request, here: Here, who: Keeper) -> Response:
         if "/" in name:
             raise InvalidOptionError("name", "contains a slash")
         with acting_as(who):
-            user = await here.books.add_user(name, roles, groups=_lines(form.get("groups", "")), by=who.name)
+            groups, workflows = _lines(form.get("groups", "")), _names(form.get("workflows", ""))
+            user = await here.books.add_user(name, roles, groups=groups, workflows=workflows or None, by=who.name)
     except OSProtocolError as error:
-        typed = {"name": name, "role": roles, "groups": str(form.get("groups", ""))}
+        typed = {"name": name, "role": roles, **{field: str(form.get(field, "")) for field in ("groups", "workflows")}}
         return await _page(request, here, problem=error, area="user", values=typed)
     return await _with_link(request, here, user.name)
 
@@ -214,19 +214,34 @@ async def change_user(name: str, request: Request, here: Here, who: Keeper) -> R
             raise InvalidOptionError("roles", "choose at least one of the roles")
         change = ChangeUserBody.model_validate({"roles": roles if disabled is None else None, "disabled": disabled})
         groups = _lines(form["groups"]) if disabled is None and "groups" in form else None
+        workflows = _names(form["workflows"]) if disabled is None and "workflows" in form else None
         with acting_as(who):
-            await here.books.change_user(
-                name, roles=change.roles, groups=groups, disabled=disabled, by=who.name, keep_an_admin=True
+            user = await here.books.change_user(
+                name,
+                roles=change.roles,
+                groups=groups,
+                workflows=workflows or None,
+                all_workflows=workflows == (),
+                disabled=disabled,
+                by=who.name,
+                keep_an_admin=True,
             )
     except OSProtocolError as error:
         return await _page(request, here, problem=error, area="people")
     gate_of(request).changed()
+    if (await here.books.with_stranded(user)).stranded:
+        return see(f"/settings/reassign?from={quote(user.name, safe='')}&done=saved")
     return see("/settings?done=saved#people")
 
 
 def _lines(text: object) -> list[str]:
     """Names, one a line: those of a directory may have commas."""
     return [line.strip() for line in str(text).splitlines() if line.strip()]
+
+
+def _names(text: object) -> tuple[str, ...]:
+    """Names of workflows, separated by commas."""
+    return tuple(name.strip() for name in str(text).split(",") if name.strip())
 
 
 async def _with_link(request: Request, here: ServingFor, name: str) -> HTMLResponse:

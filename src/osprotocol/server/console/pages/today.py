@@ -11,11 +11,15 @@ from urllib.parse import urlencode
 from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
+from osprotocol import _limits
+from osprotocol._engine.deadlocks import described
 from osprotocol.engine import Filter, RequestFilter
-from osprotocol.errors import NotPermittedError, RunNotFoundError
-from osprotocol.protocol.failures import Failure, Failures, Histogram
+from osprotocol.errors import RunNotFoundError
+from osprotocol.protocol.events import WorkerInfo
+from osprotocol.protocol.failures import Failure, Failures
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
+from osprotocol.protocol.statistics import Statistics
 from osprotocol.server.access import Permission, Principal, allow
 from osprotocol.server.console import turns
 from osprotocol.server.console.chart import Chart, Column, chart, columns_of
@@ -33,6 +37,7 @@ Reader = Annotated[Principal, allow(Permission.READ)]
 _CHOICES = ("24h", "7d")
 _REASONS = 6
 _REQUESTS = 6
+_WAITING = (RunStatus.PENDING, RunStatus.IN_PROGRESS)
 _STOPPED = 50
 _SPARK_PX = 20
 
@@ -67,21 +72,25 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
     choice = choice if choice in _CHOICES else _CHOICES[0]
     period, moment = PERIODS[choice], now(request)
     chosen = Filter(ended_after=moment - period.length)
-    failures, histogram = await _ended(here, chosen, period.columns)
-    ended = sum(one.completed + one.failed + one.cancelled for one in histogram.columns) if histogram else 0
-    failed = sum(one.failed for one in histogram.columns) if histogram else 0
+    failures = await here.engine.failures(chosen, period.columns // 2)
+    histogram = await here.engine.histogram(chosen, period.columns)
+    ended = sum(one.completed + one.failed + one.cancelled for one in histogram.columns)
+    failed = sum(one.failed for one in histogram.columns)
     statistics = await here.client.statistics()
     stopped = await here.engine.requests(RequestFilter(kind="attention"), _STOPPED, None)
     living = [worker for worker in await here.client.workers() if worker.status == "alive"]
     asked, asked_more = await turns.oldest(here, None)
     mine = (await turns.oldest(here, who.name))[0] if asked and who.may(Permission.ANSWER) else []
+    deadlocks = [cycle for cycle in await here.books.deadlocks() if all(who.sees(one.workflow) for one in cycle)]
     overview = Overview(
         workers=len(living),
-        orphans=orphans_of(statistics, living) if living else {},
+        orphans=await _orphans(here, statistics, living) if living else {},
+        unhealthy=[worker for worker in living if worker.problem is not None],
+        deadlocks=len(deadlocks),
         period=period.words,
         ended=ended,
         failed=failed,
-        alike=failures.items[0].runs if failures and failures.items else 0,
+        alike=failures.items[0].runs if failures.items else 0,
         stopped=len(stopped.items),
         stopped_more=stopped.next_cursor is not None,
         asked=len(asked),
@@ -89,9 +98,10 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
         mine=len(mine),
         oldest=min((one.opened_at for one in asked), default=None),
         working=statistics.runs.get(RunStatus.IN_PROGRESS, 0),
+        schedules=[one for one in await here.engine.schedules() if one.warning is not None],
     )
     may_steer = who.may(Permission.STEER)
-    reasons = [await _reason(here, one, failures, may_steer) for one in failures.items[:_REASONS]] if failures else []
+    reasons = [await _reason(here, one, failures, may_steer) for one in failures.items[:_REASONS]]
     return await render(
         request,
         "today.html",
@@ -100,9 +110,10 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
         statistics=statistics,
         choice=choice,
         choices=[(one, PERIODS[one].words) for one in _CHOICES],
-        picture=chart(columns_of(histogram, _address)) if histogram else None,
+        picture=chart(columns_of(histogram, _address)),
+        deadlocks=[(cycle, described(cycle)) for cycle in deadlocks[:_REASONS]],
         reasons=reasons,
-        other_reasons=len(failures.items) - len(reasons) if failures else 0,
+        other_reasons=len(failures.items) - len(reasons),
         stopped=stopped.items[:_REQUESTS],
         asked=sorted(asked, key=turns.urgency)[:_REQUESTS],
         mine={one.id for one in mine},
@@ -111,16 +122,18 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
     )
 
 
+async def _orphans(here: ServingFor, statistics: Statistics, living: list[WorkerInfo]) -> dict[str, int]:
+    """As `orphans_of`, without the child runs that a worker executes for their parents."""
+    orphans = orphans_of(statistics, living)
+    for name in orphans.keys() & {name for worker in living for name in worker.child_workflows}:
+        page = await here.client.runs(workflow=name, status=_WAITING, children=None, limit=_limits.PAGE_SIZE)
+        has_stuck = any(run.stuck for run in page.items)
+        orphans[name] = orphans[name] - sum(not run.stuck for run in page.items) if has_stuck else 0
+    return {name: runs for name, runs in orphans.items() if runs > 0}
+
+
 def _address(start: datetime, end: datetime) -> str:
     return f"/runs?{urlencode({'endedAfter': written(start), 'endedBefore': written(end)})}"
-
-
-async def _ended(here: ServingFor, chosen: Filter, columns: int) -> tuple[Failures | None, Histogram | None]:
-    """Why runs failed, and how many ended when; None for a token that may count those of some workflows only."""
-    try:
-        return await here.engine.failures(chosen, columns // 2), await here.engine.histogram(chosen, columns)
-    except NotPermittedError:
-        return None, None
 
 
 async def _reason(here: ServingFor, failure: Failure, failures: Failures, may_steer: bool) -> Reason:

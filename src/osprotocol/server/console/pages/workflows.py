@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Annotated
+from typing import Annotated, Any
 from urllib.parse import quote
 
 from fastapi import Query
@@ -22,6 +22,7 @@ from osprotocol.errors import (
     LimitExceededError,
     OSProtocolError,
     RunError,
+    RunNotFoundError,
     UsageError,
 )
 from osprotocol.protocol.events import WorkflowInfo
@@ -30,10 +31,12 @@ from osprotocol.protocol.statistics import WorkflowStatistics
 from osprotocol.server.access import Permission, Principal, allow
 from osprotocol.server.console.chart import Chart, chart, columns_of
 from osprotocol.server.console.earlier import EarlierRun, earlier_run
-from osprotocol.server.console.entries import Entries, entries_in, entries_of, first_of
-from osprotocol.server.console.forms import Form, edited
+from osprotocol.server.console.entries import Entries, entries_in, first_of
+from osprotocol.server.console.forms import Form
+from osprotocol.server.console.language import readers_mark
 from osprotocol.server.console.rendering import Given, now, render
 from osprotocol.server.console.routing import page_router, see
+from osprotocol.server.console.shapes import ABSENT
 from osprotocol.server.console.starting import ACTIONS, options_of, start
 from osprotocol.server.routes.workflows import find_workflow
 from osprotocol.server.serving import Here, ServingFor
@@ -114,17 +117,11 @@ async def start_page(
 ) -> HTMLResponse:
     """The form that starts a run; ``?input=JSON`` fills it in, and ``?from=RUN`` with the input of another run."""
     info = find_workflow(here, name)
-    wish, schema = Given(once=Ids().secret()), info.input_schema
-    if run_id is not None:
-        earlier = await earlier_run(here, info, run_id)
+    wish = Given({"once": Ids().secret(), "from": run_id or "", "input": input or ""})
+    known, earlier = await _known(here, info, wish)
+    if earlier is not None:
         wish["labels"] = "\n".join(f"{label}={value}" for label, value in earlier.labels.items())
-        return await _show(http, info, earlier.entries, wish, earlier=earlier)
-    entries: Entries | None = None
-    if schema is not None:
-        entries = (
-            entries_of(schema) if input is None else entries_of(schema, named_by_shape(parse(input, "input"), schema))
-        )
-    return await _show(http, info, entries, wish)
+    return await _show(http, info, known, None, wish, earlier=earlier)
 
 
 @router.post("/workflows/{name}/start")
@@ -132,23 +129,48 @@ async def start_run(name: str, http: HttpRequest, here: Here, who: Starter) -> R
     """Start a run, or show the form again with what is wrong and what was typed."""
     info = find_workflow(here, name)
     entries = await entries_in(http)
-    wish, schema = Given({name: first_of(entries, name) for name in entries}), info.input_schema
-    changed = None if schema is None else edited(schema, entries, first_of(entries, "decision"))
+    wish = Given({name: first_of(entries, name) for name in entries})
+    try:
+        known, _ = await _known(here, info, wish)
+    except RunNotFoundError as error:
+        wish["from"] = ""  # deleted meanwhile: the form comes back with what it showed
+        return await _show(http, info, ABSENT, entries, wish, error=error)
+    form = _form(info, known, entries)
+    changed = None if form is None else form.edited(wish["decision"])
     if changed is not None:
-        return await _show(http, info, changed, wish)
+        return await _show(http, info, known, changed, wish)
     options, wrong = options_of(wish)
     if options is None:
-        return await _show(http, info, entries, wish, wrong=wrong)
+        return await _show(http, info, known, entries, wish, wrong=wrong)
     try:
-        run_id = await start(here, name, schema, entries, options, wish["once"])
+        run_id = await start(here, name, form, options, wish["once"])
     except (LimitExceededError, UsageError, RunError) as error:
-        return await _show(http, info, entries, wish, error=error)
+        return await _show(http, info, known, entries, wish, error=error)
     return see(f"/runs/{quote(run_id, safe='')}?done=started")
+
+
+async def _known(here: ServingFor, info: WorkflowInfo, wish: Given) -> tuple[Any, EarlierRun | None]:
+    """The input that the form starts with, and the run that it comes from. The form sends back where that was."""
+    if wish["from"]:
+        earlier = await earlier_run(here, info, wish["from"])
+        return earlier.input, earlier
+    if not wish["input"] or info.input_schema is None:
+        return ABSENT, None
+    return named_by_shape(parse(wish["input"], "input"), info.input_schema), None
+
+
+def _form(
+    info: WorkflowInfo, known: Any, entries: Entries | None, problems: Sequence[tuple[str, str]] = ()
+) -> Form | None:
+    if info.input_schema is None:
+        return None
+    return Form(info.input_schema, entries, problems, known=known, mark=readers_mark(), label="Input")
 
 
 async def _show(
     http: HttpRequest,
     info: WorkflowInfo,
+    known: Any,
     entries: Entries | None,
     wish: Given,
     *,
@@ -156,8 +178,7 @@ async def _show(
     error: OSProtocolError | None = None,
     earlier: EarlierRun | None = None,
 ) -> HTMLResponse:
-    problems = error.problems if isinstance(error, InvalidValueError) else ()
-    form = None if info.input_schema is None else Form(info.input_schema, entries, problems, label="Input")
+    form = _form(info, known, entries, error.problems if isinstance(error, InvalidValueError) else ())
     summary = [(field.id, f"{field.place}: {message}") for field, message in (form.problems if form else ())]
     summary += [(f"start-{field}", message) for field, message in wrong]
     if error is not None and not summary:

@@ -10,6 +10,7 @@ import { localize, zone } from "./times.js";
 localize(document);
 setInterval(() => document.hidden || localize(main), 5000);
 say(find("#zone"), zone());
+for (const field of all("[data-reader-zone]")) field.value = zone();
 find("[data-focus]")?.focus();
 
 // Loading the page again does not say again what was done.

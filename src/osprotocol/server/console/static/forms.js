@@ -48,6 +48,9 @@ async function waitForServer() {
 // The browser's way back shows a form that was sent: its buttons are off.
 addEventListener("pageshow", (event) => event.persisted && find("[data-sent]") && location.reload());
 
+// The browser can only point at a half-typed date that is in sight.
+on("invalid", ({ target }) => target.closest("details")?.setAttribute("open", ""), true);
+
 // A new time is in the reader's own zone.
 on("input", ({ target }) => {
   const zone = target.closest(".moment")?.querySelector("input[type=text]");

@@ -5,9 +5,21 @@ import { keys } from "./keys.js";
 import { asks, onEvents } from "./live.js";
 import { morph, renew } from "./morph.js";
 import { all, find, main, on, place, plural, say } from "./page.js";
+import { picking } from "./picking.js";
 
 let fresh = null;
 let timer = 0;
+const boxes = () => all(".ask:not(.is-gone) [name=pick]");
+const count = picking(boxes, (number) => (number ? `${number} selected` : "Select all"));
+
+/** Change the list. A tick is for one version of one request, and passes to no other. */
+function keepingPicks(change) {
+  const picked = new Set(boxes().filter((box) => box.checked).map((box) => box.value));
+  const result = change();
+  for (const box of all("[name=pick]")) box.checked = picked.has(box.value) && !box.closest(".is-gone");
+  count();
+  return result;
+}
 
 async function look() {
   timer = 0;
@@ -18,8 +30,8 @@ async function look() {
   if (!found) return;
   if (!find(".asks")) return morph(main, found.content);
   morph(find(".tabs"), find(".tabs", found.content));
-  fresh = find(".asks", found.content);
-  const [come] = renew(find(".asks").children, all("li[data-id]", found.content));
+  fresh = find(".list", found.content);
+  const [come] = keepingPicks(() => renew(find(".asks").children, all("li[data-id]", found.content)));
   const button = find("#news");
   button.hidden = !come;
   say(button, plural(come, "new question"));
@@ -27,7 +39,7 @@ async function look() {
 
 keys.u = () => {
   if (!fresh) return;
-  morph(find(".asks"), fresh);
+  keepingPicks(() => morph(find(".list"), fresh));
   find("#news").hidden = true;
 };
 on("click", ({ target }) => target.closest("#news") && keys.u());

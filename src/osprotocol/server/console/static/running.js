@@ -6,10 +6,10 @@ import { blocksOf } from "./stream.js";
 const area = find("#parts");
 const cards = new Map();
 
-// Characters that hide or turn text around are shown as what they are; two belong to emoji.
-const hidden = /(?![\n\t\u200d\ufe0f])[\p{C}\p{Zl}\p{Zp}\p{DI}]/gu;
+// The server's list of invisible characters. Its first group matches those that are part of an emoji or a word.
+const hidden = new RegExp(area.dataset.invisible, "gu");
 const named = (one) => `[U+${one.codePointAt(0).toString(16).toUpperCase().padStart(4, "0")}]`;
-const visible = (text) => text.replace(hidden, named);
+const visible = (text) => text.replace(hidden, (one, kept) => (kept || "\n\t".includes(one) ? one : named(one)));
 
 function element(name, style, ...content) {
   const made = document.createElement(name);

@@ -3,6 +3,7 @@
 import { keys } from "./keys.js";
 import { morph, renew } from "./morph.js";
 import { all, announce, find, main, on, place, plural, say } from "./page.js";
+import { picking } from "./picking.js";
 import { exchangeWith } from "./refresh.js";
 
 let waiting = null;
@@ -42,27 +43,5 @@ function apply() {
 }
 keys.u = apply;
 
-function count() {
-  const number = picked().length;
-  say(find("#selected-count"), number ? `${plural(number, "run")} selected` : "Select all on this page");
-  const everything = find("#select-all");
-  if (!everything) return;
-  everything.checked = number > 0 && number === boxes().length;
-  everything.indeterminate = number > 0 && !everything.checked;
-}
-
-let last = null;
-on("click", ({ target, shiftKey }) => {
-  if (target.closest("#updates")) return apply();
-  if (target.id === "select-all") {
-    for (const box of boxes()) box.checked = target.checked;
-  } else if (target.matches("#runs input[name=run]")) {
-    const [here, there] = [target, last].map((box) => boxes().indexOf(box));
-    if (shiftKey && there >= 0) {
-      for (const box of boxes().slice(Math.min(here, there), Math.max(here, there) + 1)) box.checked = target.checked;
-    }
-    last = target;
-  } else return;
-  count();
-});
-count();
+const count = picking(boxes, (number) => (number ? `${plural(number, "run")} selected` : "Select all on this page"));
+on("click", ({ target }) => target.closest("#updates") && apply());

@@ -1,0 +1,143 @@
+"""The audit export as a file: NDJSON for programs, CSV for spreadsheets."""
+
+from __future__ import annotations
+
+import csv
+import io
+import json
+import re
+from collections.abc import AsyncIterable, AsyncIterator, Iterable, Iterator
+from contextlib import suppress
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from typing import Any, Final
+
+from osprotocol._invisible import mark_invisible, replace_invisible
+from osprotocol.errors import InvalidOptionError
+from osprotocol.protocol.audit import Decision, DecisionVote
+
+DELIMITERS: Final = (",", ";")
+COLUMNS: Final = (
+    "time", "request", "run", "workflow", "kind", "question", "status", "approved", "payload_asked", "payload_decided",
+    "answer", "voter", "on_behalf_of", "vote", "reason", "voted_at", "counted", "changes", "via", "asked_at",
+    "started_by", "approvers", "digest", "record", "deleted",
+)  # fmt: skip
+_BYTE_ORDER_MARK: Final = "\ufeff"
+"""Without it, Excel does not read the file as UTF-8."""
+_CELL_UNITS: Final = 32_000
+"""A cell of Excel holds 32,767 UTF-16 units."""
+_CUT: Final = " … [cut; the NDJSON export has all of it]"
+_SIGNS: Final = "=+\\-@\uff1d\uff0b\uff0d\uff20\ufe66\ufe62\ufe63\ufe6b\u2212"
+"""What begins a formula, also in its full-width and small forms."""
+_JSON_STRING: Final = re.compile(r'"(?:[^"\\]|\\.)*+"')
+
+
+def read_bound(text: str, option: str, zone: tzinfo | None, *, is_end: bool = False) -> datetime:
+    """The instant at which a period begins, or before which it ends. A date as the end includes all of that day.
+
+    Args:
+        text: an ISO 8601 date or time.
+        option: what an error calls it.
+        zone: of a text that names none; None is that of this machine.
+        is_end: whether the period ends there.
+
+    Raises:
+        InvalidOptionError: the text is neither.
+    """
+    try:
+        moment = datetime.fromisoformat(text.strip())
+        with suppress(ValueError):
+            moment = datetime.combine(date.fromisoformat(text.strip()) + timedelta(days=is_end), time())
+        if moment.tzinfo is None and zone is not None:
+            moment = moment.replace(tzinfo=zone)
+        return moment.astimezone(UTC)
+    except (ValueError, OverflowError):
+        problem = f"{text[:40]!r} is not valid; use a date or time such as 2026-03-31 or 2026-03-31T18:00+02:00"
+        raise InvalidOptionError(option, problem) from None
+
+
+async def as_ndjson(decisions: AsyncIterable[Decision]) -> AsyncIterator[bytes]:
+    """A line for each request."""
+    async for decision in decisions:
+        yield f"{_json(decision.to_wire())}\n".encode()
+
+
+async def as_csv(decisions: AsyncIterable[Decision], delimiter: str, zone: tzinfo | None) -> AsyncIterator[bytes]:
+    """A row for each vote, and for each request without votes. Times are in `zone`; None is that of this machine."""
+    writer = _CsvWriter(delimiter, zone)
+    yield (_BYTE_ORDER_MARK + writer.line(COLUMNS)).encode()
+    async for decision in decisions:
+        yield "".join(map(writer.line, writer.rows(decision))).encode()
+
+
+class _CsvWriter:
+    """Writes cells that a spreadsheet never takes for formulas.
+
+    A spreadsheet that expects another delimiter ignores the quotes: for it, a cell also begins after that delimiter,
+    and after each line break and tab in a text. Those places are guarded too.
+    """
+
+    def __init__(self, delimiter: str, zone: tzinfo | None) -> None:
+        self._delimiter, self._zone = delimiter, zone
+        others = "".join(one for one in DELIMITERS if one != delimiter)
+        self._in_text = re.compile(rf'(?:\A|[{others}\n\t])(?=(?:[^\S\n\t]|")*+[{_SIGNS}])')
+        self._in_json = re.compile(rf"([{others}]\s*+)([{_SIGNS}])")
+
+    def line(self, cells: Iterable[str]) -> str:
+        text = io.StringIO()
+        csv.writer(text, delimiter=self._delimiter, quoting=csv.QUOTE_ALL).writerow(cells)
+        return text.getvalue()
+
+    def rows(self, decision: Decision) -> Iterator[list[str]]:
+        request = {
+            "time": self._text(decision.at),
+            "request": self._text(decision.request_id),
+            "run": self._text(decision.run_id),
+            "started_by": self._text(", ".join(decision.started_by)),
+            "approvers": self._text(", ".join(decision.approvers)),
+        }
+        for name in ("workflow", "kind", "question", "status", "approved", "asked_at", "digest", "deleted"):
+            request[name] = self._text(getattr(decision, name))
+        for name in ("payload_asked", "payload_decided", "answer"):
+            request[name] = self._value(getattr(decision, name))
+        for vote in [self._vote(one) for one in decision.votes] or [{}]:
+            cells = request | vote
+            yield [cells.get(name, "") for name in COLUMNS]
+
+    def _vote(self, vote: DecisionVote) -> dict[str, str]:
+        names = ("on_behalf_of", "vote", "reason", "counted", "via", "record")
+        cells = {"voter": self._text(vote.by), "voted_at": self._text(vote.at)}
+        return (
+            cells
+            | {name: self._text(getattr(vote, name)) for name in names}
+            | {"changes": self._value(vote.changes or None)}
+        )
+
+    def _text(self, value: object) -> str:
+        """An apostrophe goes before what could begin a formula."""
+        if isinstance(value, datetime):
+            return value.astimezone(self._zone).isoformat(" ", "seconds")
+        if value is None or isinstance(value, bool):
+            return {None: "", True: "yes", False: "no"}[value]
+        text = mark_invisible(str(value).replace("\r\n", "\n"))
+        guarded = self._in_text.sub(r"\g<0>'", text)
+        return _fitting(f"'{guarded}" if guarded.startswith(("\t", "\n")) else guarded)
+
+    def _value(self, value: Any) -> str:
+        """JSON. In its strings an escape replaces what could begin a formula, so the value stays the same."""
+        if value is None:
+            return ""
+
+        def guarded(string: re.Match[str]) -> str:
+            return self._in_json.sub(lambda found: f"{found[1]}\\u{ord(found[2]):04x}", string[0])
+
+        text = _JSON_STRING.sub(guarded, _json(value))
+        return _fitting(f"'{text}" if text.startswith("-") else text)
+
+
+def _json(value: Any) -> str:
+    return replace_invisible(json.dumps(value, ensure_ascii=False), lambda character: json.dumps(character)[1:-1])
+
+
+def _fitting(text: str) -> str:
+    units = text.encode("utf-16-le")
+    return text if len(units) <= 2 * _CELL_UNITS else units[: 2 * _CELL_UNITS].decode("utf-16-le", "ignore") + _CUT

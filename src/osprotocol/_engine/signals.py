@@ -1,0 +1,111 @@
+"""Signal handlers: an orderly stop on a SIGTERM that the program does not handle, and none in forked children."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+import threading
+from collections.abc import Callable
+from types import FrameType
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from osprotocol._exit import CLEANUP_S, process_exit
+from osprotocol.context import CurrentStep
+from osprotocol.workflow import running
+
+if TYPE_CHECKING:
+    from osprotocol._engine.engine import EmbeddedEngine
+
+_DEFAULTS: dict[signal.Signals, Any] = {
+    signal.SIGINT: signal.default_int_handler,
+    signal.SIGTERM: signal.SIG_DFL,
+    signal.SIGHUP: signal.SIG_DFL,
+}
+_TERMINATED = 128 + signal.SIGTERM
+
+_ours: dict[signal.Signals, Callable[..., None]] = {}
+_engines: list[EmbeddedEngine] = []
+_terminating = threading.Event()
+_forking = threading.local()
+
+
+def set_handler(number: signal.Signals, handler: Callable[[int, FrameType | None], None]) -> Any:
+    """Handle a signal, even while code blocks the event loop, but not in forked children. Returns the old handler."""
+    _ours[number] = handler
+    return signal.signal(number, handler)
+
+
+def stop_on_sigterm(engine: EmbeddedEngine) -> None:
+    """Close an engine before SIGTERM ends the process, unless the program handles the signal itself."""
+    # Only the main thread can set a handler. Elsewhere, the program's own shutdown closes the client.
+    if threading.current_thread() is threading.main_thread():
+        _engines.append(engine)
+        if signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
+            set_handler(signal.SIGTERM, _on_sigterm)
+
+
+def forget(engine: object) -> None:
+    """An engine is closed. With the last one, our handler goes."""
+    _engines[:] = [one for one in _engines if one is not engine]
+    is_unused = signal.getsignal(signal.SIGTERM) is _on_sigterm and not _engines and not _terminating.is_set()
+    if is_unused and threading.current_thread() is threading.main_thread():
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+
+
+def _on_sigterm(number: int, frame: FrameType | None) -> None:
+    if _terminating.is_set():
+        return
+    _terminating.set()
+    engines = [one for one in _engines if one.worker.loop.is_running()]
+    if not engines:
+        _terminate()
+    process_exit.is_ours = True
+    process_exit.set_deadline(max(one.shutdown.grace_s for one in engines) + CLEANUP_S, _TERMINATED)
+    asyncio.run_coroutine_threadsafe(_stop(engines), engines[0].worker.loop)
+
+
+async def _stop(engines: list[EmbeddedEngine]) -> None:
+    try:
+        for engine in engines:
+            engine.shutdown.begin()
+        for engine in engines:
+            await engine.close()
+    finally:
+        _terminate()
+
+
+def _terminate() -> NoReturn:
+    try:
+        process_exit.release_runs()
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        signal.raise_signal(signal.SIGTERM)
+    finally:
+        os._exit(_TERMINATED)  # Linux ignores that signal in process 1, the first of a container
+
+
+def _before_fork() -> None:
+    # A pool may end its process right away. Until the child has its own handlers, a signal would be lost.
+    _forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, _DEFAULTS)
+
+
+def _after_fork() -> None:
+    signal.pthread_sigmask(signal.SIG_SETMASK, _forking.mask)
+
+
+def _after_fork_in_child() -> None:
+    """Our handlers must not stop the parent or keep the child alive; in a step, neither must those of the program."""
+    is_in_step = isinstance(running.get(), CurrentStep)
+    for number, default in _DEFAULTS.items():
+        handler = signal.getsignal(number)
+        if callable(handler) and (is_in_step or handler == _ours.get(number)):
+            signal.signal(number, default)
+    if is_in_step:
+        signal.set_wakeup_fd(-1)
+    _engines.clear()
+    _terminating.clear()
+    process_exit.reset()
+    _after_fork()
+
+
+os.register_at_fork(before=_before_fork, after_in_parent=_after_fork, after_in_child=_after_fork_in_child)

@@ -1,0 +1,99 @@
+-- Named queries for limits. See queries.sql for the format.
+
+-- name: count_places
+SELECT count(*) FROM runs WHERE line = ? AND placed_at IS NOT NULL AND ended_at IS NULL;
+
+-- name: places
+SELECT key, id FROM runs WHERE line = ? AND placed_at IS NOT NULL AND ended_at IS NULL ORDER BY placed_at LIMIT ?;
+
+-- name: next_in_line
+SELECT key FROM runs WHERE line = ? AND placed_at IS NULL AND ended_at IS NULL
+AND wake_at IS NULL AND pause_at IS NULL ORDER BY created_at - head_start, key LIMIT ?;
+
+-- name: count_before
+SELECT count(*) FROM runs WHERE line = ? AND placed_at IS NULL AND ended_at IS NULL
+AND (created_at - head_start, key) < (?, ?);
+
+-- Of a line and its side line.
+-- name: starts_in_line
+SELECT * FROM (SELECT placed_at, key FROM runs WHERE line = ?1 AND placed_at > ?3 ORDER BY placed_at DESC LIMIT ?4) main_line
+UNION ALL
+SELECT * FROM (SELECT placed_at, key FROM runs WHERE line = ?2 AND placed_at > ?3 ORDER BY placed_at DESC LIMIT ?4) side_line
+UNION ALL
+SELECT * FROM (SELECT at, 0 FROM deleted_starts WHERE line = ?1 AND at > ?3 ORDER BY at DESC LIMIT ?4) deleted;
+
+-- The same, without runs that have a place but have not begun.
+-- name: begun_in_line
+SELECT * FROM (SELECT placed_at FROM runs WHERE line = ?1 AND placed_at > ?3 AND started_at IS NOT NULL
+  ORDER BY placed_at DESC LIMIT ?4) main_line
+UNION ALL
+SELECT * FROM (SELECT placed_at FROM runs WHERE line = ?2 AND placed_at > ?3 AND started_at IS NOT NULL
+  ORDER BY placed_at DESC LIMIT ?4) side_line
+UNION ALL
+SELECT * FROM (SELECT at FROM deleted_starts WHERE line = ?1 AND at > ?3 ORDER BY at DESC LIMIT ?4) deleted;
+
+-- name: add_deleted_start
+INSERT INTO deleted_starts (line, at, expires_at) VALUES (?, ?, ?);
+
+-- name: forget_deleted_starts
+DELETE FROM deleted_starts WHERE expires_at <= ?;
+
+-- name: find_joined_key
+SELECT run, input_digest FROM joined_keys WHERE workflow = ? AND idempotency_key = ?;
+
+-- A row is only there already if a release deleted its run.
+-- name: put_joined_key
+INSERT INTO joined_keys (workflow, idempotency_key, input_digest, run) VALUES (?1, ?2, ?3, ?4)
+ON CONFLICT (workflow, idempotency_key) DO UPDATE SET input_digest = ?3, run = ?4;
+
+-- name: delete_joined_keys
+DELETE FROM joined_keys WHERE run = ?;
+
+-- name: active_with_place
+SELECT key FROM runs WHERE line = ?1 AND placed_at IS NOT NULL AND ended_at IS NULL AND cancel = 'none'
+AND (CAST(?2 AS TEXT) IS NULL OR workflow = ?2) ORDER BY created_at, key LIMIT ?3;
+
+-- name: active_in_line
+SELECT key FROM runs WHERE line = ?1 AND placed_at IS NULL AND ended_at IS NULL AND (wake_at IS NULL OR wake_at <= ?4)
+AND (CAST(?2 AS TEXT) IS NULL OR workflow = ?2) ORDER BY created_at - head_start, key LIMIT ?3;
+
+-- Children that are queued in one line wait for the same runs, so the first stands for all of them.
+-- name: awaited_children
+SELECT min(key) FROM runs WHERE parent = ? AND ended_at IS NULL
+GROUP BY CASE WHEN line IS NOT NULL AND placed_at IS NULL AND wake_at IS NULL THEN line ELSE id END;
+
+-- name: unfinished_sleep
+SELECT position FROM journal WHERE run = ?1 AND number >= ?2 AND type = 'sleep.started'
+EXCEPT SELECT position FROM journal WHERE run = ?1 AND number >= ?2 AND type = 'sleep.completed';
+
+-- name: holder_without_children
+SELECT key FROM runs WHERE line = ? AND placed_at IS NOT NULL AND ended_at IS NULL AND children_moving = 0 LIMIT 1;
+
+-- One for each line in which runs are queued.
+-- name: holders_with_children
+SELECT min(key) FROM runs h WHERE key > 0 AND ended_at IS NULL AND placed_at IS NOT NULL AND children_moving > 0
+AND EXISTS (SELECT 1 FROM runs q WHERE q.line = h.line AND q.placed_at IS NULL AND q.ended_at IS NULL)
+GROUP BY line || '';
+
+-- name: put_worker_limits
+UPDATE workers SET limits = ?2 WHERE key = ?1 AND coalesce(limits, '') <> ?2;
+
+-- name: limits_of_workers
+SELECT status, coalesce(accepts, workflows), limits FROM workers WHERE limits IS NOT NULL ORDER BY key;
+
+-- name: deployed_limits
+SELECT name, value FROM settings WHERE substr(name, 1, 6) = 'limit ';
+
+-- Those whose queued runs have the limit of the workflow, and not one of their own. Here and below, the expression
+-- on `workflow` keeps the planner from the index of that column, which has all runs that there ever were.
+-- name: workflows_in_line
+SELECT DISTINCT workflow || '' FROM runs WHERE line IS NOT NULL AND placed_at IS NULL AND ended_at IS NULL
+AND limit_source <> 'start';
+
+-- name: lines_of_workflow
+SELECT DISTINCT line FROM runs WHERE line > ? AND placed_at IS NULL AND ended_at IS NULL AND workflow || '' = ?
+ORDER BY line LIMIT ?;
+
+-- name: limits_of_unfinished
+SELECT key, workflow, limit_source FROM runs WHERE ended_at IS NULL AND key > ?
+AND CASE WHEN attempt > 0 THEN 1 ELSE 0 END = ? ORDER BY key LIMIT ?;

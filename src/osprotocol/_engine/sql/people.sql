@@ -1,0 +1,24 @@
+-- Named queries for who may answer requests. See queries.sql for the format.
+
+-- name: covered_by
+SELECT name FROM users WHERE deputy = ? AND away_until > ? AND disabled_at IS NULL AND roles LIKE '%"approver"%';
+
+-- name: other_approvers
+SELECT DISTINCT workflows FROM users WHERE identity <> ? AND disabled_at IS NULL AND roles LIKE '%"approver"%';
+
+-- name: users_called
+SELECT key, name, roles, password IS NOT NULL, created_at, disabled_at, groups, deputy, away_until, account, workflows FROM users
+WHERE identity IN (?1, ?2) OR account IN (?1, ?2);
+
+-- name: any_user
+SELECT 1 FROM users WHERE roles LIKE ? LIMIT 1;
+
+-- name: workflow_of_run
+SELECT workflow FROM runs WHERE key = ?;
+
+-- name: open_for_people
+SELECT {requests}, (SELECT workflow FROM runs WHERE runs.key = requests.run) FROM requests
+WHERE status = 'open' AND kind IN ('approval', 'input') ORDER BY key;
+
+-- name: some_members
+SELECT name FROM users WHERE lower(groups) LIKE ? AND disabled_at IS NULL AND roles LIKE '%"approver"%' LIMIT 200;

@@ -1,0 +1,98 @@
+"""`ErrorLog`: how background loops report the errors that they survive."""
+
+from __future__ import annotations
+
+import logging
+import re
+import threading
+import traceback
+from collections import OrderedDict
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from osprotocol._clock import monotonic_s
+from osprotocol._invisible import escape_invisible
+from osprotocol._redaction import MASK, redact_text
+from osprotocol.errors import CorruptDatabaseError, EngineClosedError, EngineError, OSProtocolError
+
+_QUIET_S = 600.0
+"""A cause that has not occurred for this long is logged again when it returns."""
+_CHARACTERS = 500
+_URL_PATH = re.compile(r"(://[^\s/?#]*)[/?#]\S+")
+"""The URL of a webhook is its secret."""
+_NUMBERED_WORD = re.compile(r"\b[^\W\d]*\d\w*")
+
+
+class ErrorLog:
+    """Logs each cause once for as long as it keeps occurring, without secrets. Any thread may use it.
+
+    Args:
+        logger: the name of the logger.
+        handles_credentials: the loop passes credentials to libraries, whose errors may quote them in any form. Only the
+            type and the stack of such errors are logged.
+    """
+
+    def __init__(self, logger: str = "osprotocol", *, handles_credentials: bool = False) -> None:
+        self._log = logging.getLogger(logger)
+        self._handles_credentials = handles_credentials
+        self._seen_at: OrderedDict[tuple[str, type, str], float] = OrderedDict()
+        self._lock = threading.Lock()
+
+    @contextmanager
+    def guard(self, problem: str, *, unless: Callable[[Exception], bool] | None = None) -> Iterator[None]:
+        """Report an exception of the block instead of raising it, `unless` it is one that concerns the whole loop."""
+        try:
+            yield
+        except Exception as error:
+            if unless is not None and unless(error):
+                raise
+            self.report(problem, error)
+
+    def report(self, problem: str, error: BaseException) -> None:
+        """Log an error, unless it is a repetition. `problem` says what failed: ``cannot start schedule nightly``."""
+        if isinstance(error, EngineClosedError):
+            return  # the loop is about to be stopped
+        text = describe(error)
+        if not self._is_new((problem, type(error), _NUMBERED_WORD.sub("", text))):
+            return
+        if isinstance(error, OSProtocolError):
+            self._log.error("%s: %s", problem, text, extra={"is_outage": is_outage(error)})
+            return
+        # Not `exc_info`: handlers would print the original text of the error and of its causes.
+        stack = "".join(f"\n  {one.filename}:{one.lineno} in {one.name}" for one in _frames(error))
+        self._log.error("%s: %s%s", problem, type(error).__name__ if self._handles_credentials else text, stack)
+
+    def _is_new(self, cause: tuple[str, type, str]) -> bool:
+        now = monotonic_s()
+        with self._lock:
+            while self._seen_at and now - next(iter(self._seen_at.values())) > _QUIET_S:
+                self._seen_at.popitem(last=False)
+            is_new = self._seen_at.pop(cause, None) is None
+            self._seen_at[cause] = now
+        return is_new
+
+
+def is_refusal(error: BaseException) -> bool:
+    """Whether an error is an ordinary answer, such as that a run has ended meanwhile, and no fault."""
+    return isinstance(error, OSProtocolError) and not isinstance(error, EngineError)
+
+
+def is_outage(error: BaseException) -> bool:
+    """Whether the database failed, so that the item at hand is not to blame and must not be left out."""
+    return isinstance(error, EngineError) and not isinstance(error, CorruptDatabaseError)
+
+
+def describe(error: BaseException) -> str:
+    """An error in one line, without secrets."""
+    try:
+        text = " ".join(str(error).split())
+    except Exception:  # noqa: BLE001 - a broken `__str__` must not hide the error
+        text = ""
+    if not isinstance(error, OSProtocolError):
+        text = _URL_PATH.sub(rf"\1/{MASK}", f"{type(error).__name__}: {text}".removesuffix(": "))
+    text = escape_invisible(redact_text(text, fully=True).replace("\x00", " "))
+    return text if len(text) <= _CHARACTERS else f"{text[: _CHARACTERS - 1]}…"
+
+
+def _frames(error: BaseException) -> list[traceback.FrameSummary]:
+    return [one for one in traceback.extract_tb(error.__traceback__) if one.filename != __file__]

@@ -1,0 +1,71 @@
+"""Ending the process by a deadline, whatever its threads do. Only for `osp`, and for a SIGTERM that nobody handles."""
+
+from __future__ import annotations
+
+import os
+import select
+import sys
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final
+
+CLEANUP_S: Final = 3.0
+"""The time for the last commits and for `atexit` functions, after the grace time."""
+_STDERR = 2
+
+
+class ProcessExit:
+    """How this process ends.
+
+    Attributes:
+        is_ours: osprotocol ends the process once its engines are closed.
+        code: the exit code.
+        has_leftovers: the code of steps that were given up may still execute.
+        releases: functions that let other workers take over runs, which is safe only when nothing else follows.
+    """
+
+    def __init__(self) -> None:
+        self.reset()
+
+    def reset(self) -> None:
+        """The end of the process is the program's business."""
+        self.is_ours = self.has_leftovers = False
+        self.code = 0
+        self.releases: list[Callable[[], None]] = []
+
+    def set_deadline(self, seconds: float, code: int) -> None:
+        """End the process after that time if it is still there. Any thread and any signal handler may call this."""
+        if self.is_ours:
+            self.code = code
+            timer = threading.Timer(seconds, self._force)
+            timer.name, timer.daemon = "osprotocol-exit", True
+            timer.start()
+
+    def _force(self) -> None:
+        with suppress(OSError, ValueError):
+            if select.select([], [_STDERR], [], 0)[1]:  # a full pipe must not hold this up too
+                os.write(_STDERR, b"osprotocol: code is still running after the time to stop; exiting anyway\n")
+        os._exit(self.code)
+
+    def release_runs(self) -> None:
+        """Hand over the runs whose steps still execute. The caller must end the process at once."""
+        flush_output()
+        while self.releases:
+            self.releases.pop()()
+
+    def finish(self) -> None:
+        """As the last `atexit` function: hand over the runs that were kept, and end before their steps can go on."""
+        if self.releases:
+            self.release_runs()
+            os._exit(self.code)
+
+
+def flush_output() -> None:
+    """Write what `print` has buffered."""
+    for stream in (sys.stdout, sys.stderr):
+        with suppress(AttributeError, OSError, ValueError):  # it is missing or closed
+            stream.flush()
+
+
+process_exit: Final = ProcessExit()

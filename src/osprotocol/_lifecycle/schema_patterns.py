@@ -1,0 +1,56 @@
+r"""The keyword ``pattern`` of JSON Schema, with bounded work.
+
+Patterns are read as pydantic reads them: in linear time, and with letters of any script for ``\w``. Those that need
+backtracking, such as lookaheads, are matched against short strings only.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import lru_cache
+from typing import Any, Final
+
+from pydantic_core import SchemaError, SchemaValidator, core_schema
+
+LINEAR_PATTERN: Final = "x-linearPattern"
+BACKTRACKING_PATTERN: Final = "x-backtrackingPattern"
+DECIMAL_PATTERN: Final = r"^[\s\d_+.eE-]+$|(?i:nan|inf)"
+"""Matches at least every text that is a `Decimal`."""
+_BACKTRACKING_STEPS: Final = 10_000
+_BACKTRACKING_CHARACTERS: Final = 1_000
+
+
+class Pattern:
+    """Both keywords, as `jsonschema_rs` calls them."""
+
+    def __init__(self, parent_schema: dict[str, Any], value: Any, schema_path: list[str | int]) -> None:
+        self._pattern = value
+        self._keyword, self._matches = _compile(value)
+
+    def validate(self, instance: Any) -> None:
+        if not isinstance(instance, str):
+            return
+        if self._keyword == BACKTRACKING_PATTERN and len(instance) > _BACKTRACKING_CHARACTERS:
+            raise ValueError(f"must have at most {_BACKTRACKING_CHARACTERS} characters to match {self._pattern}")
+        if not self._matches(instance):
+            is_decimal = self._pattern == DECIMAL_PATTERN
+            raise ValueError("must be a number such as 12.5" if is_decimal else f"must match {self._pattern}")
+
+
+def keyword_for(pattern: str) -> str | None:
+    """The keyword that stands in for ``pattern``; None if it is no regular expression."""
+    try:
+        return _compile(pattern)[0]
+    except ValueError:
+        return None
+
+
+@lru_cache(maxsize=256)
+def _compile(pattern: str) -> tuple[str, Callable[[str], bool]]:
+    try:
+        return LINEAR_PATTERN, SchemaValidator(core_schema.str_schema(pattern=pattern)).isinstance_python
+    except SchemaError:
+        import jsonschema_rs
+
+        options = jsonschema_rs.FancyRegexOptions(backtrack_limit=_BACKTRACKING_STEPS)
+        return BACKTRACKING_PATTERN, jsonschema_rs.validator_for({"pattern": pattern}, pattern_options=options).is_valid

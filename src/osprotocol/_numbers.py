@@ -1,0 +1,119 @@
+"""Reads numbers as people type them, and writes them so that no reader takes a decimal mark for grouping. Pure.
+
+Only one shape has two meanings: up to three digits, a point or a comma, and exactly three digits, as in ``1.250``.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from typing import Final, Literal
+
+Mark = Literal[".", ","] | None
+"""A reader's decimal mark; None if it is not known."""
+
+_COMMA_LANGUAGES: Final = re.compile(
+    "af|az|be|bg|bs|ca|cs|da|de|el|es|et|eu|fi|fo|fr|gl|hr|hu|hy|id|is|it|ka|kk|lb|lt|lv|mk|nb|nl|nn|no|pl|pt|ro|ru|sk"
+    "|sl|sq|sr|sv|tr|uk|uz|vi"
+)
+_POINT_LANGUAGES: Final = re.compile("bn|cy|en|fil|ga|gu|he|hi|ja|kn|ko|ml|mr|ms|mt|pa|sw|ta|te|th|ur|zh")
+_POINT_REGIONS: Final = re.compile("au|bd|ca|cn|gb|hk|ie|il|in|jp|ke|kr|mt|my|ng|nz|ph|pk|sg|th|tw|us")
+"""Elsewhere, as with ``en-DE`` or ``en-ZA``, the language does not tell."""
+_MIXED_REGIONS: Final = re.compile("419|ch|cu|do|gt|hn|li|mx|ni|pa|pe|pr|sv|us")
+"""Where a language that has the comma elsewhere is written with a point, or with both."""
+_SIGNS: Final = str.maketrans(
+    {
+        **dict.fromkeys("\u2010\u2011\u2012\u2013\u2212\ufe63\uff0d", "-"),
+        **dict.fromkeys("'\u2019\u02bc\u066c", " "),
+        "\uff0b": "+",
+        "\uff0c": ",",
+        "\uff0e": ".",
+    }
+)
+_ARABIC_MARK: Final = "\u066b"
+_PARTS: Final = re.compile(r"(?:([+-]) ?)?([0-9., \u066b]+)([eE][+-]?[0-9]{1,3})?")
+_AMBIGUOUS: Final = re.compile(r"([+-]?[1-9][0-9]{0,2})([.,])([0-9]{3})")
+_GROUPED: Final = re.compile(r"[0-9]*|[1-9][0-9]{0,2}(?:_[0-9]{3})+|[1-9][0-9]?(?:_[0-9]{2})+_[0-9]{3}")
+"""Not at all, in thousands, or in lakhs and crores."""
+_DECIMALS: Final = re.compile(r"[0-9]*|(?:[0-9]{3} )+[0-9]{1,3}")
+
+
+class AmbiguousError(ValueError):
+    """A text has two meanings for its reader. The message names both, and how to type each."""
+
+
+def decimal_mark(language: str) -> Mark:
+    """The decimal mark of a language tag, a POSIX locale, or the first language of an ``Accept-Language`` header."""
+    name, *subtags = re.split("[-_]", re.split("[,;.@]", language.strip().lower())[0])
+    region = next((tag for tag in subtags if len(tag) in (2, 3)), "")
+    if _COMMA_LANGUAGES.fullmatch(name):
+        return None if _MIXED_REGIONS.fullmatch(region) else ","
+    if _POINT_LANGUAGES.fullmatch(name):
+        return "." if not region or _POINT_REGIONS.fullmatch(region) else None
+    return None
+
+
+def plain_digits(text: str) -> str:
+    """A text with ASCII digits and single spaces, and without the direction marks that come with pasted text."""
+    kept = (one for one in text if unicodedata.category(one) != "Cf")
+    return " ".join("".join(str(unicodedata.decimal(one, one)) for one in kept).split())
+
+
+def read_number(text: str, mark: Mark, *, whole: bool = False) -> str:
+    """A typed number in JSON's notation, with every digit: ``1.234,50`` becomes ``1234.50``.
+
+    Args:
+        text: what was typed.
+        mark: of the person who typed it.
+        whole: only an integer will do.
+
+    Raises:
+        AmbiguousError: it has two meanings for this person.
+        ValueError: it is not a number.
+    """
+    wanted = "a whole number, for example 1000" if whole else f"a number, for example 12{mark or '.'}5"
+    parts = _PARTS.fullmatch(plain_digits(text.translate(_SIGNS)))
+    if parts is None:
+        raise ValueError(f"must be {wanted}")
+    sign, body, exponent = "-" if parts[1] == "-" else "", parts[2], parts[3] or ""
+    point = _decimal_mark_in(body)
+    if (both := _AMBIGUOUS.fullmatch(body)) and both[2] != mark and not exponent:
+        if not whole or mark is None:
+            large, small = f"{sign}{both[1]}{both[3]}", f"{sign}{both[1]}.{both[3]}"
+            other = sign + both[1] if both[3] == "000" else unambiguous(small).replace(".", mark or ".")
+            if whole:
+                raise AmbiguousError(f"must be a whole number; if {sign}{body} means {large}, type that")
+            raise AmbiguousError(f"{sign}{body} can be read in two ways; type {large} or {other}")
+        point = None  # the reader's own grouping, in a field without decimals
+    integer, _, decimals = body.rpartition(point) if point else (body, "", "")
+    separators = set(re.findall("[^0-9]", integer))
+    is_valid = len(separators) <= 1 and _GROUPED.fullmatch(re.sub("[., ]", "_", integer)) and point not in separators
+    if not is_valid or not _DECIMALS.fullmatch(decimals) or not (integer or decimals):
+        raise ValueError(f"must be {wanted}")
+    integer, decimals = re.sub("[^0-9]", "", integer).lstrip("0") or "0", decimals.replace(" ", "")
+    if not whole:
+        return f"{sign}{integer}{'.' if decimals else ''}{decimals}{exponent}"
+    if exponent or decimals.strip("0") or (both and point):  # "1.000" is more likely a thousand than a one
+        raise ValueError(f"must be {wanted}")
+    return sign + integer
+
+
+def _decimal_mark_in(body: str) -> str | None:
+    """The last point or comma, unless it is repeated and so must be grouping."""
+    marks: list[str] = re.findall(f"[.,{_ARABIC_MARK}]", body)
+    return marks[-1] if marks and marks.count(marks[-1]) == 1 else None
+
+
+def unambiguous(number: str) -> str:
+    """A number in English notation that all readers take alike: ``1,250`` becomes ``1250``, ``1.250`` ``1.25``."""
+    both = _AMBIGUOUS.fullmatch(number)
+    if both is None:
+        return number
+    if both[2] == ",":
+        return both[1] + both[3]
+    return number[:-1] if number.endswith("0") else f"{number}0"
+
+
+def shown_to(mark: Mark, number: str) -> str:
+    """A number in English notation, for a reader with this decimal mark."""
+    return number if mark == "." else unambiguous(number)

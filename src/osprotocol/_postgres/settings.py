@@ -1,0 +1,37 @@
+"""The session settings that our SQL relies on, whatever the server, the database, the role or the URL says."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+REQUIRED: Final = {
+    "search_path": "pg_catalog, pg_temp",  # our own names are qualified, and nothing may shadow a built-in one
+    "TimeZone": "UTC",
+    "DateStyle": "ISO, MDY",
+    "standard_conforming_strings": "on",
+    "array_nulls": "on",
+    "transform_null_equals": "off",
+    "bytea_output": "hex",
+    "extra_float_digits": "1",
+}
+TRANSACTION_DEFAULTS: Final = {
+    # A statement that follows a lock must see what the previous holder committed.
+    "default_transaction_isolation": "read committed",
+    "default_transaction_read_only": "off",
+}
+"""For a session of our own. Behind a pooler, ``BEGIN`` says the same."""
+NO_TIMEOUTS: Final = {"statement_timeout": "0", "lock_timeout": "0"}
+"""For work that a timeout has cancelled once, or that cannot be repeated."""
+
+
+def no_session_timeouts(server_version: int) -> dict[str, str]:
+    """Turn off the timeouts that end a session in the middle of a long transaction."""
+    names = ["idle_in_transaction_session_timeout", *(["transaction_timeout"] if server_version >= 170_000 else [])]
+    return dict.fromkeys(names, "0")
+
+
+def set_config(settings: Mapping[str, str], *, is_local: bool) -> str:
+    """One statement that applies settings to the current transaction if `is_local`, else to the session."""
+    calls = (f"pg_catalog.set_config('{name}', '{value}', {is_local})" for name, value in settings.items())
+    return f"SELECT {', '.join(calls)}"

@@ -1,0 +1,1 @@
+"""Steps with ``process=True``: they execute in spawned processes, which the worker can kill."""

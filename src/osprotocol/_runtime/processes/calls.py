@@ -1,0 +1,169 @@
+"""Pickles a step's function and arguments for its process. Functions and classes go by name."""
+
+from __future__ import annotations
+
+import inspect
+import io
+import os
+import pickle
+from types import FunctionType, MethodType
+from typing import Any, NamedTuple
+
+from osprotocol._annotations import code_of, parameters_of
+from osprotocol._runtime.failures import summary_of
+from osprotocol._runtime.processes.imports import (
+    GUARD_ADVICE,
+    MAIN,
+    Location,
+    lacks_main_guard,
+    layers_at,
+    load_module,
+    locate,
+    source_of,
+)
+from osprotocol._runtime.processes.messages import Module
+from osprotocol.codec import StepCodec
+from osprotocol.errors import InvalidValueError, WorkflowDefinitionError
+from osprotocol.workflow import StepDefinition
+
+
+class Call(NamedTuple):
+    """What a step process executes."""
+
+    function: Any
+    codec: StepCodec[Any] | None
+    args: tuple[Any, ...]
+    kwargs: dict[str, Any]
+
+
+class _Pickler(pickle.Pickler):
+    """Also pickles the function below a decorator, and notes the modules that it names."""
+
+    def __init__(self, definition: StepDefinition) -> None:
+        self.file = io.BytesIO()
+        super().__init__(self.file, pickle.HIGHEST_PROTOCOL)
+        self.modules: dict[str, Module] = {}
+        self._definition = definition
+
+    def reducer_override(self, obj: Any) -> Any:
+        if obj is _function_at or obj is _codec_at or obj is _bound:
+            return NotImplemented
+        if type(obj) is MethodType:
+            return _bound, (obj.__func__, obj.__self__)
+        if obj is self._definition.options.codec and (holder := self._holder_of_codec()) is not None:
+            self._note(holder.module)
+            return _codec_at, tuple(holder)
+        if isinstance(obj, type):
+            self._note(obj.__module__)
+        elif callable(obj) and (isinstance(obj, FunctionType) or "__wrapped__" in getattr(obj, "__dict__", ())):
+            location = locate(obj)
+            if location is not None:
+                self._note(location.module)
+                return _function_at, tuple(location)
+        return NotImplemented
+
+    def _holder_of_codec(self) -> Location | None:
+        """The step whose decorator has the codec. The import makes it again, so it need not be picklable."""
+        location = locate(code_of(self._definition.function))
+        for depth, layer in enumerate(layers_at(location.module, location.name) if location else ()):
+            marked = getattr(layer, "__osp_step__", None)
+            if location and marked is not None and marked.options.codec is self._definition.options.codec:
+                return location._replace(depth=depth)
+        return None
+
+    def _note(self, module: str) -> None:
+        if module in self.modules:
+            return
+        source = source_of(module)
+        if module == MAIN and (source is None or not os.path.isfile(source.file)):
+            raise pickle.PicklingError("it is defined in a notebook or an interactive session; move it to a module")
+        if source is not None:
+            self.modules[module] = source
+
+
+def dump_call(
+    definition: StepDefinition, args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> tuple[bytes, dict[str, Module]]:
+    """The pickled call, and the modules that it needs.
+
+    Raises:
+        WorkflowDefinitionError: another process cannot get the function or the codec.
+        InvalidValueError: an argument cannot be pickled.
+    """
+    pickler = _Pickler(definition)
+    try:
+        pickler.dump((definition.function, definition.options.codec, args, kwargs))
+    except Exception as error:  # noqa: BLE001 - pickling calls the user's code
+        raise _rejection(definition, args, kwargs, error) from None
+    script = pickler.modules.get(MAIN)
+    if script is not None and lacks_main_guard(script.file):
+        problem = f"with process=True, another process imports {script.file}, which would run it again; {GUARD_ADVICE}"
+        raise WorkflowDefinitionError(f"step {definition.options.name!r}", problem)
+    return pickler.file.getvalue(), pickler.modules
+
+
+def _rejection(
+    definition: StepDefinition, args: tuple[Any, ...], kwargs: dict[str, Any], error: Exception
+) -> Exception:
+    """The error that names the part of a call that cannot be pickled."""
+    step, function = f"step {definition.options.name!r}", definition.function
+
+    def obstacle(part: Any) -> str | None:
+        try:
+            _Pickler(definition).dump(part)
+        except Exception as failed:  # noqa: BLE001 - pickling calls the user's code
+            return f"cannot be pickled for process=True ({summary_of(failed)})"
+        return None
+
+    if isinstance(function, MethodType) and (why := obstacle(function.__self__)):
+        return WorkflowDefinitionError(step, f"its object {why}; use a function with plain arguments")
+    for what, part in (("function", function), ("codec", definition.options.codec)):
+        if why := obstacle(part):
+            return WorkflowDefinitionError(step, f"its {what} {why}; define it at the top level of a module")
+    try:
+        named = dict(inspect.Signature(parameters_of(function)).bind_partial(*args, **kwargs).arguments)
+    except (TypeError, ValueError):  # they do not fit, or the function has no signature
+        named = {str(number): value for number, value in enumerate(args, 1)} | kwargs
+    advice = "pass plain data, and open files and connections in the step"
+    for name, value in named.items():
+        if why := obstacle(value):
+            return InvalidValueError(f"argument {name!r} of {step}", (("$", f"{why}; {advice}"),))
+    return InvalidValueError(f"the call of {step}", (("$", f"cannot be pickled ({summary_of(error)}); {advice}"),))
+
+
+class _Unpickler(pickle.Unpickler):
+    def __init__(self, payload: bytes, modules: dict[str, Module]) -> None:
+        super().__init__(io.BytesIO(payload))
+        self._modules = modules
+
+    def find_class(self, module: str, name: str) -> Any:
+        load_module(module, self._modules.get(module))
+        found = super().find_class(module, name)
+        return self._importing(found) if found is _function_at or found is _codec_at else found
+
+    def _importing(self, find: Any) -> Any:
+        def import_and_find(module: str, name: str, depth: int) -> Any:
+            load_module(module, self._modules.get(module))
+            return find(module, name, depth)
+
+        return import_and_find
+
+
+def load_call(payload: bytes, modules: dict[str, Module]) -> Call:
+    """What `dump_call` has pickled. Imports what it names."""
+    return Call(*_Unpickler(payload, modules).load())
+
+
+def _function_at(module: str, name: str, depth: int) -> Any:
+    layers = layers_at(module, name)
+    if depth >= len(layers):
+        raise ImportError(f"importing {module} does not define {name}; define it at the top level of the module")
+    return layers[depth]
+
+
+def _codec_at(module: str, name: str, depth: int) -> Any:
+    return _function_at(module, name, depth).__osp_step__.options.codec
+
+
+def _bound(function: Any, instance: object) -> MethodType:
+    return MethodType(function, instance)

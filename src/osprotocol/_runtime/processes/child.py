@@ -1,0 +1,160 @@
+"""A step process: it executes one call after the other, on its main thread."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import io
+import os
+import sys
+from collections.abc import Callable, Coroutine
+from contextlib import nullcontext
+from functools import lru_cache
+from types import FunctionType
+from typing import Any, NoReturn
+
+from osprotocol import _connected
+from osprotocol._exit import flush_output
+from osprotocol._options import StepOptions
+from osprotocol._runtime.failures import REMOTE_TRACEBACK, summary_of, traceback_of
+from osprotocol._runtime.processes.calls import Call, load_call
+from osprotocol._runtime.processes.exceptions import pack_error
+from osprotocol._runtime.processes.imports import GUARD_ADVICE
+from osprotocol._runtime.processes.messages import Environment, Reader, Request
+from osprotocol._runtime.processes.reporting import Events, Forwarder, ProcessStep
+from osprotocol._values.roundtrip import Loss
+from osprotocol._values.streams import is_single_use
+from osprotocol.errors import WorkflowDefinitionError
+from osprotocol.workflow import StepDefinition, define_step, running
+
+
+class _ProgramStarted(BaseException):
+    """An import connects a client. Not an `Exception`, so that the program cannot catch it and go on."""
+
+
+def serve(requests: int, events: int) -> None:
+    """Execute calls until the worker closes the socket that they come from."""
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(line_buffering=True)  # or a kill would lose what the step has printed
+    reader, executor = Reader(requests), _Executor(Events(events))
+    while True:
+        try:
+            request = reader.read()
+        except EOFError:
+            return
+        executor.execute(request)
+        del request
+
+
+class _Executor:
+    def __init__(self, events: Events) -> None:
+        self._events = events
+        self._logs = Forwarder(events)
+        self._variables = dict(os.environ)
+        self._path: list[str] = list(sys.path)
+        self._imported: set[str] = set()
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._has_connected = False
+
+    def execute(self, request: Request) -> None:
+        """Execute a call, and report how it ended."""
+        step = ProcessStep(self._events, request)
+        outcome: tuple[Any, ...]
+        try:
+            call = self._load(request)
+            definition = _define(call, request.name)
+            definition.result.check()
+            variables = contextvars.copy_context()
+            variables.run(running.set, step)
+            self._events.send("began", request.number)
+            outcome = "returned", *variables.run(self._call, definition, call)
+        except BaseException as error:  # noqa: BLE001 - the user's code may raise anything
+            outcome = "raised", pack_error(_as_failure(error))
+        flush_output()
+        if self._events.is_forked:
+            os._exit(0)  # the step has forked, and this copy must not take calls
+        step.flush_progress()
+        self._events.send(outcome[0], request.number, *outcome[1:])
+
+    def _load(self, request: Request) -> Call:
+        self._adopt(request.environment)
+        is_new = not self._imported.issuperset(request.modules)
+        self._has_connected, _connected.before_connect = False, self._refuse_to_connect
+        try:
+            with self._logs.importing(request.environment) if is_new else nullcontext():
+                call = load_call(request.payload, request.modules)
+            if self._has_connected:
+                raise _ProgramStarted
+        except BaseException as error:  # noqa: BLE001 - an import may raise anything, SystemExit too
+            if self._has_connected:
+                problem = f"with process=True, another process imports its module, which connects; {GUARD_ADVICE}"
+            else:
+                problem = f"its process cannot load the function or its arguments: {summary_of(error)}"
+            failure = WorkflowDefinitionError(f"step {request.name!r}", problem)
+            vars(failure)[REMOTE_TRACEBACK] = traceback_of(error)
+            raise failure from None
+        finally:
+            _connected.before_connect = None
+        self._imported.update(request.modules)
+        return call
+
+    def _refuse_to_connect(self) -> NoReturn:
+        self._has_connected = True
+        raise _ProgramStarted("the import connects to a database")
+
+    def _adopt(self, environment: Environment) -> None:
+        """Apply what the worker has changed. What imports have changed here stays, as it does there."""
+        if environment.directory is not None:
+            os.chdir(environment.directory)
+        if environment.variables != self._variables:
+            for name in self._variables.keys() - environment.variables.keys():
+                os.environ.pop(name, None)
+            os.environ.update(environment.variables.items() - self._variables.items())
+            self._variables = environment.variables
+        if environment.path != self._path:
+            sys.path[:] = self._path = environment.path
+        sys.argv[:] = environment.argv
+        self._logs.set_levels(environment)
+
+    def _call(self, definition: StepDefinition, call: Call) -> tuple[bytes, list[Loss]]:
+        """The result as it is stored, and what it loses by that."""
+
+        async def on_loop() -> Any:
+            return await call.function(*call.args, **call.kwargs)
+
+        value = on_loop() if definition.is_async else call.function(*call.args, **call.kwargs)
+        if isinstance(value, Coroutine):
+            # One loop for all calls, as in the worker: a global client may be bound to it.
+            self._loop = self._loop or asyncio.new_event_loop()
+            value = self._loop.run_until_complete(value)
+        elif is_single_use(value):
+            value = definition.result.drain(value)
+        losses: list[Loss] = []
+        data, _ = definition.result.dump(value, lambda _, found: losses.extend(found))
+        return data, losses
+
+
+def _define(call: Call, name: str) -> StepDefinition:
+    if call.codec is None and type(call.function) is FunctionType:
+        return _define_function(call.function, name)
+    return define_step(call.function, StepOptions(name, codec=call.codec))
+
+
+@lru_cache(maxsize=1_024)
+def _define_function(function: Callable[..., Any], name: str) -> StepDefinition:
+    return define_step(function, StepOptions(name))
+
+
+def _as_failure(error: BaseException) -> BaseException:
+    """What would end the worker's own coroutine becomes the error that it is for a step in a thread."""
+    match error:
+        case SystemExit() | KeyboardInterrupt():
+            failure = RuntimeError(f"the step raised {type(error).__name__}: {error}")
+        case StopIteration():
+            failure = RuntimeError(f"the step raised StopIteration({error.value!r})")
+        case asyncio.CancelledError():
+            failure = RuntimeError(f"the step cancelled itself: {error}")
+        case _:
+            return error
+    failure.__cause__ = error
+    return failure

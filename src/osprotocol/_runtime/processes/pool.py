@@ -1,0 +1,101 @@
+"""`StepProcesses`: the processes of a worker, one for each core, and the calls that they execute."""
+
+from __future__ import annotations
+
+import asyncio
+import concurrent.futures
+import math
+import os
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from osprotocol._runtime.slots import Slots
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.attempt import Attempt
+    from osprotocol._runtime.branches import Branch
+    from osprotocol._runtime.processes.session import Session
+
+_KILL_S = 2.0
+"""The event loop waits no longer for killed processes. One that is stuck in the kernel executes nothing more."""
+_EXIT_S = 1.0
+"""Idle processes have this long for their `atexit` functions."""
+_CPU_QUOTA = Path("/sys/fs/cgroup/cpu.max")
+
+
+def count_cores() -> int:
+    """The cores that this process may use: ``PYTHON_CPU_COUNT``, else by its affinity and its container's quota."""
+    chosen = os.environ.get("PYTHON_CPU_COUNT", "")
+    if chosen.isdecimal() and int(chosen) > 0:
+        return int(chosen)
+    affinity: Any = getattr(os, "sched_getaffinity", None)
+    cores = len(affinity(0)) if affinity else os.cpu_count() or 1
+    with suppress(OSError, ValueError):  # no control group, or "max"
+        quota, period = map(int, _CPU_QUOTA.read_text(encoding="ascii").split())
+        cores = min(cores, math.ceil(quota / period))
+    return cores
+
+
+class StepProcesses:
+    """Starts processes when steps need them, and keeps them for the next steps.
+
+    Attributes:
+        slots: a step holds one from before it takes a process until that is idle or dead.
+        busy: the processes that execute a call, by the branch that waits for it.
+    """
+
+    def __init__(self) -> None:
+        self.slots = Slots(count_cores())
+        self.busy: dict[Branch, Session] = {}
+        self._idle: list[Session] = []
+
+    @property
+    def is_starting(self) -> bool:
+        """Whether a step has a process, but its function has not begun."""
+        return any(not session.has_begun for session in self.busy.values())
+
+    def take(self, branch: Branch) -> Session:
+        """The process that was used last, or a new one."""
+        from osprotocol._runtime.processes.session import Session  # most workers never need it
+
+        session = self.busy[branch] = self._idle.pop() if self._idle else Session()
+        return session
+
+    def give_back(self, branch: Branch) -> None:
+        """The call has ended, or its process is dead."""
+        session = self.busy.pop(branch)
+        if session.is_killed or session.process.ended.done():
+            session.process.close()
+        else:
+            self._idle.append(session)
+
+    def kill_steps_of(self, attempt: Attempt) -> None:
+        """Kill the processes that work for a run, and block until they are dead: the run is about to be given up."""
+        sessions = [session for branch, session in self.busy.items() if branch.task in attempt.branches]
+        _kill(sessions)
+
+    def kill_losers(self) -> None:
+        """Kill the processes of the steps that have lost a race."""
+        for branch, session in self.busy.items():
+            if branch.has_lost:
+                session.kill()
+
+    async def close(self, *, is_orderly: bool = True) -> None:
+        """End all processes. If it `is_orderly`, idle ones get a moment to exit by themselves."""
+        idle, self._idle = self._idle, []
+        try:
+            _kill(list(self.busy.values()))
+            for session in idle:
+                session.process.close()
+            if idle and is_orderly:
+                await asyncio.wait([asyncio.wrap_future(one.process.ended) for one in idle], timeout=_EXIT_S)
+        finally:
+            _kill(idle)
+
+
+def _kill(sessions: list[Session]) -> None:
+    for session in sessions:
+        session.kill()
+    if sessions:
+        concurrent.futures.wait([session.process.ended for session in sessions], _KILL_S)

@@ -1,0 +1,179 @@
+"""`StepProcess`: the worker's handle of a step process, with a thread that reads its events and notices its end."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import select
+import signal
+import socket
+import subprocess
+import sys
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import NamedTuple
+from weakref import WeakSet
+
+from osprotocol._clock import stand_still
+from osprotocol._runtime.processes.messages import Event, Reader, frame, write
+
+_BOOT = (
+    "import sys; sys.path[:] = sys.argv[4:]; "
+    "from osprotocol._runtime.processes.guard import main; main(*map(int, sys.argv[1:4]))"
+)
+_CHECK_MS = 500
+_POLL_S = 0.001
+_FAULT_BYTES = 65_536
+_log = logging.getLogger("osprotocol")
+_sockets: WeakSet[socket.socket] = WeakSet()
+
+
+def _close_in_fork() -> None:
+    """A forked copy of the worker that held a lifeline would keep the step process alive after the worker's end."""
+    for one in list(_sockets):
+        one.close()
+
+
+os.register_at_fork(after_in_child=_close_in_fork)
+
+
+class Exit(NamedTuple):
+    """How a process ended.
+
+    Attributes:
+        code: its exit code, or minus the number of the signal that ended it.
+        fault: the Python stack at a fatal signal; else empty.
+    """
+
+    code: int
+    fault: str
+
+
+class StepProcess:
+    """A spawned interpreter in a session of its own, so that the terminal's Ctrl-C does not reach it.
+
+    Args:
+        on_event: called on the process's thread. What it returns, unless None, is sent back.
+
+    Attributes:
+        ended: done when the process and its whole group are dead, and all of its events were handled.
+
+    Raises:
+        OSError: it cannot be started.
+    """
+
+    def __init__(self, on_event: Callable[[Event], object]) -> None:
+        from multiprocessing.spawn import get_executable  # `set_executable` helps where Python is embedded
+
+        self._on_event = on_event
+        self.ended: Future[Exit] = Future()
+        self.ended.set_running_or_notify_cancel()  # nobody who waits for it can cancel it
+        with ExitStack() as ours, ExitStack() as theirs:
+            pairs = []
+            for _ in range(3):
+                own, other = socket.socketpair()
+                pairs.append((ours.enter_context(own), theirs.enter_context(other).fileno()))
+                _sockets.update((own, other))
+                own.setblocking(True)  # whatever `socket.setdefaulttimeout` says
+                other.setblocking(True)
+            (self._requests, self._events, self._lifeline), passed = zip(*pairs, strict=True)
+            self._requests.setblocking(False)
+            flags = subprocess._args_from_interpreter_flags()  # type: ignore[attr-defined]
+            self._popen = subprocess.Popen(
+                [get_executable(), *flags, "-c", _BOOT, *map(str, passed), *_boot_path()],
+                stdin=subprocess.DEVNULL,
+                pass_fds=passed,
+                start_new_session=True,
+            )
+            threading.Thread(target=self._supervise, name="osprotocol-process", daemon=True).start()
+            ours.pop_all()
+
+    async def send(self, data: bytes) -> None:
+        """Send a frame. If the process is dead, `ended` says so."""
+        with suppress(ConnectionError):
+            await asyncio.get_running_loop().sock_sendall(self._requests, data)
+
+    def close(self) -> None:
+        """Send no more calls, so that an idle process exits in the usual way."""
+        self._requests.close()
+
+    def kill(self) -> None:
+        """Kill the process and its group, without waiting. From any thread."""
+        if not self.ended.done():
+            self._kill_group()
+
+    def _kill_group(self) -> bool:
+        """Returns whether the group had members."""
+        try:
+            os.killpg(self._popen.pid, signal.SIGKILL)
+        except (ProcessLookupError, PermissionError):  # macOS raises the second for zombies
+            return False
+        return True
+
+    def _supervise(self) -> None:
+        readable = select.poll()
+        readable.register(self._events, select.POLLIN)
+
+        def wait() -> bool:
+            while not readable.poll(_CHECK_MS):
+                if self._popen.poll() is not None:  # what C code has forked may keep the socket open
+                    return bool(readable.poll(0))
+            return True
+
+        reader = Reader(self._events.fileno(), wait)
+        try:
+            while True:
+                self._handle(reader.read())
+        except EOFError:
+            pass
+        finally:
+            self.ended.set_result(self._reap())
+
+    def _handle(self, event: Event) -> None:
+        try:
+            answer = self._on_event(event)
+        except Exception:  # noqa: BLE001 - a logging filter of the user's may raise anything
+            _log.exception("cannot handle the %r event of a step process", event[0])
+            return
+        if answer is not None:
+            with suppress(ConnectionError):  # the next read notices its end
+                write(self._events.fileno(), frame(answer))
+
+    def _reap(self) -> Exit:
+        group = self._popen.pid
+        self._kill_group()
+        code = self._popen.wait()
+        while self._kill_group() and _has_living_members(group):
+            stand_still(_POLL_S)
+        with suppress(ChildProcessError):  # as process 1 of a container, we inherit the orphans
+            while True:
+                os.waitpid(-group, 0)
+        fault = b""
+        with suppress(OSError):
+            fault = self._lifeline.recv(_FAULT_BYTES, socket.MSG_DONTWAIT)
+        self._events.close()
+        self._lifeline.close()
+        return Exit(code, fault.decode(errors="replace").strip())
+
+
+def _boot_path() -> list[str]:
+    """Our own path, with the standard library first: ``osp`` adds the folder of a user's ``queue.py`` only later."""
+    library = os.path.dirname(os.__file__)
+    return [library, os.path.join(library, "lib-dynload"), *map(str, sys.path)]
+
+
+def _has_living_members(group: int) -> bool:
+    """Whether a process group has more than zombies, which a container's process 1 may never reap."""
+    if not os.path.isdir("/proc"):
+        return True  # macOS, which reaps orphans at once
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        with suppress(OSError, ValueError):  # it has just ended
+            if os.getpgid(int(pid)) == group:
+                state, _, its_group, *_ = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+                if state not in (b"Z", b"X") and int(its_group) == group:  # /proc may be another namespace's
+                    return True
+    return False

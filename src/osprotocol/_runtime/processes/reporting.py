@@ -1,0 +1,181 @@
+"""In a step process: `current_step()` and `logging`, which pass everything on to the worker."""
+
+from __future__ import annotations
+
+import logging
+import os
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any
+
+from osprotocol import _compat, _limits
+from osprotocol._clock import monotonic_s
+from osprotocol._lifecycle.asking import payload_text
+from osprotocol._runtime.processes.exceptions import pack_fields, unpack_error
+from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS
+from osprotocol._runtime.processes.messages import Environment, Reader, Request, frame, write
+from osprotocol.context import CurrentStep
+from osprotocol.errors import ForkedProcessError
+from osprotocol.protocol.budget import count_of, parts_of
+from osprotocol.workflow import running
+
+if TYPE_CHECKING:
+    from decimal import Decimal
+
+_PROGRESS_EVERY_S = 0.05
+
+
+class Events:
+    """Sends events to the worker, from any thread.
+
+    Attributes:
+        is_forked: this is a child of the step process. As the child of a step in a thread, it cannot reach the worker.
+    """
+
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+        self._answers = Reader(descriptor)
+        self._lock = threading.RLock()
+        self.is_forked = False
+        os.register_at_fork(after_in_child=self._disconnect)
+
+    def _disconnect(self) -> None:
+        if not self.is_forked:
+            self.is_forked = True
+            os.close(self._descriptor)
+
+    def send(self, kind: str, number: int | None, *details: Any) -> None:
+        """Send an `Event`."""
+        if not self.is_forked:
+            data = frame((kind, number, *details))
+            with self._lock:
+                write(self._descriptor, data)
+
+    def ask(self, kind: str, number: int, *details: Any) -> Any:
+        """Send an `Event`, and return or raise what the worker answers."""
+        if self.is_forked:
+            raise ForkedProcessError()
+        with self._lock:
+            self.send(kind, number, *details)
+            answer, error = self._answers.read()
+        if error is not None:
+            raise unpack_error(error)
+        return answer
+
+
+class ProcessStep(CurrentStep):
+    """What `current_step()` returns in a step process. It checks its arguments here, so that errors reach the step."""
+
+    def __init__(self, events: Events, request: Request) -> None:
+        self.attempt = request.attempt
+        self.number = request.number
+        self._events = events
+        self._name = request.name
+        self._key = request.idempotency_key
+        self._run_starters = request.starters
+        self._cancelled = threading.Event()
+        self._progress_lock = threading.RLock()
+        self._unsent: tuple[int, int, str | None] | None = None
+        self._next_progress_at = 0.0
+
+    @property
+    def _starters(self) -> tuple[str, ...]:
+        return self._run_starters
+
+    @property
+    def idempotency_key(self) -> str:
+        return self._key
+
+    @property
+    def cancelled(self) -> threading.Event:
+        return self._cancelled  # never set: the process is killed instead
+
+    def callback_url(self, name: str) -> str:
+        return str(self._events.ask("callback_url", self.number, pack_fields({"name": name})))
+
+    def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
+        progress = int(current), int(total), None if message is None else str(message)[: _limits.TEXT_CHARACTERS]
+        if self._events.is_forked:
+            return
+        with self._progress_lock:  # a tight loop must not flood the worker
+            is_scheduled, self._unsent = self._unsent is not None, progress
+            if (delay_s := self._next_progress_at - monotonic_s()) <= 0:
+                self.flush_progress()
+            elif not is_scheduled:
+                timer = threading.Timer(delay_s, self.flush_progress)
+                timer.daemon = True
+                timer.start()
+
+    def flush_progress(self) -> None:
+        """Send the newest progress, unless it was sent."""
+        with self._progress_lock:
+            if self._unsent is not None:
+                self._events.send("progress", self.number, *self._unsent)
+                self._unsent, self._next_progress_at = None, monotonic_s() + _PROGRESS_EVERY_S
+
+    def spend(self, *, usd: float | Decimal = 0, tokens: int = 0) -> None:
+        self._events.send("spend", self.number, parts_of(usd, "spend.usd"), int(count_of(tokens, "spend.tokens")))
+
+    def log(self, message: str = _compat.MISSING, /, **fields: Any) -> None:
+        if message is _compat.MISSING:
+            message = _compat.pop_first("current_step().log", "message", fields)
+        self._events.send("log", self.number, pack_fields({"message": str(message)}), pack_fields(fields))
+
+    def send(self, data: Any) -> None:
+        text = payload_text(data, f"the data that step {self._name!r} sends") or "null"
+        self._events.send("part", self.number, text.encode())
+
+
+class Forwarder(logging.Handler):
+    """Passes each record to the worker's logger of the same name, whose handlers print it and store it."""
+
+    def __init__(self, events: Events) -> None:
+        super().__init__()
+        self._events = events
+        self._levels: tuple[dict[str, int], int] = {}, 0
+        logging.getLogger().addHandler(self)
+
+    def emit(self, record: logging.LogRecord) -> None:
+        if self._events.is_forked:
+            if logging.lastResort is not None and record.levelno >= logging.lastResort.level:
+                logging.lastResort.handle(record)
+            return
+        try:
+            fields = vars(record) | {"msg": record.getMessage(), "args": None, "exc_info": None}
+            if record.exc_info:
+                fields["exc_text"] = logging.Formatter().formatException(record.exc_info)
+            if record.name == MAIN_ALIAS:
+                fields["name"] = MAIN
+            step = running.get()
+            self._events.send("record", step.number if isinstance(step, ProcessStep) else None, pack_fields(fields))
+        except Exception:  # noqa: BLE001 - logging never raises into the code that logs
+            self.handleError(record)
+
+    def set_levels(self, environment: Environment, *, force: bool = False) -> None:
+        """Let the loggers here create the records that the worker's loggers would."""
+        levels = environment.log_levels, environment.log_disabled
+        if force or levels != self._levels:
+            for name, level in (dict.fromkeys(self._levels[0], logging.NOTSET) | environment.log_levels).items():
+                logging.getLogger(name).setLevel(level)
+                if name == MAIN:
+                    logging.getLogger(MAIN_ALIAS).setLevel(level)
+            logging.disable(environment.log_disabled)
+            self._levels = levels
+
+    @contextmanager
+    def importing(self, environment: Environment) -> Iterator[None]:
+        """Undo what imports configure: the worker has made the same imports, so each line would be written twice."""
+        before = {handler for logger in _loggers() for handler in logger.handlers}
+        yield
+        for logger in _loggers():
+            for handler in [one for one in logger.handlers if one not in before]:
+                logger.removeHandler(handler)
+                logger.propagate = True
+        logging.getLogger().addHandler(self)
+        self.set_levels(environment, force=True)
+
+
+def _loggers() -> list[logging.Logger]:
+    named = list(logging.Logger.manager.loggerDict.values())
+    return [logging.getLogger(), *(one for one in named if isinstance(one, logging.Logger))]

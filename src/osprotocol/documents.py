@@ -1,0 +1,268 @@
+"""`File` and `Link`: documents that people open before they approve."""
+
+from __future__ import annotations
+
+import binascii
+from base64 import b64decode, b64encode
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
+from hashlib import sha256
+from typing import Any, Final
+
+from pydantic_core import CoreSchema, Url, ValidationError, core_schema
+
+from osprotocol import _limits
+from osprotocol._invisible import has_invisible
+from osprotocol.errors import InvalidOptionError, LimitExceededError
+
+__all__ = ["File", "Link"]
+
+FILE: Final = "$file"
+LINK: Final = "$link"
+_SIGNATURES: Final = {
+    b"\x89PNG\r\n\x1a\n": "image/png",
+    b"\xff\xd8\xff": "image/jpeg",
+    b"GIF87a": "image/gif",
+    b"GIF89a": "image/gif",
+    b"%PDF-": "application/pdf",
+}
+UNKNOWN_TYPE: Final = "application/octet-stream"
+_NAME_CHARACTERS: Final = 255
+
+_kept_apart: ContextVar[dict[str, bytes] | None] = ContextVar("files", default=None)
+
+
+@contextmanager
+def contents_in(contents: dict[str, bytes]) -> Iterator[None]:
+    """In this block the JSON of a `File` has no ``data``: it is written to and read from `contents`, by digest."""
+    token = _kept_apart.set(contents)
+    try:
+        yield
+    finally:
+        _kept_apart.reset(token)
+
+
+def type_of(data: bytes) -> str:
+    """The media type that the first bytes of a file show."""
+    if data[:4] == b"RIFF" and data[8:12] == b"WEBP":
+        return "image/webp"
+    return next((name for start, name in _SIGNATURES.items() if data.startswith(start)), UNKNOWN_TYPE)
+
+
+class Document:
+    """An immutable value that pydantic reads and writes as one JSON object."""
+
+    __slots__ = ()
+    _FIELDS: Mapping[str, Any]
+    _REQUIRED: tuple[str, ...]
+
+    def to_json(self) -> dict[str, Any]:
+        """The JSON object that stands for it."""
+        raise NotImplementedError
+
+    @classmethod
+    def _from_json(cls, fields: Mapping[str, Any]) -> Document:
+        raise NotImplementedError
+
+    def _key(self) -> tuple[Any, ...]:
+        raise NotImplementedError
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, type(self)) and self._key() == other._key()
+
+    def __hash__(self) -> int:
+        return hash(self._key())
+
+    @classmethod
+    def validate(cls, value: Any) -> Any:
+        """An instance as it is, or one made from its JSON object.
+
+        Raises:
+            ValueError: it is neither.
+        """
+        if isinstance(value, cls):
+            return value
+        if not isinstance(value, Mapping) or not set(cls._REQUIRED) <= value.keys() <= cls._FIELDS.keys():
+            raise ValueError(f"must be a {cls.__name__}: an object with the fields {', '.join(cls._FIELDS)}")
+        try:
+            return cls._from_json(value)
+        except InvalidOptionError as error:
+            raise ValueError(str(error)) from None
+
+    @classmethod
+    def __get_pydantic_core_schema__(cls, source: Any, handler: Any) -> CoreSchema:
+        write = core_schema.plain_serializer_function_ser_schema(_write, when_used="json")
+        return core_schema.no_info_plain_validator_function(cls.validate, serialization=write)
+
+    @classmethod
+    def __get_pydantic_json_schema__(cls, schema: CoreSchema, handler: Any) -> dict[str, Any]:
+        fields = {name: dict(field) for name, field in cls._FIELDS.items()}
+        return {"type": "object", "properties": fields, "required": list(cls._REQUIRED)}
+
+
+def _write(value: Any) -> Any:
+    return value.to_json() if isinstance(value, Document) else value  # a union tries this for its other members too
+
+
+class File(Document):
+    """A file in the payload of an approval. Pictures are shown; people download everything else.
+
+    A vote counts for exactly this content: the digest of the request covers its SHA-256.
+
+    Args:
+        data: the content, up to 64 MiB.
+        name: the name under which it is shown and saved, such as ``invoice.pdf``.
+        type: the media type. Default: read from the content for PNG, JPEG, GIF, WebP and PDF.
+
+    Raises:
+        InvalidOptionError: an argument is not valid. LimitExceededError: the content is too large.
+    """
+
+    __slots__ = ("_data", "_name", "_sha256", "_type")
+    _FIELDS: Mapping[str, Any] = {
+        FILE: {"type": "string", "title": "Name"},
+        "type": {"type": "string"},
+        "size": {"type": "integer"},
+        "sha256": {"type": "string"},
+        "data": {"type": "string", "contentEncoding": "base64"},
+    }
+    _REQUIRED = (FILE,)
+
+    def __init__(self, data: bytes, name: str, type: str | None = None) -> None:
+        if not isinstance(data, bytes | bytearray | memoryview):
+            raise InvalidOptionError(
+                "File.data", f"must be bytes, not {data.__class__.__name__}; read or encode it first"
+            )
+        self._data = bytes(data)
+        self._name = _check_text(name, "File.name", _NAME_CHARACTERS)
+        self._type = type_of(self._data) if type is None else _check_text(type, "File.type", _NAME_CHARACTERS)
+        if len(self._data) > _limits.VALUE_BYTES:
+            raise LimitExceededError(f"file {name!r}", len(self._data), "VALUE_BYTES", _limits.VALUE_BYTES)
+        self._sha256 = sha256(self._data).hexdigest()
+
+    @property
+    def data(self) -> bytes:
+        """The content."""
+        return self._data
+
+    @property
+    def name(self) -> str:
+        """The name under which it is shown and saved."""
+        return self._name
+
+    @property
+    def type(self) -> str:
+        """The media type."""
+        return self._type
+
+    @property
+    def sha256(self) -> str:
+        """The digest of the content, hexadecimal."""
+        return self._sha256
+
+    def __repr__(self) -> str:
+        return f"File(<{len(self._data):,} bytes, sha256 {self._sha256}>, {self._name!r}, {self._type!r})"
+
+    def _key(self) -> tuple[Any, ...]:
+        return self._sha256, self._name, self._type
+
+    def to_json(self) -> dict[str, Any]:
+        """The JSON object that stands for it."""
+        fields = {FILE: self._name, "type": self._type, "size": len(self._data), "sha256": self._sha256}
+        if (contents := _kept_apart.get()) is None:
+            return {**fields, "data": b64encode(self._data).decode()}
+        contents[self._sha256] = self._data
+        return fields
+
+    @classmethod
+    def _from_json(cls, fields: Mapping[str, Any]) -> File:
+        data = (_kept_apart.get() or {}).get(str(fields.get("sha256")))
+        if data is None:
+            try:
+                data = b64decode(fields["data"], validate=True)
+            except (KeyError, TypeError, ValueError, binascii.Error):
+                raise InvalidOptionError("File.data", "must be the content, in base64") from None
+        made = cls(data, fields[FILE], fields.get("type"))
+        if (fields.get("sha256", made.sha256), fields.get("size", len(data))) != (made.sha256, len(data)):
+            raise InvalidOptionError("File.data", "does not have the given sha256 and size")
+        return made
+
+
+class Link(Document):
+    """A link in the payload of an approval, shown with its host. A plain string is never made a link.
+
+    A vote counts for the address, not for what is behind it. Use `File` for content that must not change.
+
+    Args:
+        url: an ``https`` or ``http`` address without a user name or password.
+        label: the text of the link. Default: the address.
+
+    Raises:
+        InvalidOptionError: an argument is not valid.
+    """
+
+    __slots__ = ("_label", "_url")
+    _FIELDS: Mapping[str, Any] = {
+        LINK: {"type": "string", "title": "Address", "pattern": "^ *[hH][tT][tT][pP][sS]?:"},
+        "label": {"type": ["string", "null"]},
+    }
+    _REQUIRED = (LINK,)
+
+    def __init__(self, url: str, label: str | None = None) -> None:
+        is_pydantic_url = type(url).__module__.startswith("pydantic")
+        self._url = _check_text(str(url) if is_pydantic_url else url, "Link.url", _limits.TEXT_CHARACTERS)
+        self._label = None if label is None else _check_text(label, "Link.label", _limits.TEXT_CHARACTERS)
+        parse_url(self._url)
+
+    @property
+    def url(self) -> str:
+        """The address."""
+        return self._url
+
+    @property
+    def label(self) -> str | None:
+        """The text of the link."""
+        return self._label
+
+    def __repr__(self) -> str:
+        return f"Link({self._url!r}, {self._label!r})"
+
+    def _key(self) -> tuple[Any, ...]:
+        return self._url, self._label
+
+    def to_json(self) -> dict[str, Any]:
+        """The JSON object that stands for it."""
+        return {LINK: self._url, "label": self._label}
+
+    @classmethod
+    def _from_json(cls, fields: Mapping[str, Any]) -> Link:
+        return cls(fields[LINK], fields.get("label"))
+
+
+def parse_url(text: str) -> Url:
+    """An address as a browser reads it, with its host in ASCII.
+
+    Raises:
+        InvalidOptionError: it is no address of a web page, or could pass for another one.
+    """
+    try:
+        url = Url(text)
+    except ValidationError:
+        url = None
+    if url is None or url.scheme not in ("https", "http") or not url.host:
+        raise InvalidOptionError("Link.url", "must be a whole address that begins with https:// or http://")
+    if url.username or url.password or has_invisible(text) or "\n" in text or "\t" in text:
+        raise InvalidOptionError("Link.url", "must not contain a user name, a password or invisible characters")
+    return url
+
+
+def _check_text(text: Any, option: str, most: int) -> str:
+    if (
+        not isinstance(text, str)
+        or not text.strip()
+        or len(text) > most
+        or text != text.encode(errors="replace").decode()
+    ):
+        raise InvalidOptionError(option, f"must be text of 1 to {most:,} characters")
+    return str(text)

@@ -1,0 +1,52 @@
+"""Where a signed-in user confirms to own a Slack account, with the link that Slack showed to that account."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from fastapi import Request
+from fastapi.responses import HTMLResponse
+
+from osprotocol.errors import NotPermittedError
+from osprotocol.server.access import Permission, Principal, allow
+from osprotocol.server.console.rendering import render
+from osprotocol.server.console.routing import page_router
+from osprotocol.server.identity import acting_as
+from osprotocol.server.serving import Here
+
+router = page_router()
+
+Anybody = Annotated[Principal, allow(Permission.OWN)]
+PATH = "/settings/slack"
+
+
+@router.get(PATH)
+async def slack_page(request: Request, here: Here, who: Anybody, member: str = "", proof: str = "") -> HTMLResponse:
+    """Ask whether the account is the user's own. Showing it changes nothing.
+
+    Unlike a ``code``, the `proof` stays in the address through a sign-in. It opens nothing without one.
+    """
+    _check_session(who)
+    is_valid = await here.books.is_slack_link(who.name, member, proof)
+    return await _page(request, "asking" if is_valid else "invalid", member, proof)
+
+
+@router.post(PATH)
+async def confirm_slack(request: Request, here: Here, who: Anybody) -> HTMLResponse:
+    """Let the account vote for the user from now on."""
+    _check_session(who)
+    form = await request.form(max_files=0)
+    member, proof = str(form.get("member", "")), str(form.get("proof", ""))
+    with acting_as(who):
+        is_confirmed = await here.books.confirm_slack(who.name, member, proof)
+    return await _page(request, "confirmed" if is_confirmed else "invalid", member)
+
+
+def _check_session(who: Principal) -> None:
+    if who.session is None:
+        raise NotPermittedError(who.name, "confirm a Slack account with a token", "sign in with a browser")
+
+
+async def _page(request: Request, state: str, member: str, proof: str = "") -> HTMLResponse:
+    status = 400 if state == "invalid" else 200
+    return await render(request, "slack.html", status=status, state=state, member=member, proof=proof)

@@ -1,0 +1,150 @@
+"""The background loops of a server and its clients: one bad item stops no other, and its error is logged once."""
+
+import asyncio
+import json
+from datetime import timedelta
+from types import SimpleNamespace
+
+import pytest
+
+from osprotocol import connect, testing
+from osprotocol._engine import announcements, courier, outcomes
+from osprotocol._engine.recipients import Recipients
+from osprotocol._http import watches
+from osprotocol._http.engine import HttpEngine
+from osprotocol.errors import StoreError
+from osprotocol.protocol.reach import Address
+from osprotocol.server import hub
+from osprotocol.server.channels.slack import board, socket
+from osprotocol.server.channels.slack.calls import CallError
+from osprotocol.server.sending import Sending
+from osprotocol.server.settings import ServerSettings
+from tests.books.opening import engine_of
+from tests.faults import Faults
+from tests.http.servers import asks, defined, site
+from tests.notifying import office
+from tests.processes.waiting import until
+from tests.receiving import Receiving
+from tests.server.channels.slack.desk import desk
+from tests.server.test_webhooks import quick, serving, told
+
+
+@pytest.mark.parametrize("failing", ["announcing", "posting"])
+async def test_a_bad_event_keeps_no_other_from_a_webhook(faults: Faults, tmp_path, failing: str) -> None:
+    async with connect(tmp_path / "runs.db", durability="off") as client, Receiving() as ci, serving(client) as books:
+        await books.set_webhook("ci", ci.url, ["run.started"], private=True, by="ann")
+        if failing == "announcing":
+            faults.inject(announcements, "_announce", lambda _, event, run, *rest: run == 1)
+        else:
+            faults.inject(Sending, "_post", lambda *args: '"told"' in args[-1])
+        _, good = await asyncio.gather(told.start("Tokyo"), quick.start())
+        assert json.loads((await ci.next()).body)["data"]["runId"] == good.id
+        store = engine_of(client).store
+        await until(lambda: store.here.rows("count_deliveries", ("ci",))[0][0] == (failing == "posting"))
+        assert faults.logged == 1
+
+
+async def test_a_failing_database_leaves_out_no_event_of_a_webhook(faults: Faults, tmp_path) -> None:
+    async with connect(tmp_path / "runs.db", durability="off") as client, Receiving() as ci, serving(client) as books:
+        await books.set_webhook("ci", ci.url, ["run.started"], private=True, by="ann")
+        faults.inject(announcements, "_announce", error=lambda text: StoreError("runs.db", text))
+        first = await quick.start()
+        await until(lambda: faults.raised)
+        faults.heal()
+        second = await quick.start()
+        assert {json.loads((await ci.next()).body)["data"]["runId"] for _ in range(2)} == {first.id, second.id}
+
+
+async def test_the_loops_of_couriers_survive_errors(faults: Faults, monkeypatch) -> None:
+    monkeypatch.setattr(courier, "_PAUSE_S", 0)
+    async with testing.connect(autojump=False) as client, serving(client):
+        engine = engine_of(client)
+        faults.inject(engine.store.here, "rows", lambda query, *_: query == "all_webhooks")
+        working = asyncio.create_task(courier.keep_at_it(engine, faults.fail, "work", lambda: 0))
+        await until(lambda: engine.wake_readers() or faults.raised > 6)
+        working.cancel()
+        assert faults.logged == 2
+
+
+@pytest.mark.parametrize("failing", ["asked", "_find_places", "turn_of", "tell"])
+async def test_what_fails_for_one_approver_keeps_no_notification_from_another(faults: Faults, failing: str) -> None:
+    async with office() as it:
+        await it.ask("ann")
+        await it.ask("bo")
+        owner, name = (it.notifier, "_tell") if failing == "tell" else (Recipients, failing)
+        faults.inject(owner, name, lambda *args: "'ann'" in repr(args) or '"ann"' in repr(args))
+        assert await it.look() == ["bo mail"]
+        assert await it.wait(timedelta(minutes=2)) == []
+        assert faults.logged == 1
+
+
+async def test_a_bad_outcome_hides_no_other(faults: Faults) -> None:
+    async with office() as it:
+        await it.reach("cy", Address(channel="mail", to="cy@example.org", outcomes=True))
+        runs = [await it.ask("nobody", by="cy") for _ in range(2)]
+        faults.inject(outcomes, "_outcome", lambda _, recipients, run, number, kind, now: run == 1)
+        for run in runs:
+            await run.cancel(by="bo")
+        await it.client.clock.settle()
+        await it.look()
+        assert [one.run_id for news in it.sent for one in news.outcomes] == [runs[1].id]
+        assert faults.logged == faults.raised > 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("error", [RuntimeError, lambda text: CallError(text, is_final=False)])
+async def test_a_slack_message_that_cannot_be_updated_keeps_no_other_outdated(faults: Faults, error) -> None:
+    async with desk() as it:
+        runs = [await it.ask(name, prompt=f"Pay {name}?") for name in ("ann", "bo")]
+        await it.look()
+        for run in runs:
+            await run.cancel()
+        await it.it.client.clock.settle()
+        first = (await engine_of(it.it.client).readers.ask(board.outdated_posts))[0]
+        faults.inject(it.board.slack, "call", lambda _, **fields: fields["ts"] == first.id, error)
+        for _ in range(2):
+            assert await it.board.work() is not None
+        assert await engine_of(it.it.client).readers.ask(board.outdated_posts) == [first]
+        assert faults.logged == 1
+
+
+@pytest.mark.slow
+async def test_the_connection_to_slack_survives_errors(faults: Faults, monkeypatch) -> None:
+    monkeypatch.setattr(socket, "_LOOK_S", 0)
+    async with desk() as it:
+        connection = socket.Socket(it.board.slack, lambda _: faults.fail())
+        faults.inject(connection._client, "connect_to_new_endpoint")
+        connection._begin({})
+        keeping = asyncio.create_task(connection.keep_open())
+        await until(lambda: faults.raised > 3)
+        keeping.cancel()
+        await connection.close()
+        assert faults.logged == 2
+
+
+async def test_a_bad_event_delays_no_other_in_live_streams(faults: Faults, monkeypatch) -> None:
+    monkeypatch.setattr(hub, "_AGAIN_S", 3_600)
+    async with testing.connect() as client:
+        live = hub.Hub(client, ServerSettings())
+        await live.subscribe(SimpleNamespace(name="ann"), None)
+        faults.inject(hub, "Entry", lambda event: event.type != "run.completed")
+        await (await quick.start()).result
+        newest = await live.newest()
+        await until(lambda: live._head == newest)
+        await live.close()
+        assert faults.logged == 1
+
+
+@pytest.mark.slow
+async def test_a_client_survives_errors_in_its_stream_and_its_reads(faults: Faults, monkeypatch) -> None:
+    monkeypatch.setattr(watches, "_ASK_AGAIN_S", 0.001)
+    faults.inject(HttpEngine, "_on_message", lambda *_: not faults.raised)
+    async with site() as here, defined(asks) as workflow:
+        execution = await here.client.create_run(workflow).start()
+        await until(lambda: execution.requests)
+        await (await here.backend.get(execution.id)).pause()
+        await until(lambda: faults.raised)
+        faults.inject(watches, "ReceivedUpdate", lambda *_: faults.raised < 3)
+        await (await here.backend.get(execution.id)).cancel()
+        assert await execution.wait() == "cancelled"
+        assert faults.logged == 2
