@@ -81,7 +81,7 @@ test-postgres: setup ## Run the tests on PostgreSQL, with a server that they sta
 	OSP_REQUIRE_POSTGRES=1 $(BIN)/pytest -m postgres tests/postgres tests/releases $(PYTEST_ARGS)
 
 test-agents: setup ## Test with agent frameworks, which it installs, and with the official suites of MCP and A2A
-	@$(BIN)/python -c 'import agents, claude_agent_sdk, deepagents, pydantic_ai' 2>/dev/null || \
+	@$(BIN)/python -c 'import agents, claude_agent_sdk, deepagents, langchain_openai, langgraph.checkpoint.sqlite, pydantic_ai' 2>/dev/null || \
 	  $(PIP) install -c constraints.txt --no-build-isolation -e '.[claude,langchain,openai-agents,pydantic-ai,test-agents]'
 	OSP_REQUIRE_AGENTS=1 $(BIN)/pytest -m agents tests/agents $(PYTEST_ARGS)
 	$(BIN)/python -m tests.server.agents.suites
