@@ -3,6 +3,10 @@
 import os
 from importlib.util import find_spec
 
+import pytest
+
+pytest.register_assert_rewrite("tests.agents.suite.runner")
+
 _FRAMEWORKS = {
     "test_claude*.py": "claude_agent_sdk",
     "test_langchain*.py": "deepagents",
