@@ -13,7 +13,7 @@ from osprotocol._callables import StepMethod, is_unique, origin_of
 from osprotocol._runtime.failures import is_users
 from osprotocol._runtime.scope import Scope, cells_of
 from osprotocol._values.content import Content, Path, TooLargeError, as_json
-from osprotocol._values.kinds import LIVE, attributes_of, kind_of
+from osprotocol._values.kinds import LIVE, attributes_of, is_native, kind_of
 from osprotocol._values.streams import is_single_use, unread_content
 from osprotocol.workflow import Workflow
 
@@ -210,7 +210,7 @@ class Surroundings:
         found = self._visible(instance)
         if issubclass(cls, BaseException):
             found["args"] = instance.args
-        elif _is_native(cls):
+        elif is_native(cls):
             self.is_opaque = True
             self.is_unknown |= _is_value(cls)
         if self._is_hidden(cls):
@@ -265,10 +265,3 @@ def _text_of(code: CodeType) -> list[Any]:
 
 def _is_value(cls: type) -> bool:
     return any("__eq__" in vars(base) for base in cls.__mro__[:-1]) and cls.__module__ != "unittest.mock"
-
-
-def _is_native(cls: type) -> bool:
-    """Whether its instances have state outside of their attributes."""
-    if any(isinstance(vars(base).get("__new__"), BuiltinFunctionType) for base in cls.__mro__[:-1]):
-        return True
-    return not cls.__dictoffset__ and not hasattr(cls, "__slots__")

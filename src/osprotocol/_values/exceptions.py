@@ -1,13 +1,10 @@
 """The exceptions that steps declare, as JSON and back. No constructor is called: it may need more than it keeps.
 
-An exception declares no types, so a part that JSON would not bring back names its class:
-``{"$type": "decimal.Decimal", "value": "1.50"}``. Only classes that are already loaded are looked up.
+An exception declares no types, so its parts have type tags.
 """
 
 from __future__ import annotations
 
-import math
-import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from types import GetSetDescriptorType, MemberDescriptorType
@@ -17,39 +14,34 @@ from pydantic import ValidationError
 from pydantic_core import PydanticCustomError
 
 from osprotocol import _limits
-from osprotocol._json import decode, encode
-from osprotocol._values.codec import codec
-from osprotocol._values.content import canonical
-from osprotocol._values.kinds import LIVE, kind_of, kind_of_class
-from osprotocol._values.problems import find_problem
-from osprotocol.errors import OSProtocolError
+from osprotocol._json import encode
+from osprotocol._values.type_tags import TYPE, Reader, UnstorableError, Writer, name_of
 
-_TYPE = "$type"
-_CONTAINERS = {"tuple": tuple, "set": set, "frozenset": frozenset, "dict": dict}
 _CONTEXT = {(AttributeError, "obj")}
 """Native fields that only serve Python's own suggestions."""
 
 
-class _LostError(Exception):
-    """A part cannot be stored."""
+class ExceptionWriter(Writer):
+    """Writes exceptions too. The names of their parts that cannot be stored are added to `lost`."""
+
+    def __init__(self, lost: list[str], depth: int = 0) -> None:
+        super().__init__(depth)
+        self._lost = lost
+
+    def _live(self, value: Any) -> Any:
+        if not isinstance(value, BaseException):
+            return super()._live(value)
+        state = dump_exception(value, self._lost, self._depth)
+        if _built(type(value), state) is None:
+            raise UnstorableError(value)
+        return {TYPE: name_of(type(value)), "value": state}
 
 
-def name_of(cls: type) -> str:
-    """The name under which a class is stored."""
-    return f"{cls.__module__}.{cls.__qualname__}"
+class ExceptionReader(Reader):
+    """Reads exceptions too."""
 
-
-def subclass_named(name: str, *bases: type) -> Any:
-    """The class with this name among some classes and their subclasses, or None."""
-    pending, seen = list(bases), set[int]()
-    for cls in pending:
-        if name_of(cls) == name:
-            return cls
-        subclasses: list[type] = type.__subclasses__(cls)
-        below = [one for one in reversed(subclasses) if id(one) not in seen]
-        seen.update(map(id, below))
-        pending += below
-    return None
+    def _live(self, cls: type, data: dict[str, Any]) -> Any:
+        return load_exception(cls, data["value"]) if issubclass(cls, Exception) else super()._live(cls, data)
 
 
 def dump_exception(error: BaseException, lost: list[str], depth: int = 0) -> dict[str, Any]:
@@ -61,10 +53,10 @@ def dump_exception(error: BaseException, lost: list[str], depth: int = 0) -> dic
         found = {}
         for name, part in parts.items():
             try:
-                data = _dump(part, lost, depth + 1)
+                data = ExceptionWriter(lost, depth + 1).write(part)
                 if (size := len(encode(data))) > room:
-                    raise _LostError
-            except _LostError:
+                    raise UnstorableError(part)
+            except UnstorableError:
                 lost.append(name)
             else:
                 found[name], room = data, room - size
@@ -119,8 +111,8 @@ def _fields_of(error: BaseException, lost: list[str], depth: int) -> dict[str, A
         for index, line in enumerate(lines):
             for name in ("input", "ctx"):
                 try:
-                    _dump(line.get(name), [], depth + 3)
-                except _LostError:
+                    ExceptionWriter([], depth + 3).write(line.get(name))
+                except UnstorableError:
                     lost.append(f"errors()[{index}][{name!r}]")
                     line[name] = None
         return {"title": error.title, "errors": lines}
@@ -134,11 +126,11 @@ def _fields_of(error: BaseException, lost: list[str], depth: int) -> dict[str, A
 
 
 def _built(cls: type[Any], state: dict[str, Any]) -> Any:
-    args, fields = _load(state["args"]), _load(state["fields"])
+    args, fields = [ExceptionReader().read(one) for one in state["args"]], _loaded(state["fields"])
     error = _validation_error(cls, fields) if issubclass(cls, ValidationError) else allocated(cls, args)
     if error is not None:
         BaseException.args.__set__(error, tuple(args))  # type: ignore[attr-defined]
-        error.__dict__.update(_load(state["attributes"]))
+        error.__dict__.update(_loaded(state["attributes"]))
         for name, member in descriptors(cls):
             if name in fields:
                 with suppress(AttributeError):  # read-only: it comes from the arguments
@@ -172,66 +164,5 @@ def _validation_error(cls: type[ValidationError], fields: dict[str, Any]) -> Val
     return cls.from_exception_data(fields["title"], lines)
 
 
-def _dump(value: Any, lost: list[str], depth: int) -> Any:
-    cls: type = type(value)
-    if depth > _limits.JSON_DEPTH // 4:
-        raise _LostError
-    if cls is float and not math.isfinite(value):
-        return {_TYPE: "float", "value": repr(value)}
-    if cls in (str, int, float, bool, type(None)) and find_problem(value) is None:
-        return value
-    if cls is list:
-        return [_dump(item, lost, depth + 1) for item in value]
-    if cls is dict and all(type(key) is str and key != _TYPE and find_problem(key) is None for key in value):
-        return {key: _dump(item, lost, depth + 1) for key, item in value.items()}
-    if cls in _CONTAINERS.values():
-        return {_TYPE: cls.__name__, "value": _dump(list(value.items() if cls is dict else value), lost, depth)}
-    if isinstance(value, BaseException):
-        state = dump_exception(value, lost, depth)
-        if _built(cls, state) is None:
-            raise _LostError
-        return {_TYPE: name_of(cls), "value": state}
-    if kind_of(value) in LIVE:
-        raise _LostError
-    try:
-        stored = {_TYPE: name_of(cls), "json": codec(cls, "an exception").dump(value)[0].decode()}
-        back = _load(stored)
-    except (OSProtocolError, LookupError):
-        raise _LostError from None
-    if type(back) is not cls or canonical(back) != canonical(value):
-        raise _LostError
-    # As data where that keeps all of it, so that secrets in it are redacted like any others.
-    is_plain = encode(data := decode(stored["json"])) == stored["json"]
-    return {_TYPE: name_of(cls), "value": data} if is_plain else stored
-
-
-def _load(data: Any) -> Any:
-    if isinstance(data, list):
-        return [_load(item) for item in data]
-    if not isinstance(data, dict):
-        return data
-    if _TYPE not in data:
-        return {key: _load(item) for key, item in data.items()}
-    name = data[_TYPE]
-    if name == "float":
-        return float(data["value"])
-    if name in _CONTAINERS:
-        return _CONTAINERS[name](_load(data["value"]))
-    cls: Any = _class_named(name)
-    if issubclass(cls, Exception):
-        return load_exception(cls, data["value"])
-    return codec(cls, "an exception").load(data.get("json") or encode(data["value"]))
-
-
-def _class_named(name: str) -> type:
-    """The loaded class of data or of exceptions that has this name.
-
-    Raises:
-        LookupError: there is none.
-    """
-    module, _, last = name.rpartition(".")
-    named = getattr(sys.modules.get(module), last, None)
-    found: type | None = named if isinstance(named, type) else subclass_named(name, object)
-    if found is None or (kind_of_class(found) in LIVE and not issubclass(found, Exception)):
-        raise LookupError(f"the class {name} is not loaded")
-    return found
+def _loaded(parts: dict[str, Any]) -> dict[str, Any]:
+    return {name: ExceptionReader().read(part) for name, part in parts.items()}

@@ -124,6 +124,13 @@ def attributes_of(instance: Any) -> dict[str, Any]:
     return dict(state or {})
 
 
+def is_native(cls: type) -> bool:
+    """Whether its instances have state outside of their attributes."""
+    if any(isinstance(vars(base).get("__new__"), BuiltinFunctionType) for base in cls.__mro__[:-1]):
+        return True
+    return not cls.__dictoffset__ and not hasattr(cls, "__slots__")
+
+
 def fields_of(record: Any) -> dict[str, Any]:
     """The fields of a record by name, a model's extra fields included. One that has no value yet is left out."""
     cls = type(record)
