@@ -1,41 +1,34 @@
-"""`GraphValues`: what models and tools of LangChain give, as JSON and back."""
+"""`GraphValues`: what models, tools and nodes of LangChain give, as JSON and back."""
 
 from __future__ import annotations
 
 from dataclasses import fields
 from typing import Any
 
-from langchain_core.messages import BaseMessage, message_to_dict, messages_from_dict
-from langgraph.types import Command, Send
+from langchain_core import messages
+from langgraph.types import Command, Overwrite, Send
 
+from osprotocol._values.tagged import UnstorableError, dump_tagged, load_tagged
 from osprotocol.codec import StepCodec
+from osprotocol.errors import InvalidValueError
 
 _KIND = "langchain"
+_MESSAGES = frozenset(
+    getattr(messages, f"{role}Message{part}")
+    for role in ("AI", "Chat", "Function", "Human", "System", "Tool")
+    for part in ("", "Chunk")
+)
+"""The classes that `messages_from_dict` knows by their type."""
 
 
 class GraphValues(StepCodec[Any]):
-    """Messages, commands for the graph, and JSON around them."""
+    """Any ordinary value with its type. JSON stays as it is, and messages have LangChain's own form."""
 
     def dump(self, value: Any) -> Any:
-        match value:
-            case BaseMessage():
-                return {_KIND: "message", **message_to_dict(value)}
-            case Command():
-                return {
-                    _KIND: "command",
-                    "fields": {one.name: self.dump(getattr(value, one.name)) for one in fields(value)},
-                }
-            case Send():
-                return {_KIND: "send", "node": value.node, "arg": self.dump(value.arg)}
-            case tuple():
-                return {_KIND: "tuple", "items": [self.dump(one) for one in value]}
-            case list():
-                return [self.dump(one) for one in value]
-            case dict():
-                items = {name: self.dump(one) for name, one in value.items()}
-                return {_KIND: "dict", "items": items} if _KIND in items else items
-            case _:
-                return value
+        try:
+            return _dump(value, "$")
+        except RecursionError:
+            raise _unstorable("$", "contains itself, or is nested too deeply") from None
 
     def load(self, data: Any) -> Any:
         if isinstance(data, list):
@@ -44,14 +37,59 @@ class GraphValues(StepCodec[Any]):
             return data
         match data.get(_KIND):
             case "message":
-                return messages_from_dict([data])[0]
+                return messages.messages_from_dict([data])[0]
             case "command":
                 return Command(**self.load(data["fields"]))
             case "send":
-                return Send(data["node"], self.load(data["arg"]))
+                options = {"timeout": self.load(data["timeout"])} if "timeout" in data else {}
+                return Send(data["node"], self.load(data["arg"]), **options)
+            case "overwrite":
+                return Overwrite(self.load(data["value"]))
             case "tuple":
                 return tuple(self.load(data["items"]))
             case "dict":
                 return {name: self.load(one) for name, one in data["items"].items()}
+            case "value":
+                return load_tagged(data["value"])
             case _:
                 return {name: self.load(one) for name, one in data.items()}
+
+
+def _dump(value: Any, path: str) -> Any:
+    kind: Any = type(value)
+    if kind is list or kind is tuple:
+        items = [_dump(one, f"{path}[{index}]") for index, one in enumerate(value)]
+        return items if kind is list else {_KIND: "tuple", "items": items}
+    if kind is dict and all(type(name) is str for name in value):
+        named = {name: _dump(one, f"{path}.{name}") for name, one in value.items()}
+        return {_KIND: "dict", "items": named} if _KIND in named else named
+    if kind in _MESSAGES and _is_json(data := dict(value)):
+        return {_KIND: "message", "type": value.type, "data": data}
+    if kind is Command:
+        return {_KIND: "command", "fields": _dump({one.name: getattr(value, one.name) for one in fields(value)}, path)}
+    if kind is Send:
+        options = {} if value.timeout is None else {"timeout": _dump(value.timeout, path)}
+        return {_KIND: "send", "node": value.node, "arg": _dump(value.arg, f"{path}.arg"), **options}
+    if kind is Overwrite:
+        return {_KIND: "overwrite", "value": _dump(value.value, f"{path}.value")}
+    return _leaf(value, path)
+
+
+def _is_json(value: Any) -> bool:
+    if type(value) is dict:
+        return all(type(name) is str and _is_json(one) for name, one in value.items())
+    if type(value) is list:
+        return all(map(_is_json, value))
+    return value is None or (type(value) in (str, int, float, bool) and dump_tagged(value) is value)
+
+
+def _leaf(value: Any, path: str) -> Any:
+    try:
+        data = dump_tagged(value)
+    except UnstorableError as error:
+        raise _unstorable(path, f"{error}; give data instead, such as its id") from None
+    return data if data is value else {_KIND: "value", "value": data}
+
+
+def _unstorable(path: str, problem: str) -> InvalidValueError:
+    return InvalidValueError("the result of a model, tool or node", ((path, problem),))
