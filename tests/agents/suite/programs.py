@@ -91,6 +91,7 @@ class Program:
         rejected: the workflow fails with this in its message.
         warns: the log of the run has a warning with this in it. Such a program is not durable: it is not killed, and
             only its output is compared. Other programs must log no warning, except about failed steps.
+        notes: the log has a warning with this in it, although the program is durable and is checked like any other.
         expected: the output, where equality alone would prove too little.
         normalize: removes from the JSON of a request what differs from run to run, such as the time.
         client_retries: whether the provider's client may retry the 429 by itself. If not, the error reaches the step,
@@ -105,6 +106,7 @@ class Program:
     parallel: bool = False
     rejected: str | None = None
     warns: str | None = None
+    notes: str | None = None
     expected: Any = None
     normalize: Callable[[str], str] = str
     client_retries: bool = True
@@ -117,6 +119,8 @@ class Program:
         """What the guide says."""
         if self.rejected is not None:
             return f'Rejected: "{self.rejected}"'
+        if self.notes is not None:
+            return f'Works, and warns: "{self.notes}"'
         return "Works" if self.warns is None else f'Warns: "{self.warns}"'
 
 

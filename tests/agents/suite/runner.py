@@ -213,4 +213,6 @@ def _compare(alone: _Trial, durable: _Trial) -> None:
     assert durable.counted(durable.requests) == alone.counted(alone.requests)
     asks = alone.program.asks
     assert sorted(durable.noted("asked")) == sorted(alone.noted("asked") if asks is None else asks)
-    assert [one for one in durable.noted("warning") if not _FAILED_STEP.match(one)] == []
+    warnings, notes = [one for one in durable.noted("warning") if not _FAILED_STEP.match(one)], alone.program.notes
+    assert [one for one in warnings if notes is None or notes not in one] == []
+    assert notes is None or warnings, "it did not warn"
