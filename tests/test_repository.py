@@ -70,6 +70,7 @@ DOORS = {
     "mcp_types": ("server/agents/",),
     "agents": ("agents/",),
     "claude_agent_sdk": ("agents/",),
+    "genai_prices": ("agents/_prices.py",),
     "langchain": ("agents/",),
     "langchain_core": ("agents/",),
     "langgraph": ("agents/",),

@@ -28,6 +28,7 @@ class Branch:
 
     Attributes:
         last_wait: in a `ctx.first`, the number of its last operation that was a wait, and when that was over.
+        marks: what the records of its steps carry; see `marks.py`.
     """
 
     __slots__ = (
@@ -37,6 +38,7 @@ class Branch:
         "is_joining",
         "is_withdrawn",
         "last_wait",
+        "marks",
         "parent",
         "prefix",
         "step",
@@ -49,6 +51,7 @@ class Branch:
         self.parent = parent
         self.group = group
         self.count = 0
+        self.marks: str = "" if parent is None else parent.marks
         self.step: Place | None = None
         self.task: asyncio.Task[Any] | None = None
         self.wait: Wait | None = None

@@ -1,7 +1,8 @@
 """`ctx.host`: code such as an agent framework, which runs in tasks of its own and uses the context in them.
 
 Such code executes when it likes, so its operations have no order that a replay could follow. Each is known by what it
-asks for instead: it is a branch of its own, whose number is made from the call.
+asks for instead: it is a branch of its own, whose number is made from the call. Equal calls are told apart by
+`twins.py`.
 """
 
 from __future__ import annotations
@@ -10,20 +11,25 @@ import asyncio
 import contextvars
 import hashlib
 from collections.abc import Callable, Coroutine
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._clock import monotonic_s
-from osprotocol._lifecycle.positions import HOSTED
-from osprotocol._runtime.arguments import Arguments
+from osprotocol._lifecycle.positions import HOSTED, host_of
+from osprotocol._runtime.arguments import MARK, Arguments
 from osprotocol._runtime.branches import Branch, Withdrawn
 from osprotocol._runtime.calls import Call, place_of
 from osprotocol._runtime.driver import Wait
 from osprotocol._runtime.groups import Group, stop
-from osprotocol._runtime.mismatch import unasked
+from osprotocol._runtime.lineage import Lineage, lineage, tracing_tasks
+from osprotocol._runtime.marks import Mark, Subject, short_digest, subject_of
+from osprotocol._runtime.mismatch import Difference, unasked
 from osprotocol._runtime.operations import ContextOperation, discard, hosting
 from osprotocol._runtime.running import RunningStep
+from osprotocol._runtime.scope import Scope
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
+from osprotocol._runtime.twins import MixedUpError, Twins
+from osprotocol._runtime.watchers import load_watchers
 from osprotocol.errors import ChildFailedError, StepFailedError, WrongTaskError
 from osprotocol.workflow import Workflow, running, step_definition
 
@@ -47,6 +53,10 @@ _TELLING = {
     "ctx.host": (1,),
 }
 """Which arguments tell an operation from others; for those that are not here, all of them."""
+_TRACELESS = frozenset(("ctx.log", "ctx.report_progress"))
+
+content_of_next: contextvars.ContextVar[Any] = contextvars.ContextVar("osprotocol_content", default=None)
+"""What the operation that is awaited here is about."""
 
 
 class Hosted:
@@ -62,7 +72,8 @@ class Hosted:
         self._position = branch.next_position()
         self._task: asyncio.Task[Any] | None = None
         self._wait: Wait | None = None
-        self._asked: dict[str, int] = {}
+        self._twins: dict[str, Twins] = {}
+        self._root = Lineage((attempt.replay.scope or Scope(attempt.workflow.function)).is_library, set())
         self._open: dict[Branch, Group] = {}
         self._unclaimed: set[asyncio.Future[Any]] = set()
         self._is_over = False
@@ -76,13 +87,17 @@ class Hosted:
 
     async def execute(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
         """Run the code to its end, and everything that it began."""
+        load_watchers(partial(self.attempt.worker.warn_once, self.attempt))
         context = contextvars.copy_context()
         context.run(hosting.set, self)
+        context.run(lineage.set, self._root)
+        context.run(content_of_next.set, None)
         self._task = task = self.attempt.loop.create_task(coroutine, context=context)
         task.add_done_callback(self._went_on)
         self._moved()
         try:
-            signal = await self._ended(task)
+            with tracing_tasks(self.attempt.loop):
+                signal = await self._ended(task)
         finally:
             self._is_over = True
             for outcome in self._unclaimed:
@@ -158,7 +173,7 @@ class Hosted:
             raise Unwind
         try:
             self._check_place(call)
-            prefix = self._prefix(call[0], arguments)
+            prefix, mark = self._prefix(call[0], arguments, self._content(call[0], arguments))
         except BaseException:
             discard(arguments)
             raise
@@ -166,10 +181,19 @@ class Hosted:
         group = Group(1, stops=True, is_race=True)
         # In a task that begins here, so that a step sees the context variables of its caller.
         branch = attempt.spawn(self._do(call, body, arguments, outcome), prefix, self._branch, group)
+        asking = lineage.get() or self._root
+        carried = tuple(asking.unstored)
+        branch.marks += "".join(carried) + mark
         self._open[branch] = group
+        if attempt.replay.unfinished:
+            attempt.replay.unfinished.discard(f"{prefix}1")
         self._moved()
         try:
-            return await outcome
+            value = await outcome
+            for one in carried if call[0] == "ctx.step" else ():
+                if one in asking.unstored:
+                    asking.unstored.remove(one)
+            return value
         finally:
             self._unclaimed.discard(outcome)
             if branch in self._open:
@@ -182,6 +206,7 @@ class Hosted:
         attempt = self.attempt
         branch = attempt.branch_here()
         assert branch is not None
+        content_of_next.set(None)
         try:
             try:
                 attempt.enter(call)
@@ -228,10 +253,13 @@ class Hosted:
         else:
             stop(attempt, group, None if branch.is_joining else branch)
 
-    def place(self, call: Call) -> Branch:
+    def place(self, call: Call, *arguments: Any) -> Branch:
         """Where an operation that gives its result at once stands in the code."""
         self._check_place(call)
-        return Branch(self._prefix(call[0], ()), self._branch, None)
+        prefix, mark = self._prefix(call[0], arguments, None)
+        if mark and call[0] not in _TRACELESS:
+            (lineage.get() or self._root).unstored.append(mark)
+        return Branch(prefix, self._branch, None)
 
     def _check_place(self, call: Call) -> None:
         here = running.get()
@@ -241,21 +269,99 @@ class Hosted:
             self._refusals += 1
             raise asyncio.CancelledError("the run no longer runs here")
 
-    def _prefix(self, name: str, arguments: Any) -> str:
-        told = Arguments(_telling(name, arguments), {})
-        prefix, replay = self._numbered(f"{name} {told.digest}"), self.attempt.replay
+    # --------------------------------------------- which of equal ones is meant
+
+    def label(self, kind: str, content: Any, proposed: str) -> str:
+        """The label that something had in earlier passes, such as the id of an agent's run; else `proposed`."""
+        label, mark = self._claim(f"label {kind}", subject_of(content), proposed)
+        if mark:
+            (lineage.get() or self._root).unstored.append(mark)
+        return label
+
+    def knows(self, name: str, arguments: Any, content: Any = None) -> bool:
+        """Whether the journal has something of the operation that this task would get if it asked now."""
+        asking, replay = lineage.get() or self._root, self.attempt.replay
+        if not (replay.recorded or replay.offers or replay.undone):
+            return False
+        told, subject = Arguments(_telling(name, arguments), {}), subject_of(content)
+        for asked in {f"{name} {digest}" for digest in (told.digest, told.old_digests[0])}:
+            label = self._twins_of(asked).peek(asking, asking.asked.get(asked, 0) + 1, subject)
+            prefix = self._numbered(asked, label)
+            if replay.knows_branch(prefix) and not replay.undone.at(f"{prefix}1"):
+                return True
+        return False
+
+    @property
+    def is_replaying(self) -> bool:
+        """Whether the journal has outcomes that were not handed out, or something here that was not asked for again."""
+        replay = self.attempt.replay
+        return not replay.is_over or any(position.startswith(f"{self._position}.") for position in replay.unfinished)
+
+    @cached_property
+    def has_old_steps(self) -> bool:
+        """Whether a release up to 62416b8 has recorded steps of this code, or of the hosted code around it."""
+        outermost = f"{host_of(self._position) or self._position}."
+        replay = self.attempt.replay
+        steps = (one for one in (*replay.recorded.values(), *replay.offers, *replay.undone) if one.kind == "step")
+        return any(one.position.startswith(outermost) and MARK not in (one.digest or "") for one in steps)
+
+    def _content(self, name: str, arguments: Any) -> Any:
+        """What an operation is about. For hosted code without a key, that is the data in its arguments."""
+        content = content_of_next.get()
+        if content is None and name == "ctx.host" and arguments[1] is None:
+            return self._root.arguments_of(arguments[0])
+        return content
+
+    def _prefix(self, name: str, arguments: Any, content: Any) -> tuple[str, str]:
+        """Where an operation stands, and its mark."""
+        told, replay = Arguments(_telling(name, arguments), {}), self.attempt.replay
+        asked = f"{name} {told.digest}"
+        label, mark = self._claim(asked, subject_of(content))
+        prefix = self._numbered(asked, label)
         is_settled = not (replay.recorded or replay.offers or replay.undone) or replay.knows_branch(prefix)
         if not is_settled and told.old_digests[0] != told.digest:  # 62416b8 may have given it another number
-            old = self._numbered(f"{name} {told.old_digests[0]}")
-            return old if replay.knows_branch(old) else prefix
-        return prefix
+            asked = f"{name} {told.old_digests[0]}"
+            old = self._numbered(asked, self._claim(asked, Subject())[0])
+            return (old, "") if replay.knows_branch(old) else (prefix, mark)
+        return prefix, mark
 
-    def _numbered(self, asked: str) -> str:
-        self._asked[asked] = count = self._asked.get(asked, 0) + 1
-        digest = hashlib.sha256(f"{asked} {count}".encode()).digest()
+    def _claim(self, asked: str, subject: Subject, proposed: str | None = None) -> tuple[str, str]:
+        asking = lineage.get() or self._root
+        asking.asked[asked] = turn = asking.asked.get(asked, 0) + 1
+        try:
+            label = self._twins_of(asked).claim(asking, turn, subject, proposed)
+        except MixedUpError:
+            text = (
+                "Tasks in ctx.host ask for equal operations in another order than before, and cannot be told apart; "
+                "run each in a ctx.host(..., key=...) of its own"
+            )
+            self.attempt.differs(Difference(self._position, "equal operations", "them in another order", text, {}))
+            raise asyncio.CancelledError("the run no longer runs here") from None
+        if not (subject.exact or self._root.born):
+            return label, ""  # nothing runs beside it
+        mark = Mark(self._kind_of(asked), label, asking.task, asking.birth, str(turn), subject.exact, subject.timeless)
+        return label, mark.text
+
+    def _twins_of(self, asked: str) -> Twins:
+        twins, marks = self._twins.get(asked), self.attempt.replay.marks
+        if twins is None:
+            twins = self._twins[asked] = Twins(marks.get(self._kind_of(asked), {}).values() if marks else ())
+        return twins
+
+    def _kind_of(self, asked: str) -> str:
+        return short_digest(f"{self._position} {asked}".encode())
+
+    def _numbered(self, asked: str, label: str) -> str:
+        digest = hashlib.sha256(f"{asked} {label}".encode()).digest()
         return f"{self._position}.{HOSTED + int.from_bytes(digest[:_NUMBER_BYTES])}."
 
     # ------------------------------------------------- whether it only waits now
+
+    async def settle(self) -> None:
+        """Let the other tasks of the code do what they can do at once."""
+        for _ in range(_QUIET_ROUNDS):
+            self._moved()
+            await asyncio.sleep(0)
 
     def _moved(self) -> None:
         """The code has something to go on with: the run is not left before it has asked for all that it can."""

@@ -70,7 +70,8 @@ class StepCall(Asked):
         return self.copies or (self.arguments.args, self.arguments.kwargs)
 
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
-        return c.Entry(type, self.position, self.name, self.digest, started_at, value, None, self.title)
+        digest = f"{self.digest}{self.branch.marks}"
+        return c.Entry(type, self.position, self.name, digest, started_at, value, None, self.title)
 
     def identify(self) -> Identity:
         """Look at its function and at its live arguments."""

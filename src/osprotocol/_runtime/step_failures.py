@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -10,6 +11,7 @@ from osprotocol._runtime.branches import Withdrawn
 from osprotocol._runtime.failures import error_info
 from osprotocol._runtime.mismatch import load
 from osprotocol._runtime.replay import KEY, RUN
+from osprotocol._runtime.sharing_codec import SHARED, SharingCodec
 from osprotocol._runtime.step_call import StepCall
 from osprotocol.errors import (
     BudgetExceededError,
@@ -18,6 +20,7 @@ from osprotocol.errors import (
     StepFailedError,
     StepTimedOutError,
     TerminalError,
+    WorkflowDefinitionError,
 )
 
 
@@ -34,6 +37,9 @@ def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[s
         return info  # no code gets it: `ctx.host` knows it by its name
     info |= call.excerpt(attempts)
     codec = None if isinstance(error, BudgetExceededError) else call.definition.options.codec
+    if isinstance(codec, SharingCodec):
+        with suppress(WorkflowDefinitionError):  # the attempt ends with that
+            info |= {} if (told := codec.changes()) is None else {SHARED: told}
     if codec is not None and (own := codec.dump_error(error)) is not None:
         info["own"] = own
         return info
@@ -58,6 +64,8 @@ def failure_of(call: StepCall, info: dict[str, Any]) -> Exception:
     elif "raises" in info:
         rebuilt = partial(declared.error_of, (*options.raises, BudgetExceededError))
         failure = load(call.attempt, call.position, f"error of step {call.name}", rebuilt, info)
+    if SHARED in info and isinstance(options.codec, SharingCodec):
+        options.codec.replay(info[SHARED])
     if options.codec is not None and "own" in info:
         what = f"error of step {call.name}"
         failure = load(call.attempt, call.position, what, options.codec.load_error, info["own"])

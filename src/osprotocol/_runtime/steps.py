@@ -52,6 +52,8 @@ from osprotocol.workflow import running, step_definition
 
 _US_PER_MS = 1_000
 _NOT_BEGUN = object()
+NOT_BEFORE = "__osp_delay_us__"
+"""An attribute of an error: the least delay before the next try."""
 _NEVER_RETRIED = (TerminalError, InvalidValueError, WorkflowDefinitionError, Withdrawn)
 
 
@@ -408,6 +410,7 @@ async def _tries_again(call: StepCall, error: Exception, failures: int, trace: s
     elif await attempt.worker.should_retry(attempt, retry, error):
         backoff_us = first_release.step_backoff_us if attempt.state.is_from_first_release else step_backoff_us
         delay = backoff_us(retry, failures, attempt.worker.ids.fraction())
+        delay = max(delay, vars(error).get(NOT_BEFORE, 0))
     else:
         return False
     if call.bookmarks is not None:

@@ -4,15 +4,24 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from contextlib import contextmanager, nullcontext
 from datetime import timedelta
 from typing import Any, TypedDict
 
 from osprotocol import _limits
+from osprotocol._json import decode, encode
 from osprotocol._lifecycle.schema import problems_of
+from osprotocol._runtime.calls import called
+from osprotocol._runtime.context import recorded_value
+from osprotocol._runtime.hosting import Hosted, content_of_next
 from osprotocol._runtime.operations import hosting
-from osprotocol.agents.consent import Decision, consent
-from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
+from osprotocol._runtime.running import executing_attempt
+from osprotocol._runtime.sharing_codec import SharingCodec
+from osprotocol._runtime.steps import NOT_BEFORE
+from osprotocol.agents._retry_after import retry_after_us
+from osprotocol.agents.consent import Decision, ask
+from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
 from osprotocol.codec import StepCodec
 from osprotocol.context import Context, CurrentStep, current_context
 from osprotocol.errors import WorkflowDefinitionError
@@ -76,6 +85,72 @@ def running_step() -> CurrentStep | None:
     return here if isinstance(here, CurrentStep) else None
 
 
+def _hosted() -> Hosted | None:
+    return hosting.get() if isinstance(running.get(), OwnCode) else None
+
+
+def warn(text: str) -> None:
+    """Add a warning to the log of the run whose workflow's own code runs here, unless the log has it."""
+    attempt = executing_attempt.get()
+    if attempt is not None and isinstance(running.get(), OwnCode):
+        attempt.worker.on_loop(attempt.worker.warn_once, attempt, text)
+
+
+@contextmanager
+def about(content: Any) -> Iterator[None]:
+    """Say what the operation that is awaited in this block is about; see `as_step`."""
+    token = content_of_next.set(content)
+    try:
+        yield
+    finally:
+        content_of_next.reset(token)
+
+
+def label_of(kind: str, content: Any, proposed: str) -> str:
+    """The label that the same thing had in earlier passes, such as the id of an agent's run; else `proposed`.
+
+    It is stored with the next step of this task, and must have no ``,`` and no ``@``.
+    """
+    hosted = _hosted()
+    return proposed if hosted is None else hosted.label(kind, content, proposed)
+
+
+def remembered(name: str, call: object, make: Callable[[], Any]) -> Any:
+    """What a function gave when hosted code first came here, for callers that cannot await a step. Must be JSON."""
+    hosted = _hosted()
+    assert hosted is not None
+    position = hosted.place(called(name), call).next_position()
+    return decode(recorded_value(hosted.attempt, position, name, lambda: encode(make())))
+
+
+def is_replaying() -> bool:
+    """Whether the journal has operations that the code has yet to ask for, or to get the outcome of."""
+    hosted = _hosted()
+    return hosted is not None and hosted.is_replaying
+
+
+def is_old_journal() -> bool:
+    """Whether a release up to 62416b8 began the outermost `ctx.host` here. The answer is the same in every pass."""
+    hosted = _hosted()
+    return hosted is not None and hosted.has_old_steps
+
+
+def is_recorded(name: str, call: object, content: Any = None) -> bool:
+    """Whether the journal has the step that `as_step` would make now."""
+    hosted = _hosted()
+    return hosted is not None and hosted.knows("ctx.step", (step(name=step_name(name))(_unused), (call,), {}), content)
+
+
+def is_hosted_recorded(key: str | None, content: Any = None) -> bool:
+    """Whether the journal has something of the `ctx.host` with this key that would begin now."""
+    hosted = _hosted()
+    return hosted is not None and hosted.knows("ctx.host", (None, key), content)
+
+
+def _unused(call: object) -> None:
+    """Stands for the function of a step where only its name counts."""
+
+
 def step_name(name: str) -> str:
     """A name that a step can have. What is too long or has other characters ends in a digest of the whole."""
     plain = _NOT_IN_A_NAME.sub("_", name)
@@ -93,6 +168,8 @@ async def as_step(
     codec: StepCodec[Any] | None = None,
     settings: StepSettings | None = None,
     raises: tuple[type[Exception], ...] = (),
+    shared: Mapping[str, Any] | None = None,
+    content: Any = None,
 ) -> Any:
     """Make a call as a step of the workflow whose code asks for it, in code that `ctx.host` runs.
 
@@ -104,20 +181,40 @@ async def as_step(
         codec: stores the result and errors. Default: JSON.
         settings: options of the step.
         raises: exception types that are raised as themselves.
+        shared: live objects by name. What the step changes in their data is changed on replay too.
+        content: what the call is about, such as its prompt. It tells apart calls with the same `name` and `call` that
+            are made side by side, and need not be the same on replay.
 
     Raises:
         WrongTaskError: the agent does not run in ``ctx.host``.
     """
+    hosted, name = _hosted(), step_name(name)
+    sharing = None if shared is None or hosted is None else SharingCodec(hosted, name, shared, codec)
 
     async def run(call: object) -> Any:
-        return await body()
+        try:
+            return await (body() if sharing is None else sharing.watched(body))
+        except Exception as error:
+            if hosted is not None and (delay := retry_after_us(error, hosted.attempt.worker.clock.now())):
+                vars(error)[NOT_BEFORE] = delay
+            raise
 
-    marked = step(name=step_name(name), codec=codec, raises=raises, **(settings or {}))(run)
-    return await current_context().step(marked, call)
+    marked = step(name=name, codec=sharing or codec, raises=raises, **(settings or {}))(run)
+    with nullcontext() if content is None else about(content):
+        if sharing is None:
+            return await current_context().step(marked, call)
+        return await sharing.around(lambda: current_context().step(marked, call))
 
 
 async def decide(
-    policy: Policy, tool: str, arguments: dict[str, Any], call: str, schema: Mapping[str, Any] | None
+    policy: Policy,
+    tool: str,
+    arguments: dict[str, Any],
+    call: str,
+    schema: Mapping[str, Any] | None,
+    *,
+    is_guarded: bool = False,
+    is_done: bool = False,
 ) -> Decision | None:
     """Whether an agent may make a call. People may be asked about several at once.
 
@@ -128,13 +225,28 @@ async def decide(
         tool: the name of the tool.
         arguments: of the call.
         call: tells the call from an equal one, for example its id.
-        schema: JSON Schema of the arguments. People may change them if it is one that requests can have.
+        schema: JSON Schema of the arguments. People may change them if it is one that requests can have. Whether
+            arguments that do not fit it can be converted is for the framework to say.
+        is_guarded: the tool itself wants an approval of this call. Only a rule that names the tool lifts that.
+        is_done: the journal has the call. If it has no request about it, none is made now.
     """
     rule = rule_for(policy, tool, arguments)
+    if is_guarded and isinstance(rule, Allow) and not names(policy, tool, arguments):
+        rule = Ask()
+    if is_done and isinstance(rule, Ask) and not is_hosted_recorded(call):
+        rule = Allow()
     if not isinstance(rule, Ask):
         return Decision(isinstance(rule, Allow), arguments, rule.reason if isinstance(rule, Deny) else "")
     ctx = workflow_context()
     if ctx is None:
         return None
     edit = None if schema is None or problems_of(schema) else schema
-    return await ctx.host(consent(ctx, policy, tool, arguments, edit=edit), key=call)
+    return await ctx.host(ask(ctx, rule, tool, dict(arguments), edit, _is_lenient), key=call)
+
+
+def _is_lenient(question: str, payload: dict[str, Any]) -> bool:
+    """62416b8 denied a call whose arguments did not fit, without a record. What followed from that is replayed."""
+    hosted = _hosted()
+    if hosted is None or not (hosted.has_old_steps and hosted.is_replaying):
+        return True
+    return hosted.knows("ctx.wait_for_approval", (question, None, payload))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, assert_never
 from weakref import WeakKeyDictionary
@@ -77,14 +77,29 @@ async def consent(
         case Deny(reason):
             return Decision(False, given, reason)
         case Ask() as rule:
-            return await _ask(ctx, rule, tool, given, edit)
+            return await ask(ctx, rule, tool, given, edit)
         case unknown:
             assert_never(unknown)
 
 
-async def _ask(
-    ctx: Context, rule: Ask, tool: str, arguments: dict[str, Any], edit: Mapping[str, Any] | None
+async def ask(
+    ctx: Context,
+    rule: Ask,
+    tool: str,
+    arguments: dict[str, Any],
+    edit: Mapping[str, Any] | None,
+    is_lenient: Callable[[str, dict[str, Any]], bool] | None = None,
 ) -> Decision:
+    """What people say about a call.
+
+    Args:
+        ctx: the context of the workflow.
+        rule: who is asked.
+        tool: the name of the tool.
+        arguments: of the call.
+        edit: see `consent`.
+        is_lenient: given the question and its payload, whether to ask although the arguments do not fit `edit`.
+    """
     allowed, scope = _allowed.setdefault(ctx, {}), (tool, rule.config)
     payload: dict[str, Any] = {"tool": tool, "arguments": arguments}
     if rule.rest_of_run:
@@ -95,7 +110,13 @@ async def _ask(
     schema = _schema_of(payload, edit) if rule.rest_of_run or edit is not None else None
     message = rule.message or f"Allow {tool}?"
     try:
-        approval = await ctx.wait_for_approval(message, payload=payload, edit=schema, config=rule.config)
+        try:
+            approval = await ctx.wait_for_approval(message, payload=payload, edit=schema, config=rule.config)
+        except InvalidValueError:
+            if is_lenient is None or not is_lenient(message, payload):
+                raise
+            schema = _schema_of(payload, {"type": "object"})
+            approval = await ctx.wait_for_approval(message, payload=payload, edit=schema, config=rule.config)
     except InvalidValueError as error:
         problems = "; ".join(f"{path}: {problem}" for path, problem in error.problems)
         return Decision(False, arguments, f"The arguments are not valid: {problems}")

@@ -61,3 +61,28 @@ def rule_for(policy: Policy, tool: str, arguments: Mapping[str, Any]) -> Allow |
     if not isinstance(rule, Allow | Ask | Deny):
         raise InvalidOptionError("policy", f"must give Allow(), Ask(...) or Deny(...) for {tool!r}, not {rule!r:.60}")
     return rule
+
+
+class _Name(str):
+    """The name of a tool, which notices whether it is found equal to something."""
+
+    __slots__ = ("is_named",)
+    __hash__ = str.__hash__
+
+    def __eq__(self, other: object) -> bool:
+        is_equal = str.__eq__(self, other) is True
+        if is_equal:
+            self.is_named = True
+        return is_equal
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+
+def names(policy: Policy, tool: str, arguments: Mapping[str, Any]) -> bool:
+    """Whether the rule for a call is one for its tool by name. A function names a tool by comparing its name."""
+    if not callable(policy):
+        return tool in policy
+    name = _Name(tool)
+    policy(name, arguments)
+    return hasattr(name, "is_named")

@@ -1,0 +1,112 @@
+"""Equal operations of one `ctx.host`, such as two runs of one agent: each gets the label that it had in earlier passes.
+
+They arrive in any order, so one is known by the task that asks for it and by what it is about. Either may differ from
+pass to pass: a prompt may have the time in it, and another task of a pool may take the item.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import chain, count
+
+from osprotocol._runtime.lineage import Lineage
+from osprotocol._runtime.marks import Mark, Subject
+
+
+class MixedUpError(Exception):
+    """One operation was given the records of another."""
+
+
+class Twins:
+    """The operations of one kind.
+
+    Args:
+        recorded: the marks that the journal has of them. Those without one are labelled in the order of arrival.
+    """
+
+    def __init__(self, recorded: Iterable[Mark]) -> None:
+        self._free = {mark.label: mark for mark in recorded}
+        self._taken = set(self._free)
+        self._numbers = count(1)
+        self._by_place = {(mark.task, mark.turn): mark for mark in self._free.values()}
+        self._by_birth = {(mark.birth, mark.turn): mark for mark in self._free.values()}
+        self._by_subject: dict[str, dict[str, Mark]] = {}
+        for mark in self._free.values():
+            for digest in (mark.exact, f"~{mark.timeless}") if mark.exact else ():
+                self._by_subject.setdefault(digest, {})[mark.label] = mark
+        self._visited: set[tuple[str, str]] = set()
+        self._guessed: dict[str, str] = {}
+        self._unmatched: dict[str, str] = {}
+        self._next = self._number()
+
+    def peek(self, asking: Lineage, turn: int, subject: Subject) -> str:
+        """The label that `claim` would give now."""
+        found = self._find(asking, turn, subject)
+        return self._next if found is None else found.label
+
+    def claim(self, asking: Lineage, turn: int, subject: Subject, proposed: str | None = None) -> str:
+        """The label of an operation. A new one gets the next number, or a free label like the `proposed` one.
+
+        Raises:
+            MixedUpError: it was, or now would be, taken for one that another task asks for.
+        """
+        found = self._find(asking, turn, subject) if self._free else None
+        if self._by_place:
+            self._check(asking.task, subject, found)
+            self._visited.add((asking.task, str(turn)))
+        if found is not None:
+            del self._free[found.label]
+            for digest in (found.exact, f"~{found.timeless}") if found.exact else ():
+                del self._by_subject[digest][found.label]
+            return found.label
+        if proposed is None:
+            label, self._next = self._next, self._number()
+            return label
+        label = proposed
+        while label in self._taken:
+            label += "+"
+        self._taken.add(label)
+        return label
+
+    def _number(self) -> str:
+        return next(label for label in map(str, self._numbers) if label not in self._taken)
+
+    def _find(self, asking: Lineage, turn: int, subject: Subject) -> Mark | None:
+        here = self._by_place.get((asking.task, str(turn))) or self._inherited(asking, str(turn))
+        own = here if here is not None and here.label in self._free else None
+        is_alike = own is not None and own.timeless == subject.timeless
+        if own is not None and is_alike and (own.exact == subject.exact or (turn == 1 and own.task == asking.task)):
+            return own
+        is_replaced = here is not None and not is_alike
+
+        def moved(digest: str, is_telling: bool) -> Iterator[Mark]:
+            """Those about the same that their own task will not ask for. The first call of a task stays with it."""
+            for mark in self._by_subject.get(digest, {}).values():
+                is_left = is_replaced or (mark.task, mark.turn) in self._visited
+                may_move = mark.task != asking.task and (turn > 1 or mark.task not in asking.born)
+                if is_left or (is_telling and may_move):
+                    yield mark
+
+        found = next(moved(subject.exact, True), None)
+        if found is None and not is_alike:
+            found = next(moved(f"~{subject.timeless}", subject.has_clock), None)
+        return found or own
+
+    def _inherited(self, asking: Lineage, turn: str) -> Mark | None:
+        """The record of a task that has other arguments now, for example after a deploy."""
+        if not asking.task:
+            return None
+        born, eldest = asking.born, self._by_birth.get((asking.birth, turn))
+        marks = chain(() if eldest is None else (eldest,), self._free.values())
+        return next((one for one in marks if one.turn == turn and one.task not in born and one.birth in born), None)
+
+    def _check(self, task: str, subject: Subject, found: Mark | None) -> None:
+        """A record is guessed to be its task's if none has the caller's subject. A later caller may disprove that."""
+        if not subject.exact or (found is not None and found.timeless == subject.timeless):
+            return
+        self._unmatched[subject.timeless] = task
+        if found is not None:
+            self._guessed[found.timeless] = task
+        for digest in (subject.timeless, *(() if found is None else (found.timeless,))):
+            if len({self._guessed.get(digest), self._unmatched.get(digest)} - {None}) > 1:
+                raise MixedUpError

@@ -1,0 +1,26 @@
+"""Notices the calls of agent frameworks in `ctx.host` that no adapter makes durable.
+
+Whoever forgets an adapter does not import it either. So a framework that is loaded brings its watcher with it.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from importlib import import_module
+
+_WATCHERS: dict[str, str] = {}
+"""By a module that only the framework has, the module that watches it once it is imported."""
+
+on_library_task: list[Callable[[str], None]] = []
+"""Called with the name of a library's module when that creates a task in hosted code, outside of steps."""
+
+
+def load_watchers(warn: Callable[[str], None]) -> None:
+    """Import the watchers of the frameworks that are loaded by now."""
+    for framework in [name for name in _WATCHERS if name in sys.modules]:
+        watcher = _WATCHERS.pop(framework)
+        try:
+            import_module(watcher)
+        except ImportError as error:  # a version of the framework that no adapter is for
+            warn(f"calls of {framework.partition('.')[0]} that are not durable go unnoticed: {error}")

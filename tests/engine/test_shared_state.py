@@ -1,0 +1,352 @@
+"""What the steps of an agent change in the objects that they share is the same after a replay as in plain Python."""
+
+import asyncio
+import copy
+import threading
+from collections import Counter, OrderedDict, defaultdict, deque
+from dataclasses import dataclass, field
+from datetime import date
+from decimal import Decimal
+from functools import cached_property
+from io import StringIO
+from typing import Any
+
+import numpy
+import pandas
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from pydantic import BaseModel, PrivateAttr
+
+from osprotocol import Retry, RunStatus, current_context, testing, workflow
+from osprotocol._values.patches import PatchReader, PatchWriter
+from osprotocol._values.snapshots import Snapshot
+from osprotocol.agents._hosted import as_step
+from osprotocol.errors import RunFailedError
+
+
+class Item(BaseModel):
+    name: str
+    count: int = 1
+    _seen: int = PrivateAttr(0)
+
+
+class Ledger:
+    def __init__(self):
+        self.lines = []
+
+    def __repr__(self):
+        return f"Ledger({vars(self)})"
+
+
+@dataclass(slots=True)
+class Slotted:
+    total: Any = 0
+
+
+@dataclass
+class Deps:
+    total: Any = 100
+    items: list = field(default_factory=lambda: [Item(name="old")])
+    names: dict = field(default_factory=lambda: {"a": 1, "b": 2})
+    tags: set = field(default_factory=lambda: {1})
+    ledger: Ledger = field(default_factory=Ledger)
+    slotted: Slotted = field(default_factory=Slotted)
+    others: tuple = field(default_factory=lambda: (Counter(), OrderedDict(a=1, b=2), defaultdict(list), deque([1], 2)))
+    current: Any = None
+    client: Any = field(default_factory=threading.Lock, repr=False)
+
+    @cached_property
+    def session(self):
+        return threading.Lock()
+
+
+async def tool(deps, change, name="tool", **options):
+    async def body():
+        found = change(deps)
+        return await found if asyncio.iscoroutine(found) else None
+
+    return await as_step(name, None, body, shared={"deps": deps}, raises=(Exception,), **options)
+
+
+async def replayed(code, make=Deps, **options):
+    """The data after the last replay of some hosted code, and the log of the run."""
+    found = []
+
+    @workflow(name="shared", **options)
+    async def flow(ctx):
+        deps = make()
+        await ctx.host(code(deps))
+        found.append(deps)
+        await ctx.sleep(60)
+
+    async with testing.connect(always_park=True):
+        execution = await flow.start()
+        await execution.result
+        logs = [line.message for line in await execution.read_logs()]
+    assert len(found) > 1
+    return found[-1], logs
+
+
+def does(code):
+    names = {"date": date, "Decimal": Decimal, "numpy": numpy, "pandas": pandas}
+    return lambda deps: exec(code, globals() | names, {"deps": deps})
+
+
+CHANGES = [
+    ["deps.total = Decimal('60.0')", "deps.total -= 1"],
+    ["deps.items.append(Item(name='new'))", "deps.items[1].count += 1", "deps.items.reverse()", "deps.items.pop()"],
+    ["deps.items[0]._seen = 3; deps.items[0].count = 1"],
+    ["del deps.names['a']; deps.names[1, 2] = date(2026, 1, 1)", "deps.names['b'] = deps.names.pop('b')"],
+    ["deps.tags ^= {1, 2}"],
+    ["deps.ledger.lines.append(Ledger())", "deps.ledger.lines[0].note = 'x'; del deps.ledger.lines[0].lines"],
+    ["deps.slotted.total = [1]", "deps.slotted.total.append(2)"],
+    [
+        "deps.others[0]['a'] += 1; deps.others[1].move_to_end('a')",
+        "deps.others[2][1].append(2); deps.others[3].extend('xy')",
+    ],
+    ["deps.current = deps.items[0]", "deps.current.count = 5"],
+    ["deps.current = Item(name='new'); deps.items.append(deps.current)", "deps.current.count = 5"],
+    ["deps.items, deps.current = None, deps.items; deps.current.append(1)"],
+    ["deps.current = pandas.DataFrame({'a': [1]})", "deps.current['b'] = 2.5"],
+    ["deps.current = numpy.zeros(2)", "deps.current[1] = 4"],
+    ["deps.current = bytearray(b'a')", "deps.current += b'b'"],
+    ["deps.current = [ValueError('no')]"],
+]
+
+
+def shown(deps):
+    return repr(deps), [(one.model_fields_set, one._seen) for one in deps.items or () if isinstance(one, Item)]
+
+
+@pytest.mark.parametrize("changes", CHANGES, ids=lambda changes: changes[0][:50])
+async def test_changes_are_made_again(changes):
+    plain = Deps()
+    for change in changes:
+        does(change)(plain)
+
+    async def code(deps):
+        for change in changes:
+            await tool(deps, does(change))
+
+    deps, logs = await replayed(code)
+    assert (shown(deps), logs) == (shown(plain), [])
+
+
+async def test_what_was_written_to_a_stream_is_there():
+    deps, _ = await replayed(lambda deps: tool(deps, does("deps['out'].write('a')")), lambda: {"out": StringIO()})
+    assert (deps["out"].getvalue(), deps["out"].tell()) == ("a", 1)
+
+
+async def test_a_step_that_fails_keeps_its_changes():
+    async def code(deps):
+        with pytest.raises(ZeroDivisionError):
+            await tool(deps, does("deps.total += 1; 1 / 0"), settings={"retry": Retry(1, delay_ms=0)})
+
+    assert (await replayed(code))[0].total > 100
+
+
+async def test_what_the_workflow_changes_between_steps_is_done_once():
+    async def code(deps):
+        for number in range(2):
+            deps.append(f"workflow {number}")
+            await tool(deps, does("deps.append('tool')"))
+
+    assert (await replayed(code, list))[0] == ["workflow 0", "tool", "workflow 1", "tool"]
+
+
+def counting(number, turns):
+    async def change(deps):
+        deps["count"] += 1
+        for _ in range(turns):
+            await asyncio.sleep(0)
+        await asyncio.to_thread(deps["log"].append, number)
+
+    return change
+
+
+async def test_parallel_steps_and_their_hooks_lose_nothing_and_do_nothing_twice():
+    async def with_hooks(deps, number):
+        deps["log"].append(f"before {number}")
+        await tool(deps, counting(number, 100 * number), f"tool{number}")
+        deps["log"].append(f"after {number}")
+
+    async def code(deps):
+        await asyncio.gather(*(with_hooks(deps, number) for number in range(4)))
+
+    deps, _ = await replayed(code, lambda: {"count": 0, "log": []})
+    expected = [one for number in range(4) for one in (number, f"before {number}", f"after {number}")]
+    assert (deps["count"], Counter(deps["log"])) == (4, Counter(expected))
+
+
+async def interrupted(first):
+    """A slow step changes the data, a quick one ends beside it, and the process dies."""
+    is_begun, tries = asyncio.Event(), []
+
+    async def slow(deps):
+        await first(deps)
+        tries.append(1)
+        is_begun.set()
+        if len(tries) == 1:
+            await asyncio.Event().wait()
+
+    async def quick(deps):
+        await is_begun.wait()
+        does("deps['count'] += 10; deps['log'].append('quick'); deps['text'] += 'q'")(deps)
+
+    @workflow(name="shared.interrupted")
+    async def flow(ctx):
+        deps = {"count": 0, "log": [], "text": ""}
+
+        async def code():
+            await asyncio.gather(tool(deps, slow, "slow"), tool(deps, quick, "quick"))
+
+        await ctx.host(code())
+        return deps
+
+    async with testing.connect() as client:
+        execution = await flow.start()
+        async for event in execution.events():
+            if event.type == "step.completed":
+                break
+        await client.crash()
+        async with testing.connect(beside=client) as second:
+            execution = await second.get(execution.id)
+            return await execution.result, [line.message for line in await execution.read_logs()]
+
+
+SLOW = does("deps['count'] += 1; deps['log'].append('slow'); deps['text'] += 's'")
+
+
+async def test_the_changes_of_an_interrupted_step_are_taken_back_before_it_runs_again():
+    async def first(deps):
+        SLOW(deps)
+
+    result, logs = await interrupted(first)
+    assert (result, logs) == ({"count": 11, "log": ["quick", "slow"], "text": "qs"}, [])
+
+
+async def test_changes_that_cannot_be_taken_back_are_reported():
+    async def elsewhere(deps):
+        SLOW(deps)
+
+    _, logs = await interrupted(lambda deps: asyncio.create_task(elsewhere(deps)))
+    assert any("step 'slow' was interrupted" in line and "deps['log'] twice" in line for line in logs)
+
+
+@pytest.mark.parametrize(
+    ("change", "place"),
+    [
+        ("deps.names['lock'] = threading.Lock()", "deps.names['lock']"),
+        ("deps.current = lambda: 1", "deps.current"),
+        ("deps.items.append(iter([]))", "deps.items"),
+    ],
+)
+async def test_a_change_that_cannot_be_stored_fails_the_run_at_once(change, place):
+    later = []
+
+    async def code(deps):
+        await asyncio.gather(tool(deps, does(change)), return_exceptions=True)
+        await tool(deps, later.append, "later")
+
+    with pytest.raises(RunFailedError) as raised:
+        await replayed(code)
+    assert f"tool: has changed {place}, and a replay cannot do the same" in str(raised.value)
+    assert not later
+
+
+FIRST_USES = ["deps.current = threading.Lock()", "deps.session", "deps._pool = print", "deps.ledger.connection = print"]
+
+
+@pytest.mark.parametrize("change", FIRST_USES)
+async def test_a_client_that_is_made_on_first_use_gets_a_warning(change):
+    deps, logs = await replayed(lambda deps: tool(deps, does(f"{change}; deps.total = 1")))
+    assert deps.total == 1
+    assert len(logs) == 1
+    assert "a replay cannot do the same" in logs[0]
+
+
+async def test_a_strict_workflow_rejects_that_too():
+    with pytest.raises(RunFailedError, match="a replay cannot do the same"):
+        await replayed(lambda deps: tool(deps, does(FIRST_USES[0])), strict=True)
+
+
+async def test_data_that_other_runs_have_changed_since_is_left_as_it_is():
+    stock = {"left": 10, "sold": []}
+
+    async def code(deps):
+        await tool(deps, does("deps['left'] -= 1; deps['sold'].append('a')"))
+        if stock["left"] == 9:
+            stock.update(left=3)  # another run
+
+    assert (await replayed(code, lambda: stock))[0] == {"left": 3, "sold": ["a"]}
+
+
+async def test_data_that_has_another_shape_after_a_deploy_stops_the_run():
+    shapes = [{"cart": []}, {"basket": []}]
+
+    @workflow(name="shared.deployed")
+    async def flow(ctx):
+        await ctx.host(tool(copy.deepcopy(shapes.pop(0)), does("deps['cart'].append(1)")))
+        await current_context().sleep(60)
+
+    async with testing.connect(always_park=True) as client:
+        execution = await flow.start()
+        await client.clock.settle()
+        await client.clock.advance(60)
+        await client.clock.settle()
+        assert execution.status is RunStatus.AWAITING
+        assert "change by step tool" in execution.requests[0].prompt
+
+
+async def test_a_step_that_changes_nothing_stores_its_result_alone():
+    @workflow(name="shared.unchanged")
+    async def flow(ctx):
+        await ctx.host(tool(Deps(), lambda deps: asyncio.sleep(0, "done")))
+
+    async with testing.connect():
+        execution = await flow.start()
+        await execution.result
+        assert [step.result for step in await execution.steps()] == ["done"]
+
+
+def containers(value):
+    found, pending = {}, [value]
+    for one in pending:
+        if isinstance(one, list | dict) and id(one) not in found:
+            found[id(one)] = one
+            pending += one.values() if isinstance(one, dict) else one
+    return list(found.values())
+
+
+def shape(root):
+    """Equal for data with the same content, order and sharing."""
+    all_of = containers(root)
+    number = {id(one): at for at, one in enumerate(all_of)}
+    pairs = [one.items() if isinstance(one, dict) else enumerate(one) for one in all_of]
+    return [
+        [(key, ("container", number[id(one)]) if id(one) in number else one) for key, one in each] for each in pairs
+    ]
+
+
+EDITS = st.lists(st.tuples(st.sampled_from(["put", "drop", "front"]), *[st.integers(0, 20)] * 3), max_size=6)
+
+
+@settings(max_examples=200, derandomize=True, deadline=None)
+@given(st.lists(EDITS, max_size=4))
+def test_any_edits_of_nested_data_are_made_again(steps):
+    live, replica = {"a": [1, {}], "b": []}, {"a": [1, {}], "b": []}
+    for edits in steps:
+        before = Snapshot({"root": live}, bool)
+        for verb, where, key, what in edits:
+            known = containers(live)
+            holder, value = known[where % len(known)], [what, [], {}, known[what % len(known)]][what % 4]
+            if verb == "drop" and holder:
+                del holder[list(holder)[key % len(holder)] if isinstance(holder, dict) else key % len(holder)]
+            elif isinstance(holder, dict):
+                holder["abc"[key % 3]] = value
+            else:
+                holder.insert(0 if verb == "front" else key, value)
+        changes = PatchWriter(before).changes(before.differences(Snapshot({"root": live}, bool)), pytest.fail)
+        PatchReader({"root": replica}).apply(changes, lambda holder: False)
+        assert shape(replica) == shape(live)

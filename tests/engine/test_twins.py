@@ -1,0 +1,273 @@
+"""Equal operations that the tasks of one `ctx.host` ask for get their own outcomes, in whichever order they arrive."""
+
+import asyncio
+from datetime import UTC, datetime, timedelta
+from itertools import count
+
+import pytest
+
+from osprotocol import RunStatus, current_context, testing, workflow
+from osprotocol._runtime.marks import subject_of
+from osprotocol.agents._hosted import as_step, label_of
+
+ITEMS = ["a", "b", "c"]
+
+
+class Passes:
+    """Hosted code, run once and then replayed twice. A model echoes the prompts that it gets."""
+
+    def __init__(self):
+        self.number = 0
+        self.asked = []
+
+    async def model(self, prompt, content=None, call=None):
+        async def ask():
+            self.asked.append(prompt)
+            return prompt
+
+        return await as_step("model", call, ask, content=content)
+
+    async def late(self, item):
+        """The items arrive in another order in each pass."""
+        for _ in range(50 * ((ITEMS.index(item) + self.number) % len(ITEMS))):
+            await asyncio.sleep(0)
+
+    async def results(self, code):
+        found = []
+
+        @workflow(name="twins")
+        async def flow(ctx):
+            self.number += 1
+            found.append(await ctx.host(code()))
+            await ctx.sleep(60)
+            await ctx.sleep(60)
+
+        async with testing.connect(always_park=True):
+            await (await flow.start()).result
+        assert len(found) >= 3
+        return found
+
+
+def stamp(passes):
+    return (datetime(2026, 1, 31, 23, 59, tzinfo=UTC) + timedelta(days=passes.number, seconds=passes.number)).strftime(
+        "%c"
+    )
+
+
+CONTENTS = {
+    "none": lambda passes, item: None,
+    "prompt": lambda passes, item: item,
+    "equal prompts": lambda passes, item: "same",
+    "prompt with the time": lambda passes, item: f"{item} at {stamp(passes)}",
+    "changed prompt": lambda passes, item: f"{item} in version {passes.number}",
+}
+
+
+@pytest.mark.parametrize("content", CONTENTS)
+async def test_tasks_get_their_own_answers(content):
+    passes = Passes()
+
+    async def handle(item):
+        await passes.late(item)
+        first = await passes.model(f"read {item}", CONTENTS[content](passes, item))
+        await passes.late(item)
+        return first, await passes.model(f"write {item}", CONTENTS[content](passes, item))
+
+    async def code():
+        return await asyncio.gather(*map(handle, ITEMS))
+
+    for result in await passes.results(code):
+        assert result == [(f"read {item}", f"write {item}") for item in ITEMS]
+    assert len(passes.asked) == 6
+
+
+@pytest.mark.parametrize("content", CONTENTS)
+async def test_tasks_that_are_created_in_another_order_get_their_own_answers(content):
+    passes = Passes()
+
+    async def handle(item):
+        return item, await passes.model(item, CONTENTS[content](passes, item))
+
+    async def code():
+        turned = ITEMS[passes.number % 3 :] + ITEMS[: passes.number % 3]
+        async with asyncio.TaskGroup() as group:
+            tasks = [group.create_task(handle(item)) for item in turned]
+        return dict(task.result() for task in tasks)
+
+    for result in await passes.results(code):
+        assert result == {item: item for item in ITEMS}
+
+
+async def test_tasks_whose_arguments_have_changed_get_their_own_answers():
+    passes = Passes()
+
+    async def handle(item, version):
+        await passes.late(item)
+        return await passes.model(item, f"{item} in version {version}")
+
+    async def code():
+        return await asyncio.gather(*(handle(item, passes.number) for item in ITEMS))
+
+    assert await passes.results(code) == [ITEMS] * 3
+
+
+@pytest.mark.parametrize("content", ["prompt", "prompt with the time"])
+async def test_an_item_keeps_its_answer_whichever_task_of_a_pool_takes_it(content):
+    passes = Passes()
+
+    async def code():
+        queue, found = list("abcde"), {}
+
+        async def work(number):
+            while queue:
+                item = queue.pop(0)
+                found[item] = await passes.model(item, CONTENTS[content](passes, item))
+                for _ in range(500 * ((number + passes.number) % 2)):
+                    await asyncio.sleep(0)
+
+        await asyncio.gather(work(0), work(1))
+        return found
+
+    for result in await passes.results(code):
+        assert result == {item: item for item in "abcde"}
+    assert len(passes.asked) == 5
+
+
+async def test_hosted_code_without_a_key_is_known_by_its_arguments():
+    passes = Passes()
+
+    async def code():
+        turned = ITEMS[passes.number % 3 :] + ITEMS[: passes.number % 3]
+        return dict(
+            zip(
+                turned,
+                await asyncio.gather(*(current_context().host(passes.model(one)) for one in turned)),
+                strict=True,
+            )
+        )
+
+    for result in await passes.results(code):
+        assert result == {item: item for item in ITEMS}
+
+
+async def test_a_task_keeps_its_uuid():
+    passes = Passes()
+
+    async def handle(item):
+        await passes.late(item)
+        made = str(current_context().uuid())
+        return made, await passes.model(made, call=made)
+
+    async def code():
+        return await asyncio.gather(*map(handle, ITEMS))
+
+    first, *others = await passes.results(code)
+    assert others == [first, first]
+    assert len(set(first)) == 3
+
+
+async def test_a_label_is_that_of_the_first_pass():
+    passes, numbers = Passes(), count()
+
+    async def handle(item):
+        await passes.late(item)
+        label = label_of("run", item, f"id-{next(numbers)}")
+        return label, await passes.model(item, call=label)
+
+    async def code():
+        return await asyncio.gather(*map(handle, ITEMS))
+
+    first, *others = await passes.results(code)
+    assert others == [first, first]
+
+
+@pytest.mark.parametrize("prompt", ["same", "report for 2026-01-0{}"])
+async def test_a_task_that_had_no_answer_yet_takes_none_of_another(prompt):
+    passes = Passes()
+
+    async def handle(item):
+        if item == "a" and passes.number == 1:
+            await current_context().sleep(60)
+        elif item == "a":
+            sleeping = asyncio.ensure_future(current_context().sleep(60))
+            await asyncio.sleep(0)
+            return (await asyncio.gather(passes.model(item, prompt.format(1)), sleeping))[0]
+        await passes.late("b")
+        return await passes.model(item, prompt.format(2))
+
+    async def code():
+        return await asyncio.gather(handle("a"), handle("b"))
+
+    found = []
+
+    @workflow(name="twins.unanswered")
+    async def flow(ctx):
+        passes.number += 1
+        found.append(await ctx.host(code()))
+
+    async with testing.connect(always_park=True):
+        await (await flow.start()).result
+    assert found == [["a", "b"]]
+
+
+async def test_a_mix_up_that_shows_later_stops_the_run():
+    """The task of a pool asks about a new item where it had an old one, which another task then asks about."""
+    passes = Passes()
+
+    async def code():
+        async def work(number):
+            items = [["a"], []] if passes.number == 1 else [["new"], ["a"]]
+            for item in items[number]:
+                await passes.model(item, item)
+
+        await asyncio.gather(work(0), work(1))
+
+    @workflow(name="twins.mixed")
+    async def flow(ctx):
+        passes.number += 1
+        await ctx.host(code())
+        await ctx.sleep(60)
+
+    async with testing.connect(always_park=True) as client:
+        execution = await flow.start()
+        await client.clock.settle()
+        await client.clock.advance(60)
+        await client.clock.settle()
+        assert execution.status is RunStatus.AWAITING
+        assert "cannot be told apart" in execution.requests[0].prompt
+
+
+async def test_the_loop_keeps_its_own_task_factory():
+    made = []
+
+    def factory(loop, coroutine, **options):
+        made.append(coroutine.__name__)
+        return asyncio.Task(coroutine, loop=loop, **options)
+
+    async def inner():
+        return await passes.model("a")
+
+    async def code():
+        return await asyncio.create_task(inner())
+
+    passes, loop = Passes(), asyncio.get_running_loop()
+    loop.set_task_factory(factory)
+    try:
+        await passes.results(code)
+        assert loop.get_task_factory() is factory
+    finally:
+        loop.set_task_factory(None)
+    assert "inner" in made
+
+
+@pytest.mark.parametrize(
+    "form", ["%c", "%Y-%m-%dT%H:%M:%S.%f+00:00", "%A, %B %d, %Y at %I:%M %p", "%d.%m.%Y", "%d %b %Y", "%m/%d/%y", "%s"]
+)
+def test_the_time_is_no_part_of_a_subject(form):
+    times = datetime(2026, 1, 31, 23, 59, tzinfo=UTC), datetime(2027, 5, 2, 1, 2, 3, 4, tzinfo=UTC)
+    one, other = (subject_of(f"Order 17. It is {time.strftime(form)}.") for time in times)
+    assert (one.timeless, one.exact != other.exact) == (other.timeless, True)
+
+
+def test_other_numbers_are_part_of_a_subject():
+    assert subject_of("Order 17 at 12:00").timeless != subject_of("Order 18 at 12:00").timeless
