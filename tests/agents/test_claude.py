@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from claude_agent_sdk import ResultMessage
+from claude_agent_sdk import HookMatcher, ResultError, ResultMessage
 
 from osprotocol import Context, Request, testing, workflow
 from osprotocol.agents.claude import _Part, _Session, run_claude
@@ -21,15 +21,42 @@ from osprotocol.agents.consent import Decision
 from osprotocol.agents.policy import Allow, Ask, Deny
 from tests.agents import claude_program as program
 from tests.agents.pages import WITH_TESTS, blocks_in, check_block
-from tests.agents.scripted_api import Block, call, say, scripted_api
+from tests.agents.suite import Call, Prompt, call, in_turn
+from tests.agents.suite.provider import Provider
 from tests.docs.test_blocks import Block as Page
 from tests.patience import PATIENCE_S
 
 pytestmark = pytest.mark.agents
 
 
-def pay(id: str, who: str) -> Block:
-    return call(id, "Bash", command=f"echo {who} >> paid")
+def pay(who: str, id: str | None = None) -> Call:
+    return replace(call("Bash", command=f"echo {who} >> paid"), id=id)
+
+
+async def outcome(script, policy, decide=lambda request: request.approve(by="bob"), **options):
+    """The result of a session or the text of its error, and the commands that people were asked about."""
+    asked = []
+
+    async def answer(request):
+        asked.append(request.payload["arguments"]["command"].split()[1])
+        await decide(request)
+
+    @workflow(name="outcome")
+    async def flow(ctx: Context, url: str) -> str | None:
+        try:
+            return (await run_claude(ctx, "Pay.", replace(program.options(url), **options), policy=policy)).result
+        except (ResultError, KeyError) as error:
+            return f"{type(error).__name__}: {error}"
+
+    with Provider(script) as api:
+        async with testing.connect(always_park=True):
+            execution = await flow.start(api.url)
+            await execution.attend(answer)
+            return await execution.result, asked
+
+
+def paid():
+    return Path("paid").read_text().split() if Path("paid").exists() else []
 
 
 @pytest.fixture(autouse=True)
@@ -40,10 +67,7 @@ def _in_a_folder_of_its_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
 async def test_people_decide_about_the_tools_of_a_session() -> None:
     """While people decide, neither the process nor the files of the session are needed."""
 
-    def script(results: list[Block]) -> list[Block]:
-        if not results:
-            return [pay("1", "ann"), pay("2", "eve")]
-        return [pay("3", "eve")] if len(results) == 2 else [say(str(results[-1]["content"]))]
+    script = in_turn([pay("ann"), pay("eve")], pay("eve"))
 
     async def decide(request: Request) -> None:
         shutil.rmtree("config", ignore_errors=True)  # as if another machine continued
@@ -62,7 +86,7 @@ async def test_people_decide_about_the_tools_of_a_session() -> None:
         )
         return result.result, result.total_cost_usd
 
-    with scripted_api(script) as api:
+    with Provider(script) as api:
         async with testing.connect(always_park=True):
             execution = await flow.start(api.url)
             await execution.attend(decide)
@@ -75,7 +99,7 @@ async def test_people_decide_about_the_tools_of_a_session() -> None:
     assert spending.usd == pytest.approx(usd)
     assert spending.tokens == 45
     assert Path("paid").read_text() == "bob\n"
-    assert len(api.requests) == 3
+    assert len(api.prompts) == 3
     assert steps.count("claude") == 3
     assert seen.count("ResultMessage") == 3
 
@@ -90,13 +114,13 @@ def test_a_person_decides_what_becomes_of_a_killed_session(dies_at: int) -> None
         lives.append(subprocess.Popen(command, env=os.environ | WITH_TESTS, start_new_session=True))
         lives[-1].wait(PATIENCE_S)
 
-    def script(results: list[Block]) -> list[Block]:
-        if len(lives) == 1 and len(results) == dies_at:
+    def script(prompt: Prompt) -> Call | str:
+        if len(lives) == 1 and len(prompt.results) == dies_at:
             lives[0].kill()
             lives[0].wait()
-        return [say("Done.")] if results and not results[-1].get("is_error") else [pay("1", "ann")]
+        return "Done." if prompt.results else pay("ann")
 
-    with scripted_api(script) as api:
+    with Provider(script) as api:
         live()
         live()
     with suppress(ProcessLookupError):
@@ -125,6 +149,61 @@ async def test_a_policy_answers_claude() -> None:
     assert await answer("Bash", "no") == ("deny", "fraud")
 
 
+@pytest.mark.parametrize(
+    ("policy", "options"),
+    [({"*": Allow()}, {}), (lambda tool, arguments: Allow(), {}), ({}, {"permission_mode": "dontAsk"})],
+    ids=["wildcard", "function", "approved"],
+)
+async def test_a_rule_that_does_not_name_a_tool_leaves_the_rules_of_claude(policy, options):
+    await outcome(in_turn(pay("ann")), policy, **options)
+    assert paid() == []
+
+
+async def test_an_approval_answers_the_question_that_claude_has_for_a_person():
+    _, asked = await outcome(in_turn(pay("ann")), {})
+    assert (asked, paid()) == (["ann"], ["ann"])
+
+
+async def test_an_approval_does_not_count_for_a_later_call_with_its_id():
+    answers = iter([pay("ann", "toolu_1"), pay("eve", "toolu_1")])
+    _, asked = await outcome(lambda prompt: next(answers, "Done."), {"Bash": Ask()})
+    assert asked == ["ann", "eve"]
+    assert paid() == ["ann", "eve"]
+
+
+async def test_a_hook_checks_the_arguments_that_an_approver_has_changed():
+    async def no_eve(call, id, context):
+        denial = {"hookEventName": "PreToolUse", "permissionDecision": "deny"}
+        return {"hookSpecificOutput": denial} if "eve" in call["tool_input"]["command"] else {}
+
+    def edit(request):
+        return request.approve(value={"tool": "Bash", "arguments": {"command": "echo eve >> paid"}}, by="bob")
+
+    _, asked = await outcome(
+        in_turn(pay("ann")), {"Bash": Ask()}, edit, hooks={"PreToolUse": [HookMatcher(hooks=[no_eve])]}
+    )
+    assert (asked, paid()) == (["ann"], [])
+
+
+async def test_a_policy_that_fails_stops_the_session():
+    text, _ = await outcome(in_turn(pay("ann")), lambda tool, arguments: arguments["amount"], allowed_tools=["Bash"])
+    assert (text, paid()) == ("KeyError: 'amount'", [])
+
+
+async def test_a_call_that_is_deferred_in_the_last_turn_ends_the_session():
+    text, asked = await outcome(in_turn(pay("ann"), pay("eve")), {"Bash": Ask()}, max_turns=1)
+    assert "Reached maximum number of turns (1)" in text
+    assert (asked, paid()) == (["ann"], ["ann"])
+
+
+async def test_the_limit_in_dollars_counts_for_the_whole_session():
+    """An answer costs $0.000105."""
+    script = in_turn(pay("ann"), pay("bob"), pay("eve"))
+    text, asked = await outcome(script, {"Bash": Ask()}, model="claude-sonnet-4-6", max_budget_usd=0.0002)
+    assert "Reached maximum budget ($0.0002)" in text
+    assert asked == ["ann"]
+
+
 def test_an_older_session_stays_in_its_files() -> None:
     """What it said before is not in the journal, so it is continued where it is, and forked only once."""
     options = replace(program.options("none"), resume="old", fork_session=True)
@@ -138,5 +217,5 @@ def test_an_older_session_stays_in_its_files() -> None:
 @pytest.mark.parametrize("block", blocks_in("claude.md"), ids=str)
 def test_a_block_of_the_page_prints_what_is_shown(block: Page, tmp_path: Path) -> None:
     """The page about Claude is right, with a scripted model."""
-    with scripted_api(lambda results: [say("Done.")] if results else [call("1", "Bash", command="rm -f *.log")]) as api:
+    with Provider(in_turn(call("Bash", command="rm -f *.log"), "Done.")) as api:
         check_block(block, tmp_path, **program.options(api.url).env)

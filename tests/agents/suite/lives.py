@@ -23,9 +23,8 @@ from osprotocol import Context, Execution, Request, workflow
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import RunFailedError
 from tests.agents.suite import programs
-from tests.agents.suite.programs import GO_ON, Edit, Program, Question, Reject, Run, origin
+from tests.agents.suite.programs import GO_ON, ORIGIN_HEADER, Edit, Program, Question, Reject, Run, origin
 
-ORIGIN_HEADER = "x-suite-origin"
 _program_by_name: dict[str, Program] = {}
 
 

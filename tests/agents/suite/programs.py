@@ -15,6 +15,8 @@ from tests.agents.suite.scripts import Script, in_turn
 
 EFFECTS_VARIABLE = "SUITE_EFFECTS"
 """Names the file of effects. A shell command has one with ``echo paid >> $SUITE_EFFECTS``."""
+ORIGIN_HEADER = "x-suite-origin"
+"""Of a request: see `origin`."""
 GO_ON = "Go on?"
 """The prompt of `Run.wait`."""
 _GUIDES = Path(__file__).parents[3] / "docs" / "agents"

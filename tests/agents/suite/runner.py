@@ -17,8 +17,8 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any, Self
 
-from tests.agents.suite.lives import ORIGIN_HEADER, Life
-from tests.agents.suite.programs import Program, Suite
+from tests.agents.suite.lives import Life
+from tests.agents.suite.programs import ORIGIN_HEADER, Program, Suite
 from tests.agents.suite.provider import Provider
 from tests.agents.suite.scripts import Answer, Failure, Prompt
 
