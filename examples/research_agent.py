@@ -4,7 +4,8 @@
     osp run examples/research_agent.py:research folder=docs question="What can I do with a run?" --key research
 
 The terminal asks before a file is written. Kill the process whenever you like: the same command continues the run, and
-neither asks the model again nor reads a file again. Without OPENAI_API_KEY, a script stands in for the model.
+neither asks the model again nor reads a file again. MODEL names the model, as PROVIDER:NAME. Without it, a script
+stands in.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ def scripted(messages: list[ModelMessage], info: AgentInfo) -> ModelResponse:
 
 
 agent = Agent(
-    "openai:gpt-5" if os.environ.get("OPENAI_API_KEY") else FunctionModel(scripted),
+    os.environ.get("MODEL") or FunctionModel(scripted),
     name="researcher",
     deps_type=Path,
     instructions="Answer the question from the files of the folder. Write what you find to REPORT.md.",

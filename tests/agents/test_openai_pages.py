@@ -36,7 +36,7 @@ def test_a_page_runs_and_prints_what_is_shown(block: Block, tmp_path: Path) -> N
     script = tmp_path / "block.py"
     script.write_text(block.code, encoding="utf-8")
     with Provider(support) as provider:
-        own = provider.environment | {"MODEL": "gpt-4o"}
+        own = provider.environment | {"MODEL": "openai:gpt-4o" if "pydantic_ai" in block.code else "gpt-4o"}
         done = subprocess.run(
             [sys.executable, str(RUNNER), str(script)],
             cwd=tmp_path, env=os.environ | own, capture_output=True, text=True, check=False, timeout=PATIENCE_S,

@@ -14,8 +14,8 @@ pytestmark = pytest.mark.agents
 
 @pytest.fixture
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A folder with two files, and no key for a real model."""
-    monkeypatch.delenv("OPENAI_API_KEY", raising=False)
+    """A folder with two files, and no real model."""
+    monkeypatch.delenv("MODEL", raising=False)
     (tmp_path / "docs").mkdir()
     (tmp_path / "docs" / "one.md").write_text("# One\n")
     (tmp_path / "two.txt").write_text("Two\n")

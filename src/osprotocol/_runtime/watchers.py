@@ -9,7 +9,9 @@ import sys
 from collections.abc import Callable
 from importlib import import_module
 
-_WATCHERS: dict[str, str] = {}
+_WATCHERS: dict[str, str] = {
+    "pydantic_ai.agent": "osprotocol.agents._pydantic_ai_warnings",
+}
 """By a module that only the framework has, the module that watches it once it is imported."""
 
 on_library_task: list[Callable[[str], None]] = []

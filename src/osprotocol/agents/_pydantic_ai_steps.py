@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
-from contextlib import asynccontextmanager, suppress
-from dataclasses import replace
+from collections.abc import Awaitable, Callable, Mapping
+from contextvars import ContextVar
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from itertools import count
 from typing import Any
 
 from pydantic import JsonValue
-from pydantic_ai import exceptions
 from pydantic_ai.durable_exec import (
     CallableOperationBackend,
     DurableOperationId,
@@ -21,27 +20,30 @@ from pydantic_ai.durable_exec import (
     RoleBasedOperationConfig,
     ToolsetCallToolId,
     WorkspaceCall,
+    durable_unit_scope,
     record_durable_unit,
 )
-from pydantic_ai.messages import ModelMessage, ModelResponse, PartDeltaEvent, PartStartEvent, TextPart, TextPartDelta
-from pydantic_ai.models import Model, ModelRequestParameters, StreamedResponse
-from pydantic_ai.models.wrapper import WrapperModel
-from pydantic_ai.settings import ModelSettings
+from pydantic_ai.exceptions import ApprovalRequired, CallDeferred, ModelRetry, ToolFailed, ToolRetryError
 from pydantic_ai.tools import RunContext
-from pydantic_core import to_jsonable_python
+from pydantic_ai.toolsets import ToolsetTool, WrapperToolset
 
-from osprotocol.agents._hosted import StepSettings, as_step, settings_of
-from osprotocol.codec import StepCodec
-from osprotocol.context import CurrentStep, current_context, current_step
+from osprotocol._values.tagged import dump_tagged, load_tagged
+from osprotocol.agents._hosted import StepSettings, as_step, settings_of, warn
+from osprotocol.agents._pydantic_ai_context import ContextChanges
+from osprotocol.agents._pydantic_ai_run import AgentRun, current_run, run_of
+from osprotocol.agents._pydantic_ai_values import AsJson
+from osprotocol.context import current_context, current_step
 from osprotocol.errors import InputExpiredError
 
-_HANDLED = (
-    exceptions.ModelAPIError,
-    exceptions.RetryModelRequest,
-    exceptions.UnexpectedModelBehavior,
-    exceptions.UserError,
-)
-"""Errors that capabilities and users' code tell apart, for example to ask another model."""
+_FORMAT = "osprotocol_format"
+"""In the answers of a model. Releases up to 62416b8 did not write it, and made fewer steps after an answer."""
+_SIGNALS: dict[str, type[Exception]] = {
+    signal.__name__: signal for signal in (ApprovalRequired, CallDeferred, ModelRetry, ToolFailed)
+}
+"""What a function raises to steer the agent. Its step has not failed."""
+
+called_tool: ContextVar[str] = ContextVar("osprotocol_called_tool", default="")
+"""The name by which the model calls the tool that runs here. Its toolset may know it by another."""
 
 
 class Steps(CallableOperationBackend[StepSettings]):
@@ -49,9 +51,13 @@ class Steps(CallableOperationBackend[StepSettings]):
 
     def __init__(self, agent: str, model: StepSettings, tools: Mapping[str, StepSettings]) -> None:
         config = RoleBasedOperationConfig[StepSettings](
-            model=model, event={}, capability={}, tool={}, resolve_tool=lambda _, tool, name: settings_of(tools, name)
+            model=model, event={}, capability={}, tool={}, resolve_tool=lambda _, tool, name: self._settings(name)
         )
         super().__init__(namer=_Names(agent), config=config)
+        self._agent, self._tools = agent, tools
+
+    def _settings(self, tool: str) -> StepSettings:
+        return settings_of(self._tools, called_tool.get() if tool and called_tool.get() in self._tools else tool)
 
     async def execute(
         self,
@@ -62,26 +68,104 @@ class Steps(CallableOperationBackend[StepSettings]):
         cache_key: tuple[object, ...],
         config: StepSettings,
     ) -> object:
-        is_new = False
-
-        async def make() -> object:
-            nonlocal is_new
-            is_new = True
-            return await body()
-
+        ctx = next((part for part in cache_key if isinstance(part, RunContext)), None)
+        run = (current_run.get() or AgentRun()) if ctx is None else run_of(ctx)
         # Not the rest of the key: messages have times, which are others on replay.
         call = [
-            [part.run_id, part.tool_call_id] if isinstance(part, RunContext) else [part.method, part.path]
+            [run.label, part.tool_call_id] if isinstance(part, RunContext) else [part.method, part.path]
             for part in cache_key
             if isinstance(part, RunContext | WorkspaceCall)
         ]
-        try:
-            return await as_step(name, call, make, codec=_AsJson(), settings=config)
-        finally:
-            record_durable_unit(executed=is_new)
+        if isinstance(operation_id, ModelRequestId):
+
+            async def ask() -> object:
+                answer: Any = await body()
+                return answer | {_FORMAT: 1}
+
+            deps = run.deps if operation_id.streaming else None  # a handler of its events runs in the step
+            answer = dict(await _step(name, call, ask, config, deps))
+            run.model_step, run.is_from_release = name, answer.pop(_FORMAT, None) is None
+            return answer
+        # Pydantic AI itself stores the usage of a capability's operation.
+        changes = ContextChanges(ctx) if ctx is not None and isinstance(operation_id, ToolsetCallToolId) else None
+        return await _step(name, call, body, config, run.deps, changes, content=run.label if ctx is None else None)
+
+    async def call_function(
+        self, ctx: RunContext[Any], name: str, body: Callable[[], Awaitable[Any]], settings: StepSettings | None = None
+    ) -> Any:
+        """Make a step of a function for which Pydantic AI has no durable operation."""
+
+        async def outcome() -> Any:
+            try:
+                with durable_unit_scope():
+                    return {"result": dump_tagged(await body())}
+            except ToolRetryError as wrapped:  # of an output function for text
+                if not isinstance(wrapped.__cause__, ModelRetry):
+                    raise
+                return _dump_signal(wrapped.__cause__)
+            except tuple(_SIGNALS.values()) as signal:
+                return _dump_signal(signal)
+
+        run = run_of(ctx)
+        step, call = f"{self._agent}.{name}", [[run.label, ctx.tool_call_id]]
+        if run.ran_without_step(step, call):
+            warn(f"{step} runs again at each replay of this run, because an earlier release did not store its result")
+            return await body()
+        changes = ContextChanges(ctx, with_messages=True)
+        stored = await _step(step, call, outcome, settings or self._settings(name), run.deps, changes)
+        if "signal" in stored:
+            raise _SIGNALS[stored["signal"]](**load_tagged(stored["arguments"]))
+        return load_tagged(stored["result"])
 
     def execution_attempt(self) -> int:
         return current_step().attempt
+
+
+def _dump_signal(signal: Exception) -> dict[str, Any]:
+    name = next(name for name, kind in _SIGNALS.items() if isinstance(signal, kind))
+    arguments = {key: value for key, value in vars(signal).items() if key in ("message", "metadata", "kind")}
+    return {"signal": name, "arguments": dump_tagged(arguments)}
+
+
+async def _step(
+    name: str,
+    call: object,
+    body: Callable[[], Awaitable[Any]],
+    settings: StepSettings,
+    deps: Any,
+    changes: ContextChanges | None = None,
+    content: object = None,
+) -> Any:
+    """A step whose changes to `deps`, and to the rest of a tool's context, are there after a replay too."""
+    is_new = False
+
+    async def make() -> object:
+        nonlocal is_new
+        is_new = True
+        return await (body() if changes is None else changes.record(body))
+
+    shared = None if deps is None else {"deps": deps}
+    step = as_step(
+        name, call, make, codec=AsJson(), settings=settings, raises=(Exception,), shared=shared, content=content
+    )
+    try:
+        return await (step if changes is None else changes.restore(step))
+    finally:
+        record_durable_unit(executed=is_new)
+
+
+@dataclass
+class InSteps(WrapperToolset[Any]):
+    """A toolset that Pydantic AI does not make durable: one of the user's own class, or one given to a single run."""
+
+    steps: Steps
+
+    async def call_tool(
+        self, name: str, tool_args: dict[str, Any], ctx: RunContext[Any], tool: ToolsetTool[Any]
+    ) -> Any:
+        if tool.tool_def.durable is False:
+            return await self.wrapped.call_tool(name, tool_args, ctx, tool)
+        return await self.steps.call_function(ctx, name, lambda: self.wrapped.call_tool(name, tool_args, ctx, tool))
 
 
 class _Names(JournalOperationNamer):
@@ -101,78 +185,6 @@ class _Names(JournalOperationNamer):
         return replace(named, operation_name=f"{self._agent}.{name}")
 
 
-class _AsJson(StepCodec[Any]):
-    """Results are JSON already. Errors of Pydantic AI come back as themselves."""
-
-    def dump(self, value: Any) -> Any:
-        return value
-
-    def load(self, data: Any) -> Any:
-        return data
-
-    def dump_error(self, error: Exception) -> Any:
-        name = type(error).__name__
-        if not isinstance(error, _HANDLED) or not hasattr(exceptions, name):
-            return None
-        facts = {key: value for key, value in vars(error).items() if not key.startswith("_")}
-        told = {"type": name, "http": isinstance(error, exceptions.ModelHTTPError), "args": error.args, "facts": facts}
-        return to_jsonable_python(told, fallback=str)
-
-    def load_error(self, data: Any) -> Exception:
-        kind = getattr(exceptions, data["type"])
-        if data["http"] and not issubclass(kind, exceptions.ModelHTTPError):  # told by the name of its category
-            kind = type(exceptions.ModelHTTPError.for_category(kind, status_code=0, model_name=""))
-        error: Exception = kind.__new__(kind, *data["args"])
-        error.__dict__.update(data["facts"])
-        return error
-
-
-class AskedInStep(WrapperModel):
-    """A model that is asked in a step, which tells what was spent, and what the model writes."""
-
-    def __init__(self, wrapped: Model, step: CurrentStep, *, streams: bool) -> None:
-        super().__init__(wrapped)
-        self._step = step
-        self._streams = streams
-
-    async def request(
-        self,
-        messages: list[ModelMessage],
-        model_settings: ModelSettings | None,
-        model_request_parameters: ModelRequestParameters,
-    ) -> ModelResponse:
-        if not self._streams:
-            response = await super().request(messages, model_settings, model_request_parameters)
-            self._spend(response)
-            return response
-        async with self.request_stream(messages, model_settings, model_request_parameters) as stream:
-            async for event in stream:
-                if isinstance(event, PartStartEvent) and isinstance(event.part, TextPart):
-                    self._step.send(event.part.content)
-                elif isinstance(event, PartDeltaEvent) and isinstance(event.delta, TextPartDelta):
-                    self._step.send(event.delta.content_delta)
-        return stream.get()
-
-    @asynccontextmanager
-    async def request_stream(
-        self,
-        messages: list[ModelMessage],
-        model_settings: ModelSettings | None,
-        model_request_parameters: ModelRequestParameters,
-        run_context: RunContext[Any] | None = None,
-    ) -> AsyncGenerator[StreamedResponse]:
-        async with super().request_stream(messages, model_settings, model_request_parameters, run_context) as stream:
-            yield stream
-        self._spend(stream.get())
-
-    def _spend(self, response: ModelResponse) -> None:
-        usage, usd = response.usage, response.usage.cost
-        if usd is None:
-            with suppress(LookupError, ValueError):  # the price of this model is not known
-                usd = response.cost().total_price
-        self._step.spend(usd=usd or 0, tokens=usage.input_tokens + usage.output_tokens)
-
-
 class Messages(ExternalEventWaiter):
     """Waits for answers from outside, which come as messages: ``await client.send(NAME, answer, key=TOKEN)``."""
 
@@ -185,7 +197,7 @@ class Messages(ExternalEventWaiter):
         self, name: str, *, ask: Callable[[str], Awaitable[JsonValue]], timeout: timedelta | None
     ) -> JsonValue:
         token = f"{self._run}-{next(self._numbers)}"
-        answer: JsonValue = await as_step(f"{self._agent}.{name}", token, lambda: ask(token))
+        answer: JsonValue = await as_step(f"{self._agent}.{name}", token, lambda: ask(token), raises=(Exception,))
         if answer is None:
             try:
                 answer = await current_context().wait_for_message(name, key=token, timeout=timeout)

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Mapping
-from contextvars import ContextVar
-from dataclasses import replace
+from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
@@ -14,9 +12,14 @@ from osprotocol._extras import require_extra
 require_extra("pydantic-ai", "osprotocol.agents.pydantic_ai")
 
 from pydantic_ai.agent import EventStreamHandler
-from pydantic_ai.capabilities import ValidatedToolArgs, WrapRunHandler, WrapToolExecuteHandler
+from pydantic_ai.capabilities import (
+    RawOutput,
+    ValidatedToolArgs,
+    WrapOutputProcessHandler,
+    WrapRunHandler,
+    WrapToolExecuteHandler,
+)
 from pydantic_ai.durable_exec import (
-    JSON_CODEC,
     BaseDurabilityCapability,
     DurabilityEngineSpec,
     ExternalEventWaiter,
@@ -25,44 +28,41 @@ from pydantic_ai.durable_exec import (
 )
 from pydantic_ai.messages import ToolCallPart
 from pydantic_ai.models import Model
+from pydantic_ai.output import OutputContext
 from pydantic_ai.run import AgentRunResult
-from pydantic_ai.tools import (
-    AgentDepsT,
-    DeferredToolRequests,
-    DeferredToolResults,
-    RunContext,
-    ToolApproved,
-    ToolDefinition,
-    ToolDenied,
-)
+from pydantic_ai.tools import AgentDepsT, DeferredToolRequests, DeferredToolResults, RunContext, ToolDefinition
+from pydantic_ai.toolsets import AbstractToolset, ExternalToolset
+from pydantic_core import from_json
 
 from osprotocol._clock import SystemClock, to_datetime
 from osprotocol.agents._hosted import (
     StepSettings,
     as_step,
-    decide,
     is_hosted,
-    needs_decision,
+    is_old_journal,
+    label_of,
     running_step,
     workflow_context,
 )
-from osprotocol.agents._pydantic_ai_steps import AskedInStep, Messages, Steps
-from osprotocol.agents.consent import Decision
+from osprotocol.agents._pydantic_ai_approvals import Approvals
+from osprotocol.agents._pydantic_ai_model import AskedInStep
+from osprotocol.agents._pydantic_ai_run import AgentRun, current_run, run_of, running_as
+from osprotocol.agents._pydantic_ai_steps import InSteps, Messages, Steps, called_tool
+from osprotocol.agents._pydantic_ai_values import WithTypes
 from osprotocol.agents.policy import Policy
 from osprotocol.context import current_context
-
-_agent_run: ContextVar[str] = ContextVar("osprotocol_agent_run", default="")
 
 
 class Durable(BaseDurabilityCapability[AgentDepsT]):
     """Makes an agent durable in a workflow: ``result = await ctx.host(agent.run(prompt))``.
 
-    Each request to the model and each call of a tool is a step of the run. Calls that need an approval wait for people.
-    Outside of workflows, the agent makes no steps, and such calls are deferred, as Pydantic AI does it.
+    Each request to the model and each call of a tool or an output function is a step of the run. Calls that need an
+    approval wait for people. Outside of workflows, the agent makes no steps, and such calls are deferred, as Pydantic
+    AI does it.
 
     Args:
-        policy: rules for the tools, as for `consent`. Without it, one person must approve each call of a tool with
-            ``requires_approval=True``, and other tools are allowed.
+        policy: rules for the tools and output functions, as for `consent`. Without it, they are allowed. A tool that
+            asks for an approval itself needs that of one person, unless a rule names the tool.
         model: options for the steps of the model.
         tools: options for the steps of tools by name, for example ``{"pay": {"at_most_once": True}}``. ``*`` is for all
             others.
@@ -71,16 +71,17 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         event_stream_handler: as there. Each event of a tool becomes a step.
         name: the name of the agent in the names of its steps. Default: the agent's own.
 
-    Survives a crash: each answer of the model, each result of a tool, and each decision of people.
+    Survives a crash: each answer of the model, each result of a tool with its changes to `deps` and to the usage, and
+    each decision of people.
     """
 
     engine_spec = DurabilityEngineSpec(
         engine_name="osprotocol",
         durable_unit_noun="step",
         durable_container_noun="workflow",
-        codec=JSON_CODEC,
+        codec=WithTypes(),
         toolset_lifecycles={"function": "enter-always", "mcp": "enter-in-durable-unit", "dynamic": "enter-never"},
-        unsupported_runtime_toolset_kinds=frozenset(("function", "mcp", "dynamic")),
+        unsupported_runtime_toolset_kinds=frozenset(("dynamic",)),
     )
 
     def __init__(
@@ -106,10 +107,15 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     def get_durable_operation_backend(self) -> Steps:
         return Steps(self.name, *self._settings)
 
+    @property
+    def _approvals(self) -> Approvals:
+        return Approvals(self.name, self._policy)
+
     async def wrap_run(self, ctx: RunContext[AgentDepsT], *, handler: WrapRunHandler) -> AgentRunResult[Any]:
-        workflow_context()
-        _agent_run.set(ctx.run_id or "")
-        with replay_scope():
+        label = ctx.run_id or ""
+        if workflow_context() is not None:
+            label = label_of(f"pydantic-ai {self.name}", _content_of(ctx), label)
+        with running_as(AgentRun(ctx.run_id, label, ctx.deps, is_from_release=is_old_journal())), replay_scope():
             return await super().wrap_run(ctx, handler=handler)
 
     def get_default_run_id(self) -> str | None:
@@ -129,7 +135,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         await current_context().sleep(seconds)
 
     def external_event_waiter(self) -> ExternalEventWaiter:
-        return Messages(self.name, _agent_run.get())
+        return Messages(self.name, (current_run.get() or AgentRun()).label or "")
 
     def get_wrapper_model(self, model: Model) -> Model | None:
         step = running_step()
@@ -144,36 +150,71 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         args: ValidatedToolArgs,
         handler: WrapToolExecuteHandler,
     ) -> Any:
-        result = super().wrap_tool_execute(ctx, call=call, tool_def=tool_def, args=args, handler=handler)
-        if tool_def.durable is not False or not self.in_durable_context:
-            return await result
-        # Its steps, for example those of another agent, must not be taken for those of another call.
-        return await current_context().host(result, key=f"{ctx.run_id} {call.tool_call_id}")
+        await self._approvals.check(ctx, call, tool_def, args)
+        token = called_tool.set(call.tool_name)
+        try:
+            result = super().wrap_tool_execute(ctx, call=call, tool_def=tool_def, args=args, handler=handler)
+            if tool_def.durable is not False or not self.in_durable_context:
+                return await result
+            # Its steps, for example those of another agent, must not be taken for those of another call.
+            return await current_context().host(result, key=f"{run_of(ctx).label} {call.tool_call_id}")
+        finally:
+            called_tool.reset(token)
+
+    def get_wrapper_toolset(self, toolset: AbstractToolset[AgentDepsT]) -> AbstractToolset[AgentDepsT] | None:
+        durable = super().get_wrapper_toolset(toolset)
+        if not self.in_durable_context:
+            return durable
+        steps = self.get_durable_operation_backend()
+        # The visit does not enter the toolsets that are durable by now.
+        return (durable or toolset).visit_and_replace(
+            lambda leaf: leaf if isinstance(leaf, ExternalToolset) else InSteps(leaf, steps)
+        )
 
     async def prepare_tools(self, ctx: RunContext[AgentDepsT], tool_defs: list[ToolDefinition]) -> list[ToolDefinition]:
-        return [
-            replace(tool, kind="unapproved")
-            if tool.kind == "function" and needs_decision(self._policy, tool.name)
-            else tool
-            for tool in await super().prepare_tools(ctx, tool_defs)
-        ]
+        return list(map(self._approvals.marked, await super().prepare_tools(ctx, tool_defs)))
 
     async def handle_deferred_tool_calls(
         self, ctx: RunContext[AgentDepsT], *, requests: DeferredToolRequests
     ) -> DeferredToolResults | None:
-        async def ask(call: ToolCallPart) -> Decision | None:
-            tool = ctx.tools.get(call.tool_name)
-            schema = None if tool is None else tool.parameters_json_schema
-            key = f"{ctx.run_id} {call.tool_call_id}"
-            return await decide(self._policy, call.tool_name, call.args_as_dict(), key, schema)
+        return await self._approvals.answer(ctx, requests)
 
-        decisions = await asyncio.gather(*map(ask, requests.approvals))
-        pairs = zip(requests.approvals, decisions, strict=True)
-        by_call = {call.tool_call_id: one for call, one in pairs if one is not None}
-        return requests.build_results(
-            approvals={
-                call: ToolApproved(override_args=one.arguments) if one.allowed else ToolDenied(one.reason)
-                for call, one in by_call.items()
-            },
-            answered_by={call: ", ".join(one.by) for call, one in by_call.items() if one.by},
-        )
+    async def before_output_validate(
+        self, ctx: RunContext[AgentDepsT], *, output_context: OutputContext, output: RawOutput
+    ) -> RawOutput:
+        if output_context.has_function and output_context.function_name is None:
+            run_of(ctx).output_kind = _kind_in(output)
+        return output
+
+    async def wrap_output_process(
+        self,
+        ctx: RunContext[AgentDepsT],
+        *,
+        output_context: OutputContext,
+        output: Any,
+        handler: WrapOutputProcessHandler,
+    ) -> Any:
+        name = self._approvals.output_name(ctx, output_context, output)
+        if name is None:
+            return await handler(output)
+        allowed = await self._approvals.allowed_output(ctx, name, output_context, output)
+        if ctx.partial_output or not self.in_durable_context:
+            return await handler(allowed)
+        tool = None if output_context.tool_def is None else output_context.tool_def.name
+        tools = self._settings[1]
+        settings = next((tools[one] for one in (tool, output_context.function_name) if one and one in tools), None)
+        return await self.get_durable_operation_backend().call_function(ctx, name, lambda: handler(allowed), settings)
+
+
+def _content_of(ctx: RunContext[Any]) -> list[Any]:
+    """What tells a run of an agent from others beside it."""
+    history = [getattr(part, "content", None) for message in ctx.messages for part in message.parts]
+    return [ctx.prompt, history, ctx.deps, ctx.metadata]
+
+
+def _kind_in(output: RawOutput) -> str | None:
+    """The member of a union that the model has picked, as the schema in its request tells it to."""
+    with suppress(ValueError, LookupError, TypeError):  # Pydantic AI tells the model what is wrong
+        data = from_json(output[output.index("{") : output.rindex("}") + 1]) if isinstance(output, str) else output
+        return str(data["result"]["kind"])
+    return None

@@ -1,0 +1,200 @@
+"""A policy for the tools and output functions of a Pydantic AI agent."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+from pydantic_ai.exceptions import ApprovalRequired, ModelRetry, ToolFailed, UserError
+from pydantic_ai.messages import ToolCallPart
+from pydantic_ai.output import OutputContext
+from pydantic_ai.tools import (
+    DeferredToolRequests,
+    DeferredToolResults,
+    RunContext,
+    ToolApproved,
+    ToolDefinition,
+    ToolDenied,
+)
+from pydantic_core import to_jsonable_python
+
+from osprotocol._lifecycle.schema import problems_in, problems_of
+from osprotocol.agents._hosted import decide, is_hosted_recorded, is_recorded, needs_decision
+from osprotocol.agents._pydantic_ai_run import AgentRun, run_of
+from osprotocol.agents.consent import Decision
+from osprotocol.agents.policy import Allow, Ask, Policy, names, rule_for
+
+_DEFAULT_OUTPUT_TOOL = "final_result"
+
+
+class Approvals:
+    """Holds the calls that a policy does not simply allow, and decides about all calls that are held."""
+
+    def __init__(self, agent: str, policy: Policy) -> None:
+        self._agent, self._policy = agent, policy
+
+    def marked(self, tool: ToolDefinition) -> ToolDefinition:
+        """A tool as one that requires an approval, if no call of it may run without a decision."""
+        is_held = tool.kind == "function" and not callable(self._policy) and needs_decision(self._policy, tool.name)
+        return replace(tool, kind="unapproved") if is_held else tool
+
+    async def check(self, ctx: RunContext[Any], call: ToolCallPart, tool: ToolDefinition, args: dict[str, Any]) -> None:
+        """Called before each tool runs.
+
+        Raises:
+            ApprovalRequired: the policy is a function, and does not allow this call.
+            ToolFailed: something else has approved the call, and the policy does not.
+        """
+        policy, run, which = self._policy, run_of(ctx), (call.tool_call_id, call.tool_name)
+        if which in run.decided:
+            run.decided.remove(which)
+            return
+        if not (callable(policy) or (ctx.tool_call_approved and (call.tool_name in policy or "*" in policy))):
+            return
+        arguments, _ = _arguments(call, _as_json(args), tool.parameters_json_schema)
+        if not ctx.tool_call_approved:
+            # Releases held every call for such a policy, and their journals have the steps in that order.
+            if run.is_from_release or not isinstance(rule_for(policy, call.tool_name, arguments), Allow):
+                raise ApprovalRequired
+            return
+        # A handler of the user's, or `deferred_tool_results`, does not stand in for the people whom the policy names.
+        decision = await decide(policy, call.tool_name, arguments, _key(run, call), None, is_done=self._ran(run, call))
+        if decision is not None and not decision.allowed:
+            raise ToolFailed(decision.reason)
+
+    async def answer(self, ctx: RunContext[Any], requests: DeferredToolRequests) -> DeferredToolResults:
+        """Decide about the calls that are held. Outside of workflows, those that need people stay held."""
+        run = run_of(ctx)
+        approvals: dict[str, Any] = {}
+        answered_by: dict[str, str] = {}
+
+        async def answer_one(call: ToolCallPart) -> None:
+            tool = ctx.tools[call.tool_name]
+            validated = requests.validated_args.get(call.tool_call_id, {})
+            arguments, schema = _arguments(call, validated, tool.parameters_json_schema)
+            decision = self._refused_by_release(run, call, tool) or await decide(
+                self._policy,
+                call.tool_name,
+                arguments,
+                _key(run, call),
+                schema,
+                # The policy holds no call that it allows, so the tool has asked.
+                is_guarded=tool.kind == "unapproved" or not (callable(self._policy) and run.is_from_release),
+                is_done=self._ran(run, call),
+            )
+            if decision is None:
+                return
+            if decision.by:
+                answered_by[call.tool_call_id] = ", ".join(decision.by)
+            if decision.allowed:
+                run.decided.add((call.tool_call_id, call.tool_name))
+                changed = None if decision.arguments == arguments else decision.arguments
+                approvals[call.tool_call_id] = ToolApproved(override_args=changed)
+            else:
+                approvals[call.tool_call_id] = ToolDenied(decision.reason)
+
+        run.decided.clear()
+        await asyncio.gather(*map(answer_one, requests.approvals))
+        return requests.build_results(approvals=approvals, answered_by=answered_by)
+
+    def _ran(self, run: AgentRun, call: ToolCallPart) -> bool:
+        """Whether a release has gone past a call. Its step has the tool's name without the prefixes of toolsets."""
+        if not run.is_from_release:
+            return False
+        words, asked = call.tool_name.split("_"), [[run.label, call.tool_call_id]]
+        steps = (f"{self._agent}.{'_'.join(words[at:])}" for at in range(len(words)))
+        return run.has_gone_on() or any(is_recorded(step, asked) for step in steps)
+
+    def _refused_by_release(self, run: AgentRun, call: ToolCallPart, tool: ToolDefinition) -> Decision | None:
+        """Releases asked nobody about arguments that Pydantic AI has to convert, and told the model so."""
+        schema, sent = tool.parameters_json_schema, call.args_as_dict()
+        if not run.is_from_release or problems_of(schema) or not (problems := problems_in(sent, schema)):
+            return None
+        if is_hosted_recorded(_key(run, call)) or not isinstance(rule_for(self._policy, call.tool_name, sent), Ask):
+            return None
+        told = "; ".join(f"$.arguments{path[1:]}: {problem}" for path, problem in problems)
+        return Decision(False, sent, f"The arguments are not valid: {told}") if run.has_gone_on() else None
+
+    def output_name(self, ctx: RunContext[Any], context: OutputContext, output: Any) -> str | None:
+        """What a policy and the steps call an output. None for plain data, unless the policy names its tool."""
+        tool = None if context.tool_def is None else context.tool_def.name
+        if not context.has_function:
+            return tool if not callable(self._policy) and tool in self._policy else None
+        function = context.function_name or run_of(ctx).output_kind or "output"
+        if tool is None:
+            return function
+        both = (function, tool) if tool.startswith(_DEFAULT_OUTPUT_TOOL) else (tool, function)
+        arguments = _output_arguments(context, output)
+        return next((name for name in both if names(self._policy, name, arguments)), both[0])
+
+    async def allowed_output(self, ctx: RunContext[Any], name: str, context: OutputContext, output: Any) -> Any:
+        """What an output function may be called with.
+
+        Raises:
+            ModelRetry: it may not be called.
+            UserError: people must decide, and no workflow runs the agent.
+        """
+        if not needs_decision(self._policy, name):
+            return output
+        run, call, tool = run_of(ctx), context.tool_call, context.tool_def
+        if ctx.partial_output:
+            is_allowed = isinstance(rule_for(self._policy, name, _output_arguments(context, output)), Allow)
+            if is_allowed:
+                return output
+            raise ModelRetry("The call is not complete.")  # the stream skips this part
+        key = f"{run.label} {ctx.tool_call_id} {name}"
+        is_done = run.ran_unasked(f"{self._agent}.{name}", [[run.label, ctx.tool_call_id]])
+        arguments, schema = _output_arguments(context, output), None
+        if call is not None and tool is not None:
+            arguments, schema = _arguments(call, arguments, tool.parameters_json_schema)
+        decision = await decide(self._policy, name, arguments, key, schema, is_done=is_done)
+        if decision is None:
+            raise UserError(f"The output {name!r} needs an approval; run the agent in a workflow, with ctx.host.")
+        if not decision.allowed:
+            raise ModelRetry(decision.reason)
+        if decision.arguments == arguments:
+            return output
+        assert tool is not None
+        assert ctx.tool_manager is not None
+        validator = (ctx.tool_manager.tools or {})[tool.name].args_validator
+        changed = validator.validate_python(decision.arguments, context=ctx.validation_context)
+        is_whole = not isinstance(changed, dict) or (isinstance(output, dict) and output.keys() == changed.keys())
+        return changed if is_whole else next(iter(changed.values()))  # hooks get a single argument by itself
+
+
+def _key(run: AgentRun, call: ToolCallPart) -> str:
+    return f"{run.label} {call.tool_call_id}"
+
+
+def _as_json(value: Any) -> Any:
+    return to_jsonable_python(value, serialize_unknown=True, bytes_mode="base64")
+
+
+def _arguments(
+    call: ToolCallPart, validated: Mapping[str, Any], schema: dict[str, Any]
+) -> tuple[dict[str, Any], dict[str, Any] | None]:
+    """The arguments that a policy and people see, and their schema if they fit it.
+
+    They are the model's. Where those do not fit, as ``"5"`` for an integer, they are what the tool will get.
+    """
+    sent = call.args_as_dict()
+    problems = () if problems_of(schema) else problems_in(sent, schema)
+    if not problems:
+        return sent, schema
+    only = next(iter(validated.values()), None)
+    if len(validated) == 1 and not validated.keys() & sent.keys() and isinstance(only, dict):
+        validated = only  # the fields of the tool's one parameter
+    unfit = {name for name in sent if any(name in path for path, _ in problems)}
+    converted = sent | {name: validated[name] for name in unfit & validated.keys()}
+    return converted, None if problems_in(converted, schema) else schema
+
+
+def _output_arguments(context: OutputContext, output: Any) -> dict[str, Any]:
+    data = _as_json(output)
+    fields = [] if context.object_def is None else list(context.object_def.json_schema.get("properties", ()))
+    if isinstance(data, dict):
+        return data
+    is_own_field = len(fields) == 1 and (context.function_name is not None or context.tool_def is not None)
+    return {fields[0] if is_own_field else "output": data}

@@ -1,0 +1,82 @@
+"""What the parts of `Durable` know of the run of an agent."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from typing import Any
+
+from pydantic_ai.tools import RunContext
+
+from osprotocol._runtime.lineage import Lineage, lineage
+from osprotocol._runtime.marks import short_digest
+from osprotocol._runtime.running import executing_attempt
+from osprotocol.agents._hosted import is_hosted, is_recorded, is_replaying
+
+
+@dataclass
+class AgentRun:
+    """One run of an agent.
+
+    Attributes:
+        id: its `run_id`. Runs that begin in another order on replay get each other's.
+        label: what its steps and requests are known by: the `run_id` that it had on the first pass.
+        deps: which its steps may change.
+        model_step: the name of its last request to a model.
+        is_from_release: whether a release up to 62416b8 has stored the answer to that request.
+        decided: the calls that the policy has allowed and that have not begun, as (id, tool).
+        output_kind: which member of a union of outputs the model has picked in its last text.
+    """
+
+    id: str | None = None
+    label: str | None = None
+    deps: Any = None
+    model_step: str | None = None
+    is_from_release: bool = False
+    decided: set[tuple[str, str]] = field(default_factory=set)
+    output_kind: str | None = None
+
+    def has_gone_on(self) -> bool:
+        """Whether the journal has the next request to the model."""
+        return self.model_step is not None and is_recorded(self.model_step, [[self.label, None]])
+
+    def ran_unasked(self, name: str, call: object) -> bool:
+        """Whether a release has made a call that it made no step of, or may have: its workflow waits for something."""
+        attempt = executing_attempt.get()
+        if not self.is_from_release or attempt is None:
+            return False
+        is_waiting = any(one.completed is None for one in attempt.replay.recorded.values())
+        return is_waiting or is_replaying() or is_recorded(name, call)
+
+    def ran_without_step(self, name: str, call: object) -> bool:
+        """Whether a release has made a call without a step. Only making it again leads to the rest of the journal."""
+        return self.is_from_release and is_replaying() and not is_recorded(name, call)
+
+
+current_run: ContextVar[AgentRun | None] = ContextVar("osprotocol_agent_run", default=None)
+
+
+@contextmanager
+def running_as(run: AgentRun) -> Iterator[None]:
+    """Make a run the current one. Its operations are known by its label, whichever task of a pool has taken it."""
+    current_run.set(run)
+    own = asking = lineage.get()
+    if asking is not None and is_hosted():
+        own = Lineage(asking.is_library, asking.born)
+        own.task = own.birth = short_digest(f"agent {run.label}".encode())
+        own.unstored = asking.unstored
+    token = lineage.set(own)
+    try:
+        yield
+    finally:
+        lineage.reset(token)
+
+
+def run_of(ctx: RunContext[Any]) -> AgentRun:
+    """The run that a context belongs to."""
+    run = current_run.get()
+    if run is not None and run.id == ctx.run_id:
+        return run
+    return AgentRun(ctx.run_id, ctx.run_id, ctx.deps)  # its toolsets are prepared before it begins
