@@ -179,6 +179,18 @@ async def test_parallel_steps_and_their_hooks_lose_nothing_and_do_nothing_twice(
     assert (deps["count"], Counter(deps["log"])) == (4, Counter(expected))
 
 
+async def test_a_step_outside_of_hosted_code_keeps_its_changes_too():
+    @workflow(name="shared.unhosted")
+    async def flow(ctx):
+        deps = []
+        await ctx.gather(tool(deps, does("deps.append(1)")), tool(deps, does("deps.append(1)")))
+        await ctx.sleep(60)
+        return deps
+
+    async with testing.connect(always_park=True):
+        assert await (await flow.start()).result == [1, 1]
+
+
 async def interrupted(first):
     """A slow step changes the data, a quick one ends beside it, and the process dies."""
     is_begun, tries = asyncio.Event(), []
@@ -337,7 +349,7 @@ EDITS = st.lists(st.tuples(st.sampled_from(["put", "drop", "front"]), *[st.integ
 def test_any_edits_of_nested_data_are_made_again(steps):
     live, replica = {"a": [1, {}], "b": []}, {"a": [1, {}], "b": []}
     for edits in steps:
-        before = Snapshot({"root": live}, bool)
+        before = Snapshot("root", live, bool)
         for verb, where, key, what in edits:
             known = containers(live)
             holder, value = known[where % len(known)], [what, [], {}, known[what % len(known)]][what % 4]
@@ -347,6 +359,6 @@ def test_any_edits_of_nested_data_are_made_again(steps):
                 holder["abc"[key % 3]] = value
             else:
                 holder.insert(0 if verb == "front" else key, value)
-        changes = PatchWriter(before).changes(before.differences(Snapshot({"root": live}, bool)), pytest.fail)
-        PatchReader({"root": replica}).apply(changes, lambda holder: False)
+        changes = PatchWriter(before).changes(before.differences(Snapshot("root", live, bool)), pytest.fail)
+        PatchReader(replica).apply(changes, lambda holder: False)
         assert shape(replica) == shape(live)

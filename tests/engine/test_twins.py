@@ -111,7 +111,7 @@ async def test_tasks_whose_arguments_have_changed_get_their_own_answers():
     assert await passes.results(code) == [ITEMS] * 3
 
 
-@pytest.mark.parametrize("content", ["prompt", "prompt with the time"])
+@pytest.mark.parametrize("content", ["prompt", "prompt with the time", "none"])
 async def test_an_item_keeps_its_answer_whichever_task_of_a_pool_takes_it(content):
     passes = Passes()
 
@@ -121,7 +121,8 @@ async def test_an_item_keeps_its_answer_whichever_task_of_a_pool_takes_it(conten
         async def work(number):
             while queue:
                 item = queue.pop(0)
-                found[item] = await passes.model(item, CONTENTS[content](passes, item))
+                call = item if content == "none" else None
+                found[item] = await passes.model(item, CONTENTS[content](passes, item), call)
                 for _ in range(500 * ((number + passes.number) % 2)):
                     await asyncio.sleep(0)
 
@@ -181,33 +182,36 @@ async def test_a_label_is_that_of_the_first_pass():
     assert others == [first, first]
 
 
-@pytest.mark.parametrize("prompt", ["same", "report for 2026-01-0{}"])
+@pytest.mark.parametrize("prompt", [None, "same", "report for 2026-01-0{}"])
 async def test_a_task_that_had_no_answer_yet_takes_none_of_another(prompt):
     passes = Passes()
 
-    async def handle(item):
-        if item == "a" and passes.number == 1:
-            await current_context().sleep(60)
-        elif item == "a":
-            sleeping = asyncio.ensure_future(current_context().sleep(60))
+    async def handle(item, day):
+        async def ask():
+            if item == "a" and passes.number == 1:
+                await asyncio.Event().wait()
+            return item
+
+        for _ in range(50 * (item == "b")):
             await asyncio.sleep(0)
-            return (await asyncio.gather(passes.model(item, prompt.format(1)), sleeping))[0]
-        await passes.late("b")
-        return await passes.model(item, prompt.format(2))
+        return await as_step("model", None, ask, content=prompt and prompt.format(day))
 
     async def code():
-        return await asyncio.gather(handle("a"), handle("b"))
-
-    found = []
+        return await asyncio.gather(handle("a", 1), handle("b", 2))
 
     @workflow(name="twins.unanswered")
     async def flow(ctx):
         passes.number += 1
-        found.append(await ctx.host(code()))
+        return await ctx.host(code())
 
-    async with testing.connect(always_park=True):
-        await (await flow.start()).result
-    assert found == [["a", "b"]]
+    async with testing.connect() as client:
+        execution = await flow.start()
+        async for event in execution.events():
+            if event.type == "step.completed":
+                break
+        await client.crash()
+        async with testing.connect(beside=client) as second:
+            assert await (await second.get(execution.id)).result == ["a", "b"]
 
 
 async def test_a_mix_up_that_shows_later_stops_the_run():

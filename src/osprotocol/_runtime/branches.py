@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -28,7 +28,7 @@ class Branch:
 
     Attributes:
         last_wait: in a `ctx.first`, the number of its last operation that was a wait, and when that was over.
-        marks: what the records of its steps carry; see `marks.py`.
+        marks: give what the records of its steps carry; see `marks.py`.
     """
 
     __slots__ = (
@@ -51,7 +51,7 @@ class Branch:
         self.parent = parent
         self.group = group
         self.count = 0
-        self.marks: str = "" if parent is None else parent.marks
+        self.marks: tuple[Callable[[], str], ...] = () if parent is None else parent.marks
         self.step: Place | None = None
         self.task: asyncio.Task[Any] | None = None
         self.wait: Wait | None = None

@@ -183,7 +183,7 @@ class Hosted:
         branch = attempt.spawn(self._do(call, body, arguments, outcome), prefix, self._branch, group)
         asking = lineage.get() or self._root
         carried = tuple(asking.unstored)
-        branch.marks += "".join(carried) + mark
+        branch.marks += carried if mark is None else (*carried, mark)
         self._open[branch] = group
         if attempt.replay.unfinished:
             attempt.replay.unfinished.discard(f"{prefix}1")
@@ -312,7 +312,7 @@ class Hosted:
             return self._root.arguments_of(arguments[0])
         return content
 
-    def _prefix(self, name: str, arguments: Any, content: Any) -> tuple[str, str]:
+    def _prefix(self, name: str, arguments: Any, content: Any) -> tuple[str, Callable[[], str] | None]:
         """Where an operation stands, and its mark."""
         told, replay = Arguments(_telling(name, arguments), {}), self.attempt.replay
         asked = f"{name} {told.digest}"
@@ -322,10 +322,10 @@ class Hosted:
         if not is_settled and told.old_digests[0] != told.digest:  # 62416b8 may have given it another number
             asked = f"{name} {told.old_digests[0]}"
             old = self._numbered(asked, self._claim(asked, Subject())[0])
-            return (old, "") if replay.knows_branch(old) else (prefix, mark)
+            return (old, None) if replay.knows_branch(old) else (prefix, mark)
         return prefix, mark
 
-    def _claim(self, asked: str, subject: Subject, proposed: str | None = None) -> tuple[str, str]:
+    def _claim(self, asked: str, subject: Subject, proposed: str | None = None) -> tuple[str, Callable[[], str] | None]:
         asking = lineage.get() or self._root
         asking.asked[asked] = turn = asking.asked.get(asked, 0) + 1
         try:
@@ -338,9 +338,9 @@ class Hosted:
             self.attempt.differs(Difference(self._position, "equal operations", "them in another order", text, {}))
             raise asyncio.CancelledError("the run no longer runs here") from None
         if not (subject.exact or self._root.born):
-            return label, ""  # nothing runs beside it
+            return label, None  # nothing runs beside it
         mark = Mark(self._kind_of(asked), label, asking.task, asking.birth, str(turn), subject.exact, subject.timeless)
-        return label, mark.text
+        return label, partial(self._twins_of(asked).text_of, mark)
 
     def _twins_of(self, asked: str) -> Twins:
         twins, marks = self._twins.get(asked), self.attempt.replay.marks

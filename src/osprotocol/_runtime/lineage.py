@@ -50,7 +50,7 @@ class Lineage:
         self.is_library, self.born = is_library, born
         self.task = self.birth = ""
         self.asked: dict[str, int] = {}
-        self.unstored: deque[str] = deque(maxlen=_UNSTORED)
+        self.unstored: deque[Callable[[], str]] = deque(maxlen=_UNSTORED)
         self._children: dict[str, int] = {}
         self._count = 0
 

@@ -67,6 +67,7 @@ class Mark(NamedTuple):
         turn: the how-manieth of this kind it was in that lineage, from 1.
         exact: see `Subject`.
         timeless: likewise.
+        count_so_far: how many of its kind had been asked for when it was stored.
     """
 
     kind: str
@@ -76,6 +77,7 @@ class Mark(NamedTuple):
     turn: str
     exact: str
     timeless: str
+    count_so_far: str = ""
 
     @property
     def text(self) -> str:

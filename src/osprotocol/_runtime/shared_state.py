@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import types
 from collections import deque
-from collections.abc import Awaitable, Callable, Collection, Generator, Mapping
+from collections.abc import Awaitable, Callable, Collection, Generator
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -39,13 +39,13 @@ class _Seen(NamedTuple):
 
 
 class SharedState:
-    """The data of some objects in one pass. Steps are known by their positions."""
+    """The data of one object in one pass. Steps are known by their positions."""
 
-    def __init__(self, attempt: Attempt, roots: Mapping[str, Any]) -> None:
-        self._attempt, self._roots = attempt, roots
+    def __init__(self, attempt: Attempt, name: str, root: Any) -> None:
+        self._attempt, self._name, self._root = attempt, name, root
         self._scope = attempt.replay.scope or Scope(attempt.workflow.function)
         self._running: set[str] = set()
-        self._stored = self._last = Snapshot({}, self._is_data)
+        self._stored = self._last = Snapshot(name, None, self._is_data)
         self._seen: list[_Seen] = []
         self._has_overlap = False
         self._undo: dict[str, list[Callable[[], None]]] = {}
@@ -98,7 +98,7 @@ class SharedState:
         if self._running:
             self._look(None)
         else:  # what the workflow has changed meanwhile, it changes again on replay
-            self._stored = self._last = Snapshot(self._roots, self._is_data)
+            self._stored = self._last = Snapshot(self._name, self._root, self._is_data)
             self._seen, self._has_overlap = [], False
         self._running.add(step)
         self._has_overlap |= len(self._running) > 1
@@ -110,7 +110,7 @@ class SharedState:
             self._repeated.setdefault(step, self._last)
 
     def _look(self, owner: str | None) -> None:
-        now = Snapshot(self._roots, self._is_data)
+        now = Snapshot(self._name, self._root, self._is_data)
         if differences := self._last.differences(now):
             self._seen.append(_Seen(differences, owner, frozenset(self._running)))
             self._last = now
@@ -194,9 +194,10 @@ class SharedState:
             raise attempt.misused(WorkflowDefinitionError(name, f"{problem}; {advice}"))
         attempt.worker.warn_once(attempt, f"step {name!r} {problem}")
 
-    def leave(self, step: str) -> None:
-        """A step has ended without a record."""
-        self._running.discard(step)
+    def leave(self, step: str | None) -> None:
+        """One of its `users` is done with it. Its step may have ended without a record."""
+        self.users -= 1
+        self._running -= {step}
 
     # -------------------------------------------------------------------- replay
 
@@ -206,11 +207,11 @@ class SharedState:
         Raises:
             LookupError: the data has no such place, or a class is not loaded.
         """
-        PatchReader(self._roots).apply(told["changes"], self._scope.reaches)
+        PatchReader(self._root).apply(told["changes"], self._scope.reaches)
         for step, undos in told.get("undo", {}).items():
-            self._undo.setdefault(step, []).extend(action_of(undo, self._roots) for undo in undos)
+            self._undo.setdefault(step, []).extend(action_of(undo, self._root) for undo in undos)
         for step, places in told.get("doubts", {}).items():
-            self._doubts.setdefault(step, []).extend((PatchReader(self._roots).find(at), keys) for at, keys in places)
+            self._doubts.setdefault(step, []).extend((PatchReader(self._root).find(at), keys) for at, keys in places)
 
     def catch_up(self, until: Callable[[], None] | None = None) -> None:
         """Do what is `waiting`: all of it, or up to one."""

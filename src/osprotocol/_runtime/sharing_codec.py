@@ -8,6 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._runtime.mismatch import load
+from osprotocol._runtime.operations import hosting
 from osprotocol._runtime.running import RunningStep
 from osprotocol._runtime.shared_state import SharedState
 from osprotocol._runtime.signals import Unwind
@@ -16,62 +17,66 @@ from osprotocol.codec import StepCodec
 from osprotocol.workflow import running
 
 if TYPE_CHECKING:
-    from osprotocol._runtime.hosting import Hosted
+    from osprotocol._runtime.attempt import Attempt
 
 SHARED = "$shared"
 """Where the record of a step has the changes. A result then stands beside them."""
 
 
 class SharingCodec(StepCodec[Any]):
-    """For one call in `ctx.host`. Its function runs in `watched`, and the call itself in `around`.
+    """For one call. Its function runs in `watched`, and the call itself in `around`.
 
     Args:
-        hosted: the code that makes the call.
+        attempt: whose code makes the call.
         name: of the step.
         roots: the live objects, by the names that people know them by.
         inner: stores the outcome itself; None for JSON.
     """
 
-    def __init__(self, hosted: Hosted, name: str, roots: Mapping[str, Any], inner: StepCodec[Any] | None) -> None:
-        self._hosted, self._name, self._inner = hosted, name, inner
-        self._key = tuple((name, id(root)) for name, root in roots.items())
-        known = hosted.attempt.replay.shared
-        self._state = known[self._key] = known.get(self._key) or SharedState(hosted.attempt, roots)
-        self._has_data = any(kind_of(root) != "atom" for root in roots.values())
+    def __init__(self, attempt: Attempt, name: str, roots: Mapping[str, Any], inner: StepCodec[Any] | None) -> None:
+        self._attempt, self._name, self._inner = attempt, name, inner
+        self._roots = {name: root for name, root in roots.items() if kind_of(root) != "atom"}
+        self._states: dict[str, SharedState] = {}
         self._position: str | None = None
-        self._told: dict[str, Any] | None = None
-        self._replayed: Callable[[], None] | None = None
+        self._told: dict[str, Any] = {}
+        self._replayed: list[tuple[SharedState, Callable[[], None], bool]] = []
 
     async def watched(self, body: Callable[[], Awaitable[Any]]) -> Any:
         """One try of the step."""
         step = running.get()
-        if not self._has_data or not isinstance(step, RunningStep):
-            return await body()
+        assert isinstance(step, RunningStep)
         self._position = step.position
-        return await self._state.watch(step.position, body)
+        for state in dict.fromkeys(self._states.values()):
+            body = partial(state.watch, step.position, body)
+        return await body()
 
     async def around(self, call: Callable[[], Awaitable[Any]]) -> Any:
         """The outcome of the step, when the data is as it was at that outcome."""
-        state = self._state
-        state.users += 1
+        known = self._attempt.replay.shared
+        for name, root in self._roots.items():
+            self._states[name] = known[id(root)] = known.get(id(root)) or SharedState(self._attempt, name, root)
+            self._states[name].users += 1
         try:
             return await call()
         finally:
             try:
-                if self._position is not None:
-                    state.leave(self._position)
-                if self._replayed is not None and self._told is not None:
-                    # The changes include those of hooks that ran when the steps before had ended.
-                    while self._told.get("settles") and self._replayed in state.waiting:
-                        is_next = state.waiting[0] is self._replayed
-                        await self._hosted.settle()
-                        if is_next:
-                            break
-                    state.catch_up(self._replayed)
+                await self._catch_up()
             finally:
-                state.users -= 1
-                if not state.is_needed:
-                    self._hosted.attempt.replay.shared.pop(self._key, None)
+                for name, state in self._states.items():
+                    state.leave(self._position)
+                    if not state.is_needed:
+                        del known[id(self._roots[name])]
+
+    async def _catch_up(self) -> None:
+        hosted = hosting.get()
+        for state, action, settles in self._replayed:
+            # The changes include those of hooks that ran when the steps before had ended.
+            while settles and hosted is not None and action in state.waiting:
+                is_next = state.waiting[0] is action
+                await hosted.settle()
+                if is_next:
+                    break
+            state.catch_up(action)
 
     def changes(self) -> dict[str, Any] | None:
         """What the record of the step says of the data. The step has ended.
@@ -79,20 +84,30 @@ class SharingCodec(StepCodec[Any]):
         Raises:
             WorkflowDefinitionError: a change cannot be stored.
         """
-        if self._position is not None and (told := self._state.record(self._position, self._name)) is not None:
-            self._told = {"step": self._position, **told}
-        return self._told
+        for name, state in self._states.items() if self._position is not None else ():
+            if (told := state.record(self._position or "", self._name)) is not None:
+                self._told[name] = told
+        return {"step": self._position, "objects": self._told} if self._told else None
 
     def replay(self, told: dict[str, Any]) -> None:
-        """The step's record has these changes."""
-        if self._position is None:
-            self._told, self._replayed = told, partial(self._apply, told)
-            self._state.waiting.append(self._replayed)
+        """The step's record has these changes.
 
-    def _apply(self, told: dict[str, Any]) -> None:
+        Raises:
+            LookupError: one is to an object that the step no longer gets.
+        """
+        for name, changes in told["objects"].items() if self._position is None else ():
+            if name not in self._states:
+                raise LookupError(f"the step changed {name}, which it no longer gets")
+            state = self._states[name]
+            state.waiting.append(action := partial(self._apply, state, told["step"], changes))
+            self._replayed.append((state, action, "settles" in changes))
+
+    def _apply(self, state: SharedState, position: str, changes: dict[str, Any]) -> None:
         try:
-            load(self._hosted.attempt, told["step"], f"change by step {self._name}", self._state.apply, told)
+            load(self._attempt, position, f"change by step {self._name}", state.apply, changes)
         except Unwind:
+            if hosting.get() is None:
+                raise
             raise asyncio.CancelledError("the run no longer runs here") from None
 
     def dump(self, value: Any) -> Any:

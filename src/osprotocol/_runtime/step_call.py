@@ -70,7 +70,8 @@ class StepCall(Asked):
         return self.copies or (self.arguments.args, self.arguments.kwargs)
 
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
-        digest = f"{self.digest}{self.branch.marks}"
+        marks = self.branch.marks
+        digest = "".join([self.digest or "", *(mark() for mark in marks)]) if marks else self.digest
         return c.Entry(type, self.position, self.name, digest, started_at, value, None, self.title)
 
     def identify(self) -> Identity:

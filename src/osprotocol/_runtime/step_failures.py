@@ -65,7 +65,7 @@ def failure_of(call: StepCall, info: dict[str, Any]) -> Exception:
         rebuilt = partial(declared.error_of, (*options.raises, BudgetExceededError))
         failure = load(call.attempt, call.position, f"error of step {call.name}", rebuilt, info)
     if SHARED in info and isinstance(options.codec, SharingCodec):
-        options.codec.replay(info[SHARED])
+        load(call.attempt, call.position, f"change by step {call.name}", options.codec.replay, info[SHARED])
     if options.codec is not None and "own" in info:
         what = f"error of step {call.name}"
         failure = load(call.attempt, call.position, what, options.codec.load_error, info["own"])

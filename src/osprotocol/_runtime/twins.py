@@ -38,6 +38,13 @@ class Twins:
         self._guessed: dict[str, str] = {}
         self._unmatched: dict[str, str] = {}
         self._next = self._number()
+        self._recorded_count = max((int(mark.count_so_far) for mark in self._free.values()), default=0)
+        self._vacancies = self._recorded_count - len(self._free)  # asked for earlier, and left without a record
+        self._count = 0
+
+    def text_of(self, mark: Mark) -> str:
+        """A mark as it is stored now."""
+        return mark._replace(count_so_far=str(max(self._count, self._recorded_count))).text
 
     def peek(self, asking: Lineage, turn: int, subject: Subject) -> str:
         """The label that `claim` would give now."""
@@ -54,11 +61,13 @@ class Twins:
         if self._by_place:
             self._check(asking.task, subject, found)
             self._visited.add((asking.task, str(turn)))
+        self._count += 1
         if found is not None:
             del self._free[found.label]
             for digest in (found.exact, f"~{found.timeless}") if found.exact else ():
                 del self._by_subject[digest][found.label]
             return found.label
+        self._vacancies -= 1
         if proposed is None:
             label, self._next = self._next, self._number()
             return label
@@ -77,13 +86,15 @@ class Twins:
         is_alike = own is not None and own.timeless == subject.timeless
         if own is not None and is_alike and (own.exact == subject.exact or (turn == 1 and own.task == asking.task)):
             return own
-        is_replaced = here is not None and not is_alike
+        is_replaced, is_expected = here is not None and not is_alike, self._vacancies > 0
+        if not subject.exact:  # it has moved to this task, unless this task's own had no record
+            return own or (None if is_expected else next(iter(self._free.values()), None))
 
         def moved(digest: str, is_telling: bool) -> Iterator[Mark]:
-            """Those about the same that their own task will not ask for. The first call of a task stays with it."""
+            """Those about the same that their own task will not ask for."""
             for mark in self._by_subject.get(digest, {}).values():
                 is_left = is_replaced or (mark.task, mark.turn) in self._visited
-                may_move = mark.task != asking.task and (turn > 1 or mark.task not in asking.born)
+                may_move = mark.task != asking.task and (not is_expected or turn > 1 or mark.task not in asking.born)
                 if is_left or (is_telling and may_move):
                     yield mark
 

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import sys
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import partial
 from io import BytesIO, StringIO
 from types import MemberDescriptorType
@@ -116,11 +116,11 @@ def _was(values: list[Any]) -> int:
 
 
 class PatchReader(ObjectReader):
-    """Reads changes for the data that has these roots."""
+    """Reads changes for the data that has this root."""
 
-    def __init__(self, roots: Mapping[str, Any]) -> None:
+    def __init__(self, root: Any) -> None:
         super().__init__()
-        self._roots = roots
+        self._root = root
 
     def find(self, path: list[Any]) -> Any:
         """What is at a path.
@@ -128,7 +128,7 @@ class PatchReader(ObjectReader):
         Raises:
             LookupError: nothing is.
         """
-        found = self._roots[path[0]]
+        found = self._root
         for step in path[1:]:
             if isinstance(step, str):
                 found = attributes_of(found)[step[1:]]

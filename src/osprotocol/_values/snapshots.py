@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import ChainMap, UserDict, UserList, deque
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from io import BytesIO, StringIO
 from operator import is_
 from typing import Any, Final, Literal, NamedTuple
@@ -82,21 +82,22 @@ def is_same(one: Any, other: Any) -> bool:
 
 
 class Snapshot:
-    """Everything that can be reached from some values.
+    """Everything that can be reached from a value.
 
     Args:
-        roots: the values, by name.
-        is_data: whether the attributes of an instance of a plain class count. Those of a root always do.
+        name: of the value.
+        root: the value.
+        is_data: whether the attributes of an instance of a plain class count. Those of the root always do.
 
     Attributes:
         nodes: by the id of their holder.
         size: about how many parts were read.
     """
 
-    def __init__(self, roots: Mapping[str, Any], is_data: Callable[[Any], bool]) -> None:
+    def __init__(self, name: str, root: Any, is_data: Callable[[Any], bool]) -> None:
         self.nodes: dict[int, Node] = {}
         self.size = 0
-        pending: deque[tuple[Any, Node | None, Any]] = deque((value, None, name) for name, value in roots.items())
+        pending: deque[tuple[Any, Node | None, Any]] = deque([(root, None, name)])
         while pending:
             value, parent, step = pending.popleft()
             kind = kind_of_class(type(value))  # type: ignore[arg-type]

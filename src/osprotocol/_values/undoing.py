@@ -8,7 +8,7 @@ Stored steps have these forms. Each is `at` a path, and has one of:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from decimal import Decimal
 from functools import partial
 from typing import Any
@@ -54,9 +54,9 @@ def undo_of(difference: Difference, now: Snapshot) -> Change | None:
     return {"at": path_of(node), **PatchWriter(now).write(undo)}
 
 
-def action_of(undo: Change, roots: Mapping[str, Any]) -> Callable[[], None]:
+def action_of(undo: Change, root: Any) -> Callable[[], None]:
     """What carries it out later. The data must be as when it was written."""
-    reader = PatchReader(roots)
+    reader = PatchReader(root)
     return partial(_undo, reader.find(undo["at"]), reader.read({key: undo[key] for key in undo if key != "at"}))
 
 

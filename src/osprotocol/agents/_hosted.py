@@ -188,14 +188,14 @@ async def as_step(
     Raises:
         WrongTaskError: the agent does not run in ``ctx.host``.
     """
-    hosted, name = _hosted(), step_name(name)
-    sharing = None if shared is None or hosted is None else SharingCodec(hosted, name, shared, codec)
+    attempt, name = executing_attempt.get(), step_name(name)
+    sharing = None if shared is None or attempt is None else SharingCodec(attempt, name, shared, codec)
 
     async def run(call: object) -> Any:
         try:
             return await (body() if sharing is None else sharing.watched(body))
         except Exception as error:
-            if hosted is not None and (delay := retry_after_us(error, hosted.attempt.worker.clock.now())):
+            if attempt is not None and (delay := retry_after_us(error, attempt.worker.clock.now())):
                 vars(error)[NOT_BEFORE] = delay
             raise
 
