@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import subprocess
+import sys
+from contextlib import closing
+from pathlib import Path
 from typing import Any
 
 import httpx2
@@ -10,29 +14,36 @@ import mcp_types
 import pytest
 from agents import (
     Agent,
-    LocalShellTool,
+    ModelRetrySettings,
+    ModelSettings,
+    OpenAIConversationsSession,
+    RetryDecision,
     Runner,
+    ShellTool,
     SQLiteSession,
     ToolOutputImage,
     Usage,
     function_tool,
+    get_current_trace,
     handoff,
     set_tracing_disabled,
 )
 from agents.exceptions import MaxTurnsExceeded
 from agents.mcp import MCPServer
 from agents.testing import ModelCall, ModelStep, ScriptedModel, assistant_message, function_call
-from openai import InternalServerError
+from agents.tracing.provider import DefaultTraceProvider
+from openai import AsyncOpenAI, InternalServerError
 
-from osprotocol import ApprovalConfig, Budget, Context, current_step
+from osprotocol import ApprovalConfig, Budget, Context, Retry, current_step
 from osprotocol.agents import Allow, Ask, Deny
 from osprotocol.agents.openai import run_agent
-from osprotocol.errors import InvalidOptionError, RunFailedError
+from osprotocol.errors import RunFailedError
 from osprotocol.protocol.run import RunOptions, RunStatus
 from tests.agents import killing
 from tests.agents.openai_program import LABELS, RESULT, outputs
 from tests.conformance.scenarios.embedded import EmbeddedHarness
-from tests.conformance.scenarios.harness import Harness, Latch, refused
+from tests.conformance.scenarios.harness import Harness, Latch
+from tests.patience import PATIENCE_S
 
 pytestmark = pytest.mark.agents
 everywhere = pytest.mark.parametrize("always_park", [False, True], ids=["in-memory", "parked"])
@@ -356,22 +367,167 @@ async def test_everyone_sees_what_the_model_writes() -> None:
         assert execution.snapshot.spending.tokens == 100
 
 
-async def test_what_cannot_be_durable_is_an_error() -> None:
-    """A session, and tools that are no functions."""
+async def test_a_conversation_without_an_id_is_rejected() -> None:
+    """A replay would begin another conversation."""
     async with EmbeddedHarness() as h:
-        agent = Agent(name="clerk", model=scripted(h, "clerk"))
-        shell = Agent(name="shell", model=scripted(h, "shell"), tools=[LocalShellTool(lambda request: "ran")])
+        session = OpenAIConversationsSession(openai_client=AsyncOpenAI(api_key="none", base_url="http://127.0.0.1:1"))
+        execution = await h.start(flow_of(h, Agent(name="clerk", model=scripted(h, "clerk")), session=session))
+        assert "pass its conversation_id" in str(await h.error(execution, RunFailedError))
+        assert h.ledger == []
+
+
+async def test_a_session_gets_no_items_twice_after_a_crash() -> None:
+    """The process dies after the session has the items, and before the step is stored."""
+    async with EmbeddedHarness() as h:
+        latch, items = Latch(), list[Any]()
+
+        class Slow(SQLiteSession):
+            async def get_items(self, limit: int | None = None) -> list[Any]:
+                return items[-(limit or 0) :]
+
+            async def add_items(self, more: list[Any]) -> None:
+                items.extend(more)
+                await latch.step()
+
+        with closing(Slow("chat")) as session:
+            execution = await h.start(flow_of(h, Agent(name="clerk", model=scripted(h, "clerk")), session=session))
+            await latch.reached.wait()
+            await h.restart()
+            latch.opened.set()
+            await h.result(await h.again(execution))
+        assert [item["role"] for item in items] == ["user", "assistant"]
+
+
+async def test_a_tool_is_retried_before_the_model_hears_of_its_error() -> None:
+    """Although the SDK turns errors into text."""
+    async with EmbeddedHarness() as h:
+
+        @function_tool
+        async def fetch() -> str:
+            if current_step().attempt < 3:
+                raise ConnectionError
+            return "fetched"
+
+        model = scripted(h, "clerk", (0, [function_call("fetch", {}, call_id="clerk-0")]))
+        tools = {"fetch": {"retry": Retry(2, delay_ms=0)}}
+        execution = await h.start(flow_of(h, Agent(name="clerk", model=model, tools=[fetch]), tools=tools))
+        assert await h.result(execution) == "fetched"
+
+
+async def test_a_replay_does_not_wait_again_before_a_retry_of_the_sdk() -> None:
+    """On replay, the policy asks for a delay that no test would outlast."""
+    async with EmbeddedHarness(always_park=True) as h:
+        delays = iter([0.0])
+        retry = ModelRetrySettings(max_retries=1, policy=lambda _: RetryDecision(True, delay=next(delays, 1e6)))
+        model = ScriptedModel([ModelStep.respond(lambda _: ConnectionError()), ModelStep([assistant_message("done")])])
+        agent = Agent(name="clerk", model=model, model_settings=ModelSettings(retry=retry))
+
+        @h.workflow
+        async def flow(ctx: Context) -> str:
+            output = (await run_agent(ctx, agent, "Go.")).final_output
+            await ctx.wait_for_approval("Publish?")
+            return str(output)
+
+        execution = await h.start(flow)
+        await execution.approve()
+        assert await h.result(execution) == "done"
+
+
+@pytest.mark.parametrize("stream", [False, True])
+async def test_dollars_count_for_the_budget_of_the_run(stream: bool) -> None:
+    """By the price of the model, with cached tokens at theirs."""
+    async with EmbeddedHarness() as h:
+        usage = Usage(requests=1, input_tokens=1_000_000, output_tokens=100_000, total_tokens=1_100_000)
+        usage.input_tokens_details.cached_tokens = 400_000
+        model = ScriptedModel([ModelStep([assistant_message("done")], usage=usage)])
+        model.model = "gpt-4o"
+        execution = await h.start(flow_of(h, Agent(name="clerk", model=model), stream=stream))
+        await h.result(execution)
+        assert execution.snapshot.spending.usd == pytest.approx(0.6 * 2.5 + 0.4 * 1.25 + 0.1 * 10)
+
+
+async def test_the_steps_of_an_agent_as_a_tool_have_its_name() -> None:
+    async with EmbeddedHarness() as h:
+        turns = (0, [function_call("look", {}, call_id="expert-0")])
+        look = function_tool(noting(h, "look"), name_override="look")
+        expert = Agent(name="expert", model=scripted(h, "expert", turns), tools=[look])
+        model = scripted(h, "clerk", (0, [function_call("ask", {"input": "Go."}, call_id="clerk-0")]))
+        execution = await h.start(flow_of(h, Agent(name="clerk", model=model, tools=[expert.as_tool("ask", "Asks.")])))
+        await h.result(execution)
+        names = [step.name for step in await execution.steps()]
+        assert sorted(names) == ["clerk.model", "clerk.model", "expert.look", "expert.model", "expert.model"]
+
+
+async def test_agents_tools_and_handoffs_stay_unchanged() -> None:
+    async with EmbeddedHarness() as h:
+        look, closer = (
+            function_tool(noting(h, "look"), name_override="look"),
+            Agent("closer", model=scripted(h, "closer")),
+        )
+        turns = [(0, [function_call("look", {}, call_id="clerk-0")]), (1, [function_call("close", {}, call_id="c")])]
+        way = handoff(closer, tool_name_override="close")
+        agent = Agent(name="clerk", model=scripted(h, "clerk", *turns), tools=[look], handoffs=[way])
+        await Runner.run(agent, "Go.")  # the SDK leaves notes of its own in them
+        h.ledger.clear()
+        before = [(one, type(one), dict(vars(one))) for one in (agent, look, way, closer)]
+        await h.result(await h.start(flow_of(h, agent)))
+        assert h.ledger == ["clerk 0", "look", "clerk 1", "closer 0"]
+        assert before == [(one, type(one), vars(one)) for one, _, _ in before]
+
+
+async def test_each_agent_run_has_one_trace_however_often_it_is_replayed(monkeypatch: pytest.MonkeyPatch) -> None:
+    provider = DefaultTraceProvider()  # it has no exporter
+    provider.set_disabled(False)
+    monkeypatch.setattr("agents.tracing.setup.GLOBAL_TRACE_PROVIDER", provider)
+    async with EmbeddedHarness(always_park=True) as h:
+        traces: dict[str, set[str]] = {"first": set(), "second": set()}
+
+        def instructions(context: Any, agent: Any) -> str:
+            traces[context.context].add(get_current_trace().trace_id)
+            return ""
+
+        pay = function_tool(noting(h, "pay"), name_override="pay", needs_approval=True)
+        model = scripted(h, "clerk", (0, [function_call("pay", {}, call_id="clerk-0")]))
+        agent = Agent(name="clerk", instructions=instructions, model=model, tools=[pay])
 
         @h.workflow
         async def flow(ctx: Context) -> None:
-            with refused(InvalidOptionError) as session:
-                await run_agent(ctx, agent, "Go.", session=SQLiteSession("chat"))
-            assert "session" in str(session.error)
-            with refused(InvalidOptionError) as tool:
-                await run_agent(ctx, shell, "Go.")
-            assert "local_shell" in str(tool.error)
+            for which in traces:
+                await run_agent(ctx, agent, "Go.", context=which)
 
-        await h.result(await h.start(flow))
+        execution = await h.start(flow)
+        for _ in traces:
+            await execution.approve()
+            await h.settle()
+        await h.result(execution)
+        assert [len(ids) for ids in traces.values()] == [1, 1]
+        assert traces["first"] != traces["second"]
+
+
+async def test_a_denial_reaches_the_model_past_the_schema_of_the_output() -> None:
+    async with EmbeddedHarness() as h:
+        schema = {"type": "object", "properties": {}}
+        look = function_tool(noting(h, "look"), name_override="look", output_json_schema=schema)
+        model = scripted(h, "clerk", (0, [function_call("look", {}, call_id="clerk-0")]))
+        execution = await h.start(flow_of(h, Agent("clerk", model=model, tools=[look]), policy={"look": Deny("never")}))
+        assert await h.result(execution) == "never"
+
+
+async def test_a_policy_counts_for_a_shell() -> None:
+    async with EmbeddedHarness() as h:
+        shell_call = {
+            "type": "shell_call",
+            "id": "s",
+            "call_id": "c",
+            "status": "completed",
+            "action": {"commands": ["rm a"]},
+        }
+        model = ScriptedModel([ModelStep([shell_call]), ModelStep([assistant_message("done")])])
+        agent = Agent("clerk", model=model, tools=[ShellTool(executor=lambda request: h.note("ran"))])
+        execution = await h.start(flow_of(h, agent, policy={"shell": Ask()}))
+        assert execution.requests[0].payload == {"tool": "shell", "arguments": {"commands": ["rm a"]}}
+        await execution.reject("no")
+        await h.result(execution)
         assert h.ledger == []
 
 
@@ -391,3 +547,30 @@ async def test_with_the_runner_an_agent_works_as_before() -> None:
         result = await Runner.run(agent, "Go.")
         assert [item.name for item in result.interruptions] == ["pay"]
         assert h.ledger.count("paid") == 1
+
+
+_FORGETFUL = """
+import asyncio, agents, osprotocol
+from agents.testing import ScriptedModel, assistant_message
+
+@osprotocol.workflow
+async def flow(ctx: osprotocol.Context) -> None:
+    agent = agents.Agent("clerk", model=ScriptedModel([[assistant_message("done")]]))
+    await ctx.host(agents.Runner.run(agent, "Go."))
+
+async def main():
+    async with osprotocol.connect("runs.db"):
+        execution = await flow.start()
+        await execution.result
+        print([line.message for line in await execution.read_logs()])
+
+agents.set_tracing_disabled(True)
+asyncio.run(main())
+"""
+
+
+def test_the_runner_gets_a_warning_without_an_import_of_the_adapter(tmp_path: Path) -> None:
+    (tmp_path / "forgetful.py").write_text(_FORGETFUL)
+    command = [sys.executable, "forgetful.py"]
+    output = subprocess.check_output(command, cwd=tmp_path, text=True, timeout=PATIENCE_S)
+    assert "Runner.run and Runner.run_streamed are not durable" in output

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, TypeVar
@@ -11,15 +10,19 @@ from osprotocol._extras import require_extra
 
 require_extra("openai-agents", "osprotocol.agents.openai")
 
-from agents import Agent, FunctionTool, Model, RunConfig, Runner, RunResult, TResponseInputItem
-from agents.items import ToolApprovalItem
+from agents import Agent, RunConfig, Runner, RunResult, TResponseInputItem, gen_trace_id
 
-from osprotocol.agents._hosted import StepSettings
-from osprotocol.agents._openai_steps import AskedInSteps, ModelsInSteps, Settings, prepare, settings
-from osprotocol.agents.consent import Decision
+from osprotocol.agents import _openai_models, _openai_runner, _openai_tools
+from osprotocol.agents._hosted import StepSettings, about, label_of
+from osprotocol.agents._openai_scope import Options, Scope, scope
+from osprotocol.agents._openai_sessions import problem_of
 from osprotocol.agents.policy import Policy
 from osprotocol.context import Context
 from osprotocol.errors import InvalidOptionError
+
+_openai_models.install()
+_openai_tools.install()
+_openai_runner.install()
 
 T = TypeVar("T")
 
@@ -42,54 +45,47 @@ async def run_agent(
 
     Args:
         ctx: the context of the workflow.
-        agent: the agent. With `Runner`, it works as before.
+        agent: the agent. It stays unchanged.
         input: as for `Runner.run`.
         policy: rules for the tools, as for `consent`. Without it, one person must approve each call of a tool with
-            ``needs_approval``, and other tools are allowed.
+            ``needs_approval``, and other tools are allowed. Only a rule that names such a tool lifts its approval.
         model: options for the steps of models.
         tools: options for the steps of tools by name, for example ``{"pay": {"at_most_once": True}}``. ``*`` is for all
             others.
         stream: whether `Execution.parts` receives the text of models while it is written.
-        **options: as for `Runner.run`, except `session`.
+        **options: as for `Runner.run`.
 
-    Survives a crash: each answer of a model, each result of a tool, and each decision of people.
+    Survives a crash: each answer of a model, each result of a tool and what it changed in `context`, each read and
+    write of a session, and each decision of people.
 
     Raises:
-        InvalidOptionError: there is a session, or a tool that cannot be a step.
+        InvalidOptionError: a session or a tool cannot be made durable.
     """
-    if options.get("session") is not None:
-        problem = "is not possible, because replay would add its items again; pass the items as input"
+    if options.get("session") is not None and (problem := problem_of(options["session"])) is not None:
         raise InvalidOptionError("run_agent.session", problem)
-    given = options.get("run_config")
+    given = options.pop("run_config", None)
     config = RunConfig(**given) if isinstance(given, dict) else given or RunConfig()
-    chosen = AskedInSteps(config.model) if isinstance(config.model, Model) else config.model
-    options["run_config"] = replace(config, model=chosen, model_provider=ModelsInSteps(config.model_provider))
-    current = Settings(agent.name, policy or {}, model or {}, tools or {}, stream)
+    owns_provider = given is None or (isinstance(given, dict) and "model_provider" not in given)
+    current = Scope(
+        Options(agent.name, policy or {}, model or {}, tools or {}, stream, config.model_provider), agent.name
+    )
+    content = [agent.name, input, options.get("context")]
 
     async def run() -> RunResult:
-        settings.set(current)
-        prepare(agent)
-        result = await Runner.run(agent, input, **options)
-        while result.interruptions:
+        traced = replace(config, trace_id=config.trace_id or label_of("trace", agent.name, gen_trace_id()))
+        scope.set(current)
+        state: Any = input
+        while True:
+            current.expect_runner()
+            result = await Runner.run(agent, state, run_config=traced, **options)
+            if not result.interruptions:
+                return result
             state = result.to_state()
-            items = state.get_interruptions()
-            decisions = await asyncio.gather(*(_ask(current, item) for item in items))
-            for item, decision in zip(items, decisions, strict=True):
-                if decision.allowed:
-                    state.approve(item)
-                else:
-                    state.reject(item, rejection_message=decision.reason)
-            result = await Runner.run(agent, state, **options)
-        return result
+            await current.settle(state)
 
     try:
-        return await ctx.host(run())
+        with about(content):
+            return await ctx.host(run())
     finally:
-        if given is None:
+        if owns_provider:
             await config.model_provider.aclose()
-
-
-async def _ask(current: Settings, item: ToolApprovalItem) -> Decision:
-    named = [tool for tool in item.agent.tools if isinstance(tool, FunctionTool) and tool.name == item.name]
-    schema = named[0].params_json_schema if named else None
-    return await current.ask(item.name or "", item.arguments, item.call_id or "", schema)

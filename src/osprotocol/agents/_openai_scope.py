@@ -1,0 +1,215 @@
+"""One run of an agent of the OpenAI Agents SDK in a workflow: the names of its steps, and what people allowed."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Callable, Mapping
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from typing import Any
+
+from agents import FunctionTool, ModelProvider, RunResult, RunResultStreaming, RunState
+from agents.items import ToolApprovalItem
+from agents.tool import get_function_tool_origin
+from pydantic_core import to_jsonable_python
+
+from osprotocol.agents._hosted import (
+    StepSettings,
+    decide,
+    is_hosted,
+    is_hosted_recorded,
+    is_old_journal,
+    is_recorded,
+    needs_decision,
+)
+from osprotocol.agents.consent import Decision
+from osprotocol.agents.policy import Allow, Policy, rule_for
+
+
+@dataclass(frozen=True)
+class Options:
+    """What `run_agent` was called with.
+
+    Attributes:
+        allowed_ids: of the calls that were allowed. Releases up to 62416b8 allowed any further call with such an id.
+    """
+
+    agent: str
+    policy: Policy
+    model: StepSettings
+    tools: Mapping[str, StepSettings]
+    streams: bool
+    provider: ModelProvider
+    allowed_ids: set[str] = field(default_factory=set)
+
+
+@dataclass(frozen=True)
+class ToolCall:
+    """A call of a tool as people see it.
+
+    Attributes:
+        id: tells the call from others of its scope.
+        schema: of the arguments, if people may change them.
+        is_broken: the arguments are no JSON, and the SDK will tell the model so instead of running the tool.
+    """
+
+    tool: str
+    id: str
+    arguments: dict[str, Any]
+    schema: dict[str, Any] | None = None
+    is_broken: bool = False
+
+    @classmethod
+    def of_text(cls, name: str, id: str, text: str | None, tool: FunctionTool | None = None) -> ToolCall:
+        """A call whose arguments the model wrote as text."""
+        try:
+            given = json.loads(text or "{}")
+        except ValueError:
+            return cls(name, id, {"input": text}, is_broken=tool is not None and _parses_arguments(tool))
+        arguments = given if isinstance(given, dict) else {"input": given}
+        return cls(name, id, arguments, None if tool is None else tool.params_json_schema)
+
+
+def _parses_arguments(tool: FunctionTool) -> bool:
+    """Whether the SDK made the tool. One that a user made by hand may accept any text."""
+    origin = get_function_tool_origin(tool)
+    return hasattr(tool, "__wrapped__") or (origin is not None and origin.type != "function")
+
+
+@dataclass(eq=False)
+class Scope:
+    """One `Runner.run`, with those that continue it after approvals. Ids of calls are unique only in it.
+
+    Attributes:
+        agent: the name of the agent that it starts with.
+        awaits_runner: the next `Runner.run` of that agent is this one.
+        result: the latest.
+        rejection: why the agent cannot run in a workflow. The SDK would tell the model of an agent above it.
+        interrupted: the agents as tools that wait for approvals, by their tools and the ids of their calls.
+    """
+
+    options: Options
+    agent: str
+    awaits_runner: bool = False
+    result: RunResult | RunResultStreaming | None = None
+    rejection: Exception | None = None
+    interrupted: dict[tuple[str, str], Scope] = field(default_factory=dict)
+    proxies: dict[tuple[int, int], Any] = field(default_factory=dict)
+    _grants: dict[tuple[str, str], Decision] = field(default_factory=dict)
+
+    def expect_runner(self) -> None:
+        """Claim the next `Runner.run` of the agent."""
+        self.awaits_runner, self.result = True, None
+
+    def step_name(self, part: str, call: object) -> str:
+        """The name of the next step. Releases up to 62416b8 named all steps after the outermost agent."""
+        outer = f"{self.options.agent}.{part}"
+        return outer if self.agent == self.options.agent or is_recorded(outer, call) else f"{self.agent}.{part}"
+
+    def grant(self, tool: str, call: str, decision: Decision) -> None:
+        """Let one call of a tool pass `permit`."""
+        self._grants[tool, call] = decision
+
+    async def permit(self, call: ToolCall, is_done: Callable[[], bool]) -> Decision:
+        """Whether a call that the SDK is about to make may run. `is_done` tells whether the journal has it."""
+        policy = self.options.policy
+        granted = self._grants.pop((call.tool, call.id), None)
+        if granted is not None:
+            return granted
+        if call.is_broken or not needs_decision(policy, call.tool):
+            return Decision(True, call.arguments)
+        was_unasked = call.id in self.options.allowed_ids
+        return await self._decide(policy, call, is_guarded=False, is_done=is_done if was_unasked else None)
+
+    async def settle(self, state: RunState[Any]) -> None:
+        """Approve or reject all calls at which the SDK has stopped."""
+        items = state.get_interruptions()
+        waiting = self._waiting()
+        decisions = await asyncio.gather(*(self._ask(item, waiting) for item in items))
+        for item, decision in zip(items, decisions, strict=True):
+            if decision.allowed:
+                state.approve(item)
+            else:
+                state.reject(item, rejection_message=decision.reason)
+
+    def _waiting(self) -> list[tuple[object, Scope, str]]:
+        """The calls at which agents as tools have stopped: each with its scope, and the id of the call here."""
+        found: list[tuple[object, Scope, str]] = []
+        for (_, call), inner in self.interrupted.items():
+            assert inner.result is not None
+            deeper = inner._waiting()
+            found += [(_identity(item), _claim(deeper, item, inner)[0], call) for item in inner.result.interruptions]
+        return found
+
+    async def _ask(self, item: ToolApprovalItem, waiting: list[tuple[object, Scope, str]]) -> Decision:
+        owner, outer_call = _claim(waiting, item, self)
+        call, step_calls = _call_of(item)
+        policy = {} if call.is_broken and callable(self.options.policy) else self.options.policy
+
+        def is_done() -> bool:
+            if outer_call is not None:  # its step is out of sight, in the continuation of an agent as a tool
+                return is_hosted_recorded(outer_call)
+            return is_recorded(self.step_name(call.tool, call.id), call.id) or is_hosted_recorded(call.id)
+
+        was_unasked = isinstance(rule_for(policy, call.tool, call.arguments), Allow)
+        decision = await self._decide(policy, call, is_guarded=True, is_done=is_done if was_unasked else None)
+        if decision.allowed:
+            for step_call in step_calls:
+                owner.grant(call.tool, step_call, decision)
+        return decision
+
+    async def _decide(
+        self, policy: Policy, call: ToolCall, *, is_guarded: bool, is_done: Callable[[], bool] | None
+    ) -> Decision:
+        """`is_done` is given for a call that releases up to 62416b8 let through unasked. If one did, that stands."""
+        key = call.id
+        if is_done is not None and is_old_journal():
+            key = f"{call.id} asked"  # in such a journal, the id may be the key of an agent as a tool
+            if is_done() and not is_hosted_recorded(key):
+                self.options.allowed_ids.add(call.id)
+                return Decision(True, call.arguments)
+        decision = await decide(policy, call.tool, call.arguments, key, call.schema, is_guarded=is_guarded)
+        assert decision is not None  # in a workflow, there are people
+        if decision.allowed:
+            self.options.allowed_ids.add(call.id)
+        return decision
+
+
+def _identity(item: ToolApprovalItem) -> object:
+    return id(item.agent), item.name, item.call_id, item.arguments
+
+
+def _claim(waiting: list[tuple[object, Scope, str]], item: ToolApprovalItem, own: Scope) -> tuple[Scope, str | None]:
+    """The scope that an item belongs to, and the call that leads there. Each entry is given once."""
+    for index, (identity, owner, call) in enumerate(waiting):
+        if identity == _identity(item):
+            del waiting[index]
+            return owner, call
+    return own, None
+
+
+def _call_of(item: ToolApprovalItem) -> tuple[ToolCall, list[str]]:
+    """What people are asked about, and the ids under which `Scope.permit` will hear of it."""
+    name, id = item.name or "", item.call_id or ""
+    raw = to_jsonable_python(item.raw_item, exclude_none=True, fallback=str)
+    if raw.get("type") == "shell_call":
+        return ToolCall(name, id, raw["action"]), [id]
+    if raw.get("type") == "apply_patch_call":  # an editor is told no id
+        operations = raw.get("operations") or [raw["operation"]]
+        arguments = operations[0] if len(operations) == 1 else {"operations": operations}
+        return ToolCall(name, id, arguments), [one["path"] for one in operations]
+    if raw.get("type") == "custom_tool_call":
+        return ToolCall(name, id, {"input": raw.get("input")}), [id]
+    tools = (tool for tool in item.agent.tools if isinstance(tool, FunctionTool))
+    tool = next((tool for tool in tools if tool.qualified_name == item.qualified_name), None)
+    return ToolCall.of_text(name, id, item.arguments, tool), [id]
+
+
+scope: ContextVar[Scope | None] = ContextVar("osprotocol_openai_scope", default=None)
+
+
+def current_scope() -> Scope | None:
+    """The scope of the `run_agent` whose code runs here. None elsewhere, and in steps."""
+    found = scope.get()
+    return found if found is not None and is_hosted() else None

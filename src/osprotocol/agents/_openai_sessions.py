@@ -1,0 +1,117 @@
+"""Reads and writes of a session of the OpenAI Agents SDK, as steps."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any
+from weakref import WeakKeyDictionary
+
+from agents import OpenAIConversationsSession, Session, SQLiteSession
+from agents.memory import is_openai_responses_compaction_aware_session
+from pydantic_core import to_jsonable_python
+
+from osprotocol.agents._hosted import as_step, warn
+from osprotocol.agents._openai_proxies import Proxy, awaited
+from osprotocol.context import Context, current_context, current_step
+
+_METHODS = ("get_items", "add_items", "pop_item", "clear_session")
+
+_writes_in_memory: WeakKeyDictionary[SQLiteSession, set[str]] = WeakKeyDictionary()
+"""The steps whose writes a session without a file has."""
+_replayed_additions: WeakKeyDictionary[Context, set[str]] = WeakKeyDictionary()
+"""The ids of the sessions to which a run added items before its replay."""
+
+
+def problem_of(session: Session) -> str | None:
+    """Why the calls of a session cannot be steps; None if they can."""
+    if is_openai_responses_compaction_aware_session(session):
+        return "compacts its history by a state that a restart loses; pass the session below it, and compact in a step"
+    if isinstance(session, OpenAIConversationsSession):
+        try:
+            _ = session.session_id
+        except ValueError:
+            return (
+                "would begin another conversation after a restart; create one in a step, and pass its conversation_id"
+            )
+    return None
+
+
+class SessionInSteps(Proxy):
+    """A replay reads the history that the run read before, and writes nothing again."""
+
+    _target: Session
+    _is_replayed = False
+    """Whether the previous call was."""
+    _latest: Sequence[Any] = ()
+    """The end of the history, as far as this run knows it."""
+
+    def __getattr__(self, name: str) -> Any:
+        found = super().__getattr__(name)
+        if name not in _METHODS:
+            if name.startswith("_") and callable(found):
+                raise AttributeError(name)  # an optional shortcut of the SDK, which would be no step
+            return found
+
+        @functools.wraps(found)  # by the signature, the SDK decides whether it passes its context
+        async def method(*args: Any, **kwargs: Any) -> Any:
+            call = functools.partial(found, *args, **kwargs)
+            return await (self._read(call) if name == "get_items" else self._write(name, call))
+
+        return method
+
+    async def _read(self, call: functools.partial[Any]) -> list[Any]:
+        async def read() -> Any:
+            return to_jsonable_python(await awaited(call()))
+
+        items: list[Any] = await self._step("get_items", read, call)
+        if not items and not self._is_replayed and self._target.session_id in self._additions:
+            lost = f"session {self._target.session_id!r} has lost the items that this run added"
+            warn(f"{lost}; use a session that survives a restart")
+        self._latest = items[:]
+        return items
+
+    async def _write(self, method: str, call: functools.partial[Any]) -> Any:
+        items = to_jsonable_python(call.args[0]) if method == "add_items" else []
+        written = _writes_in_memory.setdefault(self._target, set()) if self._is_in_memory else set()
+        may_be_interrupted = self._is_replayed
+
+        async def write() -> Any:
+            is_there = may_be_interrupted and await self._has_gained(items, call.keywords)
+            result = None if is_there else await awaited(call())
+            written.add(current_step().idempotency_key)
+            return {"write": current_step().idempotency_key, "result": to_jsonable_python(result)}
+
+        outcome = await self._step(method, write, call)
+        self._latest = [*self._latest, *items] if items else ()
+        if self._is_in_memory and outcome["write"] not in written:
+            written.add(outcome["write"])
+            await awaited(call())  # the session was made anew, and has lost that write
+        elif self._is_replayed and items and not self._is_in_memory:
+            self._additions.add(self._target.session_id)
+        return outcome["result"]
+
+    async def _step(self, method: str, body: Callable[[], Awaitable[Any]], call: functools.partial[Any]) -> Any:
+        name, wrapper = f"{self._scope.agent}.session.{method}", call.keywords.get("wrapper")
+        self._is_replayed = True
+
+        async def run() -> Any:
+            self._is_replayed = False
+            return await body()
+
+        shared = None if wrapper is None else {"context": wrapper.context}
+        return await as_step(name, None, run, raises=(Exception,), shared=shared)
+
+    async def _has_gained(self, items: list[Any], options: dict[str, Any]) -> bool:
+        """Whether the history has come to end in these items: a step added them, and its process died."""
+        if not items or self._latest[-len(items) :] == items:
+            return False
+        return bool(await awaited(self._target.get_items(limit=len(items), **options)) == items)
+
+    @property
+    def _is_in_memory(self) -> bool:
+        return isinstance(self._target, SQLiteSession) and str(self._target.db_path) == ":memory:"
+
+    @property
+    def _additions(self) -> set[str]:
+        return _replayed_additions.setdefault(current_context(), set())

@@ -1,0 +1,298 @@
+"""Calls of the tools of the OpenAI Agents SDK, as steps."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import inspect
+import json
+import math
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from agents import (
+    Agent,
+    ApplyPatchOperation,
+    ApplyPatchResult,
+    ApplyPatchTool,
+    ComputerTool,
+    CustomTool,
+    FunctionTool,
+    LocalShellTool,
+    ModelBehaviorError,
+    RunContextWrapper,
+    ShellTool,
+    Tool,
+    ToolOriginType,
+    Usage,
+    default_tool_error_function,
+)
+from agents.tool import (
+    get_function_tool_origin,
+    invoke_function_tool,
+    maybe_invoke_function_tool_failure_error_function,
+    resolve_function_tool_failure_error_function,
+    set_function_tool_failure_error_function,
+)
+from agents.tool_context import ToolContext
+from pydantic_core import to_jsonable_python
+
+from osprotocol._values.tagged import UnstorableError, dump_tagged, load_tagged
+from osprotocol.agents._hosted import as_step, is_hosted_recorded, is_recorded, settings_of, warn
+from osprotocol.agents._openai_models import dump_usage, load_usage
+from osprotocol.agents._openai_proxies import Proxy, awaited, substitute
+from osprotocol.agents._openai_scope import Scope, ToolCall, scope
+from osprotocol.agents.consent import Decision
+from osprotocol.codec import StepCodec
+from osprotocol.context import current_context
+from osprotocol.errors import InvalidOptionError
+
+_OUTPUT, _USAGE = "osp:output", "osp:usage"
+"""The keys of a result that is more than plain JSON. Plain JSON is stored as it is."""
+_Outcome = tuple[Any, dict[str, Any]]
+"""The output of a tool, and what it added to the usage."""
+
+
+def install() -> None:
+    """Make calls of tools steps in `run_agent`."""
+    substitute(Agent, tools=_checked)
+    # The step measures the time, so that the wait for people does not count and a replay has the same outcome.
+    substitute(FunctionTool, on_invoke_tool=_FunctionInSteps.of, timeout_seconds=lambda scope, tool, seconds: None)
+    substitute(CustomTool, on_invoke_tool=_CustomInSteps.of)
+    substitute(ShellTool, executor=_ShellInSteps.of)
+    substitute(LocalShellTool, executor=_ShellInSteps.of)
+    substitute(ApplyPatchTool, editor=_EditorInSteps.of)
+
+
+def _checked(scope: Scope, agent: Agent[Any], tools: list[Tool]) -> list[Tool]:
+    for tool in tools:
+        if isinstance(tool, ComputerTool):
+            problem = "cannot be a step, because a restart loses its screen; run its agent inside one step"
+            scope.rejection = InvalidOptionError(f"tool {tool.name!r}", problem)
+            raise scope.rejection
+    return tools
+
+
+class _Reported(Exception):
+    """The last attempt of a tool has failed, and this is what the model is told."""
+
+
+class _ToolStep(StepCodec[_Outcome]):
+    """The step of one call. It keeps the output with its types, and what the tool adds to the usage and the context.
+
+    Attributes:
+        report: the last error of the tool that the model is to be told of, and in which words.
+    """
+
+    def __init__(self, scope: Scope, tool: str, call: str, context: RunContextWrapper[Any]) -> None:
+        self.name = scope.step_name(tool, call)
+        self.settings = settings_of(scope.options.tools, tool)
+        self.report: tuple[Exception, Any] | None = None
+        self._call = call
+        self._context = context
+
+    def is_done(self) -> bool:
+        return is_recorded(self.name, self._call)
+
+    async def run(self, body: Callable[[], Any]) -> Any:
+        context = self._context
+
+        async def measured() -> _Outcome:
+            if not isinstance(context, ToolContext):
+                return await awaited(body()), {}
+            # Each call has its own ToolContext, but agents that run beside it add to the same Usage.
+            usage, before = context.usage, _copy_of(context.usage)
+            context.usage = _copy_of(usage)
+            try:
+                return await awaited(body()), _added(before, context.usage)
+            finally:
+                context.usage = usage
+
+        shared = {"context": context.context}
+        try:
+            output, added = await as_step(
+                self.name, self._call, measured, codec=self, settings=self.settings, raises=(Exception,), shared=shared
+            )
+        except _Reported as reported:
+            return reported.args[0]
+        if added:
+            entries = context.usage.request_usage_entries[:]
+            context.usage.add(more := load_usage(added))
+            context.usage.request_usage_entries[:] = entries + more.request_usage_entries  # `add` may make one up
+        return output
+
+    def dump(self, value: _Outcome) -> Any:
+        output, added = value
+        try:
+            data = dump_tagged(output)
+        except UnstorableError as error:
+            warn(f"the result of step {self.name!r} is kept only as the text that the model gets: {error}")
+            data = output = str(output)
+        if added:
+            return {_OUTPUT: data, _USAGE: added}
+        return output if _is_plain(output) and data == output else {_OUTPUT: data}
+
+    def load(self, data: Any) -> _Outcome:
+        if not (isinstance(data, dict) and _OUTPUT in data):
+            return data, {}
+        return load_tagged(data[_OUTPUT]), data.get(_USAGE, {})
+
+    def dump_error(self, error: Exception) -> Any:
+        return {_OUTPUT: dump_tagged(self.report[1])} if self.report and self.report[0] is error else None
+
+    def load_error(self, data: Any) -> Exception:
+        return _Reported(load_tagged(data[_OUTPUT]))
+
+
+def _is_plain(value: Any) -> bool:
+    if type(value) is dict:
+        return all(type(key) is str and key != _OUTPUT and _is_plain(item) for key, item in value.items())
+    if type(value) is list:
+        return all(map(_is_plain, value))
+    return value is None or type(value) in (str, int, bool) or (type(value) is float and math.isfinite(value))
+
+
+def _copy_of(usage: Usage) -> Usage:
+    made = copy.copy(usage)
+    made.request_usage_entries = usage.request_usage_entries[:]
+    return made
+
+
+def _added(before: Usage, after: Usage) -> dict[str, Any]:
+    """What a tool added to the usage, as JSON data. Empty if nothing."""
+    if after == before:
+        return {}
+    entries = after.request_usage_entries[len(before.request_usage_entries) :]
+    old, new = (dump_usage(replace(usage, request_usage_entries=[])) for usage in (before, after))
+    return _difference(old, new) | {"request_usage_entries": [dump_usage(entry) for entry in entries]}
+
+
+def _difference(old: Any, new: Any) -> Any:
+    if isinstance(new, dict):
+        return {name: _difference((old or {}).get(name), value) for name, value in new.items()}
+    return new - (old or 0) if isinstance(new, int) else new
+
+
+class _FunctionInSteps(Proxy):
+    _owner: FunctionTool
+
+    @property
+    def __signature__(self) -> inspect.Signature:
+        """The SDK gives less than a `ToolContext` to a function that asks for less; `invoke_function_tool` does so."""
+        return inspect.Signature()
+
+    async def __call__(self, context: ToolContext[Any], text: str) -> Any:
+        tool = self._owner
+        call = ToolCall.of_text(tool.name, context.tool_call_id, text, tool)
+        origin = get_function_tool_origin(tool)
+        agent = origin.agent_name if origin is not None and origin.type is ToolOriginType.AGENT_AS_TOOL else None
+        step = _ToolStep(self._scope, tool.name, call.id, context)
+        is_done = step.is_done if agent is None else partial(is_hosted_recorded, call.id)
+        decision = await self._scope.permit(call, is_done)
+        if decision.arguments != call.arguments:
+            text = json.dumps(decision.arguments)
+        if not decision.allowed:
+            output = decision.reason
+        elif agent is not None:
+            return await self._run_agent(agent, context, text, decision)
+        else:
+            output = await step.run(lambda: self._invoke(step, context, text))
+        return await _past_the_schema(tool, context, output, is_denied=not decision.allowed)
+
+    async def _invoke(self, step: _ToolStep, context: ToolContext[Any], text: str) -> Any:
+        tool = self._owner
+        if step.settings.get("retry"):
+            tool = _raising(tool, step)
+        return await invoke_function_tool(function_tool=tool, context=context, arguments=text)
+
+    async def _run_agent(self, agent: str, context: ToolContext[Any], text: str, decision: Decision) -> Any:
+        """An agent as a tool is no step, but makes its own."""
+        outer, key = self._scope, (self._owner.name, context.tool_call_id)
+        inner = outer.interrupted.pop(key, None) or Scope(outer.options, agent)
+        inner.expect_runner()
+
+        async def run() -> Any:
+            scope.set(inner)
+            return await self._target(context, text)
+
+        output = await current_context().host(run(), key=context.tool_call_id)
+        if inner.rejection is not None:
+            outer.rejection = inner.rejection
+            raise inner.rejection
+        if inner.result is not None and inner.result.interruptions:
+            outer.interrupted[key] = inner
+            outer.grant(*key, decision)  # the SDK calls the tool again to continue
+        return output
+
+
+def _raising(tool: FunctionTool, step: _ToolStep) -> FunctionTool:
+    """A copy of a tool that raises its errors, so that its step retries, and notes what the model would be told."""
+
+    async def note(context: RunContextWrapper[Any], error: Exception) -> Any:
+        text = await maybe_invoke_function_tool_failure_error_function(function_tool=tool, context=context, error=error)
+        if isinstance(error, ModelBehaviorError):
+            return text  # only the model can correct its arguments
+        step.report = None if text is None else (error, text)
+        return None
+
+    return set_function_tool_failure_error_function(copy.copy(tool), note)
+
+
+async def _past_the_schema(tool: FunctionTool, context: ToolContext[Any], output: Any, *, is_denied: bool) -> Any:
+    """Let an error or a denial reach the model, although it does not fit the schema of the tool's output."""
+    if tool.output_json_schema is None or not isinstance(output, str) or output.lstrip().startswith("{"):
+        return output
+    if is_denied or resolve_function_tool_failure_error_function(tool) is default_tool_error_function:
+        # The SDK skips the schema after its default error function has run, which for a cancellation does nothing else.
+        default = set_function_tool_failure_error_function(copy.copy(tool))
+        error = asyncio.CancelledError()
+        await maybe_invoke_function_tool_failure_error_function(function_tool=default, context=context, error=error)
+    return output
+
+
+class _LocalInSteps(Proxy):
+    """A part of a tool that is no function tool. People cannot change its arguments."""
+
+    async def _run(
+        self,
+        id: str,
+        arguments: dict[str, Any],
+        context: RunContextWrapper[Any],
+        body: Callable[[], Any],
+        denied: Callable[[str], Any] = str,
+    ) -> Any:
+        name = self._owner.name
+        step = _ToolStep(self._scope, name, id, context)
+        decision = await self._scope.permit(ToolCall(name, id, arguments), step.is_done)
+        return await step.run(body) if decision.allowed else denied(decision.reason)
+
+
+class _CustomInSteps(_LocalInSteps):
+    async def __call__(self, context: ToolContext[Any], text: str) -> Any:
+        return await self._run(context.tool_call_id, {"input": text}, context, lambda: self._target(context, text))
+
+
+class _ShellInSteps(_LocalInSteps):
+    async def __call__(self, request: Any) -> Any:
+        action = _given(to_jsonable_python(request.data.action))
+        return await self._run(request.data.call_id, action, request.ctx_wrapper, lambda: self._target(request))
+
+
+class _EditorInSteps(_LocalInSteps):
+    async def _edit(self, operation: ApplyPatchOperation) -> Any:
+        arguments = _given({name: getattr(operation, name) for name in ("type", "path", "diff", "move_to")})
+        return await self._run(
+            operation.path,
+            arguments,
+            operation.ctx_wrapper,
+            lambda: getattr(self._target, operation.type)(operation),
+            lambda reason: ApplyPatchResult("failed", reason),
+        )
+
+    create_file = update_file = delete_file = _edit
+
+
+def _given(arguments: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in arguments.items() if value is not None}
