@@ -191,6 +191,21 @@ async def test_a_step_outside_of_hosted_code_keeps_its_changes_too():
         assert await (await flow.start()).result == [1, 1]
 
 
+async def test_steps_that_share_some_of_their_objects_change_each_once():
+    async def add(log, cart):
+        async def body():
+            log.append("added")
+            await asyncio.sleep(0)
+            cart.append(1)
+
+        await as_step("add", None, body, shared={"log": log, "cart": cart})
+
+    async def code(deps):
+        await asyncio.gather(add(deps[0], deps[1]), add(deps[0], deps[2]))
+
+    assert (await replayed(code, lambda: [[], [], []]))[0] == [["added", "added"], [1], [1]]
+
+
 async def interrupted(first):
     """A slow step changes the data, a quick one ends beside it, and the process dies."""
     is_begun, tries = asyncio.Event(), []

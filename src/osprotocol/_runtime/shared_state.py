@@ -25,7 +25,7 @@ from osprotocol.errors import WorkflowDefinitionError
 if TYPE_CHECKING:
     from osprotocol._runtime.attempt import Attempt
 
-_PARTS_PER_TRY = 50_000
+_PARTS_PER_TRY = 10_000
 """So much is read to see which changes are those of a step's own task. After that, nobody knows whose they are."""
 _READINGS = 3
 
@@ -68,9 +68,12 @@ class SharedState:
 
     # ------------------------------------------------------------ the first pass
 
-    @types.coroutine
-    def watch(self, step: str, body: Callable[[], Awaitable[Any]]) -> Generator[Any, Any, Any]:
+    async def watch(self, step: str, body: Callable[[], Awaitable[Any]]) -> Any:
         """Run one try of a step, and look at the data whenever its task goes on or stops."""
+        return await self._watch(step, body)
+
+    @types.coroutine
+    def _watch(self, step: str, body: Callable[[], Awaitable[Any]]) -> Generator[Any, Any, Any]:
         self._begin(step)
         inner, left = body().__await__(), _PARTS_PER_TRY
         resume: Callable[[], Any] = partial(inner.send, None)
