@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import re
+import subprocess
+import sys
 from collections import Counter
 from collections.abc import Callable, Coroutine
 from importlib import import_module
@@ -13,23 +16,27 @@ from typing import Annotated, Any
 
 import pytest
 from langchain.agents import AgentState, create_agent
-from langchain.agents.middleware import AgentMiddleware, ModelRetryMiddleware
+from langchain.agents.middleware import AgentMiddleware, HumanInTheLoopMiddleware, ModelRetryMiddleware, wrap_tool_call
 from langchain.agents.structured_output import ToolStrategy
 from langchain.tools import ToolRuntime
 from langchain_core.messages import AIMessage, BaseMessage, ToolMessage
 from langchain_core.messages.ai import UsageMetadata
-from langchain_core.tools import tool
-from langgraph.types import Command, interrupt
+from langchain_core.tools import ToolException, tool
+from langgraph.types import Command
 from pydantic import BaseModel
 
-from osprotocol import Context, current_context, testing, workflow
+from osprotocol import Context, Retry, current_context, current_step, testing, workflow
 from osprotocol.agents.langchain import Durable, durable_model
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy
 from osprotocol.errors import InvalidAnswerError, RunFailedError, WorkflowDefinitionError
 from tests.agents import killing
 from tests.agents.langchain_model import Script, Scripted, Streaming, calls
 from tests.agents.pages import blocks_in, check_block
+from tests.agents.suite import call, in_turn
+from tests.agents.suite.provider import Provider
 from tests.docs.test_blocks import Block
+from tests.patience import PATIENCE_S
+from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history
 
 pytestmark = pytest.mark.agents
 
@@ -250,21 +257,13 @@ def test_a_policy_holds_outside_of_workflows() -> None:
         payer({"*": Ask()}).invoke(prompt)
 
 
-@pytest.mark.parametrize(
-    ("code", "problem"),
-    [
-        (lambda: payer().invoke({"messages": []}), r"write await agent\.ainvoke\("),
-        (lambda: asyncio.gather(ask(payer()), ask(payer())), r"payer\.model: two agents of one ctx\.host"),
-    ],
-    ids=["sync", "parallel"],
-)
-async def test_misuse_is_explained(code: Callable[[], Any], problem: str) -> None:
-    """What a replay could not repeat ends the run with what to write instead."""
+async def test_a_call_without_await_is_explained() -> None:
+    """It would block the workflow, so the run ends with what to write instead."""
 
     async def hosted() -> Any:
-        return await code()
+        return payer().invoke({"messages": []})
 
-    with pytest.raises(RunFailedError, match=problem):
+    with pytest.raises(RunFailedError, match=r"write await agent\.ainvoke\("):
         await run(hosted)
 
 
@@ -310,17 +309,129 @@ async def test_an_agent_below_needs_the_middleware_too() -> None:
         await run(lambda: ask(manager(plain, agents=["delegate"])))
 
 
-async def test_a_tool_cannot_interrupt() -> None:
-    """`interrupt` would end the agent in the middle, so it is an error that names what to use instead."""
+async def test_an_agent_in_one_step_cannot_interrupt() -> None:
+    """A replay could not resume it, so it is an error that says how its calls become steps."""
+    guard = HumanInTheLoopMiddleware({"pay": True})
+    inner = create_agent(Scripted(script=once(("c0", "pay", {"to": "ann"}))), [pay], middleware=[guard])
+    with pytest.raises(RunFailedError, match="delegate: runs an agent that stops at an interrupt; name it in Durable"):
+        await run(lambda: ask(manager(inner)))
+
+
+@pytest.mark.parametrize("mode", ["batched", "per_call"])
+async def test_a_rule_that_allows_a_tool_leaves_its_middleware_in_place(mode: str) -> None:
+    """People are asked, and the tool does not run if they say no."""
+
+    async def decide(request: Any) -> None:
+        await (request.reject("fraud", by="ann") if request.payload else request.approve(by="ann"))
+
+    guard = HumanInTheLoopMiddleware({"pay": True}, interrupt_mode=mode)
+    model = Scripted(script=once(("c0", "pay", {"to": "ann"})))
+    agent = create_agent(model, [pay], middleware=[guard, Durable({"*": Allow()})])
+    _, again = await run(lambda: ask(agent), decide)
+    assert texts(again)[-1].endswith("with reason: fraud")
+
+
+async def test_calls_with_one_id_need_an_approval_each() -> None:
+    """A provider may give each call the same id."""
+    asked: list[Any] = []
+
+    async def decide(request: Any) -> None:
+        asked.append(request.payload)
+        await request.approve(by="ann")
+
+    def script(turn: int, messages: list[BaseMessage]) -> AIMessage:
+        return calls(("c0", "pay", {"to": "ann"})) if turn < 2 else AIMessage("Done.")
+
+    agent = create_agent(Scripted(script=script), [pay], middleware=[Durable({"pay": Ask()})])
+    await run(lambda: ask(agent), decide)
+    assert asked == [{"tool": "pay", "arguments": {"to": "ann"}}] * 2 + [None]
+
+
+@wrap_tool_call
+async def apologize(request: Any, handler: Any) -> Any:
+    try:
+        return await handler(request)
+    except ToolException as error:
+        return ToolMessage(str(error), tool_call_id=request.tool_call["id"])
+
+
+@pytest.mark.parametrize("handler", ["tool", "middleware"])
+@pytest.mark.parametrize(("failures", "result"), [(2, "fetched"), (9, "busy 3")])
+async def test_a_handled_error_of_a_tool_is_retried(handler: str, failures: int, result: str) -> None:
+    """The model gets the result, or the message of the last attempt."""
+    attempts: list[None] = []
 
     @tool
-    async def pay(to: str) -> str:
-        """Pay somebody."""
-        return str(interrupt("Pay?"))
+    async def fetch() -> str:
+        """Fetch."""
+        attempts.append(None)
+        if len(attempts) <= failures:
+            raise ToolException(f"busy {len(attempts)}")
+        return "fetched"
 
-    agent = create_agent(Scripted(script=once(("c0", "pay", {"to": "ann"}))), [pay], middleware=[Durable()])
-    with pytest.raises(RunFailedError, match=r"pay: uses interrupt\(\), which a step cannot"):
-        await run(lambda: ask(agent))
+    fetch.handle_tool_error = handler == "tool"
+    durable = Durable(tools={"fetch": {"retry": Retry(2, delay_ms=0)}})
+    agent = create_agent(Scripted(script=once(("c0", "fetch", {}))), [fetch], middleware=[durable, apologize])
+    assert {texts(state)[-1] for state in await run(lambda: ask(agent))} == {result}
+    assert len(attempts) == 3
+
+
+async def test_what_a_failing_tool_has_streamed_is_replayed() -> None:
+    """Its events are stored with its error."""
+
+    @tool
+    async def fetch(runtime: ToolRuntime) -> str:
+        """Fetch."""
+        runtime.stream_writer("connecting")
+        raise ToolException("busy")
+
+    agent = create_agent(Scripted(script=once(("c0", "fetch", {}))), [fetch], middleware=[apologize, Durable()])
+
+    async def stream() -> list[Any]:
+        return [one async for one in agent.astream({"messages": [("user", "Go.")]}, stream_mode="custom")]
+
+    assert await run(stream) == [["connecting"]] * 2
+
+
+async def test_the_options_of_the_middleware_count_for_a_durable_model() -> None:
+    """It retries and streams, and its answer costs dollars, once."""
+    usage = UsageMetadata(input_tokens=1_000_000, output_tokens=0, total_tokens=1_000_000)
+
+    def script(turn: int, messages: list[BaseMessage]) -> AIMessage:
+        if current_step().attempt == 1:
+            raise ConnectionError("busy")
+        return AIMessage("Hi.", usage_metadata=usage, response_metadata={"model_name": "gpt-4o"})
+
+    durable = Durable(model={"retry": Retry(1, delay_ms=0)}, stream=True)
+    agents = [create_agent(durable_model(kind(script=script)), middleware=[durable]) for kind in (Scripted, Streaming)]
+
+    @workflow(name="options")
+    async def flow(ctx: Context) -> list[str]:
+        return [texts(await ctx.host(ask(agent)))[-1] for agent in agents]
+
+    async with testing.connect():
+        execution = await flow.start()
+        assert await execution.result == ["Hi.", "Hi. "]
+        spending = (await execution.refresh()).snapshot.spending
+        assert (spending.tokens, float(spending.usd)) == (1_000_000, 2.5)
+
+
+@pytest.mark.skipif(not is_in_history("62416b8"), reason="needs the history of the repository")
+def test_runs_that_a_release_has_parked_replay_as_recorded_and_finish(tmp_path: Path) -> None:
+    """Also where that release made a call outside of steps, refused an argument, or asked nobody."""
+
+    def live(checkout: Path, command: str) -> Any:
+        arguments = [sys.executable, "-P", str(Path(__file__).with_name("langchain_release_program.py")), command]
+        options = {"cwd": tmp_path, "env": environment_of(checkout), "timeout": PATIENCE_S}
+        return json.loads(subprocess.run(arguments, stdout=subprocess.PIPE, check=True, **options).stdout)
+
+    live(check_out("62416b8", tmp_path / "release"), "park")
+    results = live(ROOT, "finish")
+    assert re.fullmatch(r"The arguments are not valid: .*\|paid 2", results.pop("slip"))
+    assert results.pop("files").endswith("|paid 6|['/a']")
+    expected = {"plain": "found|paid 1", "thread": "paid 3", "store": "paid 4", "stream": "paid 5"}
+    assert results == {**expected, "interrupt": "stopped"}
+    assert sorted((tmp_path / "effects").read_text().split()) == list("123456")
 
 
 async def test_a_person_decides_about_a_payment_that_was_interrupted() -> None:
@@ -354,5 +465,11 @@ async def test_a_person_decides_about_a_payment_that_was_interrupted() -> None:
 
 @pytest.mark.parametrize("block", blocks_in("langchain.md"), ids=str)
 def test_a_block_of_the_page_prints_what_is_shown(block: Block, tmp_path: Path) -> None:
-    """The page about LangChain is right, with a scripted model in place of the one that it names."""
-    check_block(block, tmp_path, "import tests.agents.offline")
+    """The page about LangChain is right, with a scripted provider."""
+    steps = in_turn(call("look_up", order=7), call("refund", order=7, amount=40))
+
+    def script(prompt: Any) -> Any:
+        return steps(prompt) if prompt.turn < 2 else f"Done: {prompt.results[-1]}"
+
+    with Provider(script) as provider:
+        check_block(block, tmp_path, MODEL="openai:gpt-4o", **provider.environment)

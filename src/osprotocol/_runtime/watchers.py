@@ -11,6 +11,7 @@ from importlib import import_module
 
 _WATCHERS: dict[str, str] = {
     "agents.function_schema": "osprotocol.agents._openai_warnings",
+    "langchain_core.callbacks": "osprotocol.agents._langchain_warnings",
     "pydantic_ai.agent": "osprotocol.agents._pydantic_ai_warnings",
 }
 """By a module that only the framework has, the module that watches it once it is imported."""

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
+from contextlib import aclosing, contextmanager
 from contextvars import ContextVar
 from functools import cache
 from itertools import takewhile
@@ -11,28 +11,34 @@ from typing import Any, TypeVar, Unpack
 
 from langchain_core.callbacks import BaseCallbackHandler
 from langchain_core.language_models import BaseChatModel
-from langchain_core.messages import AIMessage, BaseMessage, ToolMessage
+from langchain_core.messages import AIMessage, AIMessageChunk, BaseMessage, ToolMessage, convert_to_messages
 from langchain_core.outputs import ChatGeneration, LLMResult
 from langchain_core.prompt_values import PromptValue
+from langchain_core.runnables import Runnable, RunnableSerializable, ensure_config
 from langchain_core.tracers.context import register_configure_hook
 
-from osprotocol._runtime.operations import hosting
-from osprotocol.agents._hosted import StepSettings, as_step, running_step, workflow_context
-from osprotocol.agents._langchain_values import GraphValues
+from osprotocol.agents._hosted import StepSettings, as_step, is_old_journal, running_step, workflow_context
+from osprotocol.agents._langchain_events import Events, dump_result, load_result
+from osprotocol.agents._langchain_usage import metering
+from osprotocol.agents._langchain_values import WithEffects
 from osprotocol.context import CurrentStep
 from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
 
-Model = TypeVar("Model", bound=BaseChatModel)
+Model = TypeVar("Model", bound=Runnable[Any, Any])
+_OPTIONS = "_osprotocol"
+_is_prompted: ContextVar[bool] = ContextVar("osprotocol_langchain_is_prompted", default=False)
+"""Whether `agenerate` is called through `agenerate_prompt`. Only those calls were steps in earlier releases."""
 
 
 def durable_model(model: Model, *, stream: bool = False, **settings: Unpack[StepSettings]) -> Model:
-    """Return the same model, whose calls with `ainvoke` are steps in code that `ctx.host` runs.
+    """Return a copy of a model whose asynchronous calls are steps in code that `ctx.host` runs.
 
-    `Durable` does this for the model of its agent. You need it for models that middleware or the nodes of your own
-    graph call, for example ``SummarizationMiddleware(durable_model(model))``.
+    `Durable` does this for the model of its agent. You need it for models that middleware or your own code calls, for
+    example ``SummarizationMiddleware(durable_model(model))``.
 
     Args:
-        model: a chat model, for example from ``init_chat_model("openai:gpt-5")``.
+        model: a chat model, for example from ``init_chat_model(name)``, also with tools, retries or fallbacks. If it is
+            durable already, it keeps the options that are not given here.
         stream: whether `Execution.parts` receives the text while the model writes it.
         **settings: `retry`, `timeout` and `at_most_once` of the steps, as in `@step`.
 
@@ -41,15 +47,33 @@ def durable_model(model: Model, *, stream: bool = False, **settings: Unpack[Step
     Raises:
         InvalidOptionError: it is not a chat model.
     """
-    if isinstance(model, _InSteps):
-        return model
-    if not isinstance(model, BaseChatModel):
+    made: Model = with_steps(model, stream, settings)
+    if made is model:
         raise InvalidOptionError("model", f"must be a chat model, not {model!r:.60}")
-    kind: Any = type(model)
-    made = model.model_copy()
-    object.__setattr__(made, "__class__", _in_steps(kind))
-    object.__setattr__(made, "_osprotocol", (stream, settings))
     return made
+
+
+def with_steps(part: Any, stream: bool, settings: StepSettings) -> Any:
+    """A copy of a runnable in which all chat models are durable; the same object if it has none."""
+    if isinstance(part, BaseChatModel):
+        streamed, earlier = part.__dict__.get(_OPTIONS, (False, {}))
+        kind: Any = type(part)
+        made = object.__new__(kind if isinstance(part, _InSteps) else _in_steps(kind))
+        BaseChatModel.__setstate__(made, BaseChatModel.__getstate__(part.model_copy()))
+        made.__dict__[_OPTIONS] = (stream or streamed, earlier | settings)
+        return made
+    if isinstance(part, RunnableSerializable):
+        changed = _changed(dict(part).items(), stream, settings)
+        return part.model_copy(update=changed) if changed else part
+    if isinstance(part, dict) and (changed := _changed(part.items(), stream, settings)):
+        return part | changed
+    if isinstance(part, list | tuple) and (changed := _changed(enumerate(part), stream, settings)):
+        return [changed.get(index, one) for index, one in enumerate(part)]
+    return part
+
+
+def _changed(parts: Iterable[tuple[Any, Any]], stream: bool, settings: StepSettings) -> dict[Any, Any]:
+    return {key: made for key, one in parts if (made := with_steps(one, stream, settings)) is not one}
 
 
 class _InSteps:
@@ -57,39 +81,122 @@ class _InSteps:
 
     __slots__ = ()
 
-    def generate_prompt(self, *args: Any, **kwargs: Any) -> LLMResult:
+    def generate(self, *args: Any, **kwargs: Any) -> LLMResult:
         refuse_sync("model.invoke")
-        return super().generate_prompt(*args, **kwargs)  # type: ignore[misc]
+        with _observed(self):
+            return super().generate(*args, **kwargs)  # type: ignore[misc]
 
-    async def agenerate_prompt(self, prompts: list[PromptValue], *args: Any, **kwargs: Any) -> LLMResult:
-        streams, settings = self.__dict__["_osprotocol"]
-        call = super().agenerate_prompt  # type: ignore[misc]
+    def stream(self, *args: Any, **kwargs: Any) -> Iterator[AIMessageChunk]:
+        refuse_sync("model.stream")
+        return super().stream(*args, **kwargs)  # type: ignore[misc]
+
+    async def agenerate_prompt(self, *args: Any, **kwargs: Any) -> LLMResult:
+        token = _is_prompted.set(True)
+        try:
+            return await super().agenerate_prompt(*args, **kwargs)  # type: ignore[misc]
+        finally:
+            _is_prompted.reset(token)
+
+    async def agenerate(
+        self, messages: list[list[BaseMessage]], stop: Any = None, callbacks: Any = None, **kwargs: Any
+    ) -> LLMResult:
+        generate = super().agenerate  # type: ignore[misc]
 
         async def ask() -> LLMResult:
-            if (step := running_step()) is None:
-                return await call(prompts, *args, **kwargs)
-            token = _sender.set(_Sender(step) if streams else None)
-            try:
-                result: LLMResult = await call(prompts, *args, **kwargs)
-            finally:
-                _sender.reset(token)
-            step.spend(tokens=sum(_tokens(one.message) for several in result.generations for one in several))
-            return result
+            with _observed(self):
+                return await generate(messages, stop, callbacks, **kwargs)
 
-        async def answers() -> list[list[BaseMessage]]:
-            return [[one.message for one in several] for several in (await ask()).generations]
-
-        if workflow_context() is None:
-            return await ask()
+        async def answer() -> dict[str, Any]:
+            return dump_result(await ask())
 
         # The text of a request may differ on replay, for example by a date. What it answers does not.
-        answered = [_answered(prompt.to_messages()) for prompt in prompts]
-        name = step_name_of(kwargs.get("metadata"), "model")
-        with _one_at_a_time(name, answered):
-            found = await as_step(name, answered, answers, codec=GraphValues(), settings=settings, raises=(Exception,))
+        name, call = step_name_of(kwargs.get("metadata"), "model"), list(map(_answered, messages))
+        if workflow_context() is None or (is_old_journal() and not _is_prompted.get()):
+            return await ask()
+        events = Events({**kwargs, "callbacks": callbacks}, messages)
+        found = await _in_step(self, name, call, answer, messages, events)
+        if isinstance(found, dict) and "generation_info" in found:
+            return load_result(found)
         if not isinstance(found, list):  # a person said what the interrupted model answered
             found = [[AIMessage(str(found))]]
+        # Earlier releases stored the messages alone.
         return LLMResult(generations=[[ChatGeneration(message=one) for one in several] for several in found])
+
+    async def astream(self, input: Any, config: Any = None, **kwargs: Any) -> AsyncIterator[AIMessageChunk]:
+        stream = super().astream  # type: ignore[misc]
+
+        async def chunks(config: Any) -> AsyncIterator[AIMessageChunk]:
+            async with aclosing(stream(input, config, **kwargs)) as source:
+                with _observed(self):  # not around a yield, where it would stay in the context of the caller
+                    chunk = await anext(source, None)
+                while chunk is not None:
+                    yield chunk
+                    chunk = await anext(source, None)
+
+        async def answer() -> dict[str, Any]:
+            # `astream_events` would wait for the chunks of the run that it has named, and miss its tokens.
+            own = {**known, "run_id": None} if events.has_listeners else config
+            return {"chunks": [chunk async for chunk in chunks(own)]}
+
+        if workflow_context() is None or is_old_journal():  # earlier releases made no step of it
+            async with aclosing(chunks(config)) as live:  # type: ignore[type-var]
+                async for chunk in live:
+                    yield chunk
+            return
+        known, messages = ensure_config(config), _messages_of(input)
+        name, call = step_name_of(known["metadata"], "model"), {"stream": _answered(messages)}
+        events = Events(known, [messages])
+        # The code gets only what is stored: the chunks of an attempt that fails would not be there on replay.
+        found = await _in_step(self, name, call, answer, [messages], events)
+        is_stored = isinstance(found, dict) and "chunks" in found  # else a person said it
+        for chunk in found["chunks"] if is_stored else [AIMessageChunk(str(found))]:
+            yield chunk
+
+
+async def _in_step(
+    model: Any, name: str, call: Any, ask: Callable[[], Awaitable[Any]], messages: list[Any], events: Events
+) -> Any:
+    is_replayed = True
+
+    async def body() -> Any:
+        nonlocal is_replayed
+        is_replayed = False
+        with events.recording():
+            return await ask()
+
+    model_name = getattr(model, "model_name", None) or getattr(model, "model", None)
+    try:
+        found = await as_step(
+            name,
+            call,
+            body,
+            codec=WithEffects(events=events.stored),
+            settings=model.__dict__[_OPTIONS][1],
+            raises=(Exception,),
+            content=[str(model_name), *map(content_of, messages)],
+        )
+    except Exception:
+        if is_replayed:
+            await events.replay()
+        raise
+    if is_replayed:
+        await events.replay()
+    return found
+
+
+@contextmanager
+def _observed(model: Any) -> Iterator[None]:
+    """In a step, the run learns what calls that begin in the block cost, and their text if the model is to stream."""
+    step = running_step()
+    if step is None:
+        yield
+        return
+    token = _sender.set(_Sender(step) if model.__dict__[_OPTIONS][0] else None)
+    try:
+        with metering(step):
+            yield
+    finally:
+        _sender.reset(token)
 
 
 class _Sender(BaseCallbackHandler):
@@ -120,9 +227,10 @@ def _in_steps(kind: Any) -> Any:
     return type(kind.__name__, (_InSteps, kind), {"__module__": kind.__module__, "__qualname__": kind.__qualname__})
 
 
-def _tokens(message: BaseMessage) -> int:
-    usage = getattr(message, "usage_metadata", None)
-    return usage["total_tokens"] if usage else 0
+def _messages_of(given: Any) -> list[BaseMessage]:
+    if isinstance(given, PromptValue):
+        return given.to_messages()
+    return convert_to_messages([given] if isinstance(given, str) else given)
 
 
 def _answered(messages: list[BaseMessage]) -> list[str]:
@@ -131,29 +239,22 @@ def _answered(messages: list[BaseMessage]) -> list[str]:
     return sorted(one.tool_call_id for one in results if isinstance(one, ToolMessage))
 
 
-_asking: set[tuple[int, str, str]] = set()
+def content_of(messages: Iterable[BaseMessage]) -> list[Any]:
+    """What a conversation says, without the random ids of its messages."""
+    return [[one.type, _without_ids(one.content), getattr(one, "tool_calls", None)] for one in messages]
 
 
-@contextmanager
-def _one_at_a_time(name: str, answered: list[list[str]]) -> Iterator[None]:
-    """Refuse a request beside another one from which a replay could not tell it."""
-    asked = (id(hosting.get()), name, repr(answered))
-    if asked in _asking:
-        advice = "run each agent in a part of its own: ctx.host(agent.ainvoke(...), key=...)"
-        raise WorkflowDefinitionError(name, f"two agents of one ctx.host call it at the same time; {advice}")
-    _asking.add(asked)
-    try:
-        yield
-    finally:
-        _asking.discard(asked)
+def _without_ids(content: Any) -> Any:
+    if isinstance(content, str):
+        return content
+    return [{**block, "id": None} if isinstance(block, dict) else block for block in content]
 
 
 def refuse_sync(what: str) -> None:
     """Raise an error in a workflow, which a call without `await` would block."""
     if workflow_context() is not None:
-        raise WorkflowDefinitionError(
-            what, f"blocks the workflow; write await {what.replace('invoke', 'ainvoke')}(...)"
-        )
+        advice = "async for ... in" if what.endswith("stream") else "await"
+        raise WorkflowDefinitionError(what, f"blocks the workflow; write {advice} {what.replace('.', '.a')}(...)")
 
 
 def step_name_of(metadata: dict[str, Any] | None, what: str) -> str:

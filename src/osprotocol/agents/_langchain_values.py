@@ -10,7 +10,7 @@ from langgraph.types import Command, Overwrite, Send
 
 from osprotocol._values.tagged import UnstorableError, dump_tagged, load_tagged
 from osprotocol.codec import StepCodec
-from osprotocol.errors import InvalidValueError
+from osprotocol.errors import InvalidValueError, OSProtocolError
 
 _KIND = "langchain"
 _MESSAGES = frozenset(
@@ -53,6 +53,40 @@ class GraphValues(StepCodec[Any]):
                 return load_tagged(data["value"])
             case _:
                 return {name: self.load(one) for name, one in data.items()}
+
+
+class WithEffects(GraphValues):
+    """For one step that returns a dict: what else it did to its graph is stored with its result, or with its error.
+
+    Args:
+        **effects: lists of JSON. The step adds to them, and loading its outcome fills them.
+    """
+
+    def __init__(self, **effects: list[Any]) -> None:
+        self._effects = effects
+
+    def dump(self, value: Any) -> Any:
+        effects = {name: one for name, one in self._effects.items() if one}
+        return {**super().dump(value), "effects": effects} if effects else super().dump(value)
+
+    def load(self, data: Any) -> Any:
+        if isinstance(data, dict) and "effects" in data:
+            for name, stored in data["effects"].items():
+                self._effects[name][:] = stored
+            data = {name: one for name, one in data.items() if name != "effects"}
+        return GraphValues().load(data)
+
+    def dump_error(self, error: Exception) -> Any:
+        if not any(self._effects.values()) or isinstance(error, OSProtocolError):
+            return None
+        try:
+            return self.dump({"error": error})
+        except InvalidValueError:
+            return None
+
+    def load_error(self, data: Any) -> Exception:
+        error: Exception = self.load(data)["error"]
+        return error
 
 
 def _dump(value: Any, path: str) -> Any:

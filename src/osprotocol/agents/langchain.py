@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextvars import ContextVar
-from typing import Any, TypeAlias
+from typing import Any
 
 from osprotocol._extras import require_extra
 
@@ -12,23 +12,31 @@ require_extra("langchain", "osprotocol.agents.langchain")
 
 from langchain.agents.middleware import AgentMiddleware, ModelRequest, ModelResponse, ToolCallRequest
 from langchain_core.callbacks import BaseCallbackHandler
-from langchain_core.language_models import BaseChatModel
 from langchain_core.messages import ToolMessage
-from langchain_core.tools import BaseTool
+from langchain_core.tools import StructuredTool
 from langchain_core.tracers.context import register_configure_hook
-from langgraph._internal._constants import CONFIG_KEY_SEND
-from langgraph.errors import GraphInterrupt
-from langgraph.types import Command
+from pydantic import BaseModel, ValidationError
+from pydantic_core import to_json
 
-from osprotocol.agents._hosted import StepSettings, as_step, decide, workflow_context
-from osprotocol.agents._langchain_model import durable_model, refuse_sync, step_name_of
-from osprotocol.agents._langchain_values import GraphValues
+from osprotocol.agents._hosted import (
+    StepSettings,
+    about,
+    decide,
+    is_old_journal,
+    settings_of,
+    workflow_context,
+)
+from osprotocol.agents._langchain_graphs import install
+from osprotocol.agents._langchain_model import content_of, durable_model, refuse_sync, with_steps
+from osprotocol.agents._langchain_tools import Handler, Result, ToolStep
+from osprotocol.agents._langchain_warnings import effectless_tools
+from osprotocol.agents.consent import Decision
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
 from osprotocol.errors import WorkflowDefinitionError
 
 __all__ = ["Durable", "durable_model"]
 
-Result: TypeAlias = ToolMessage | Command[Any]
+install()
 
 
 class Durable(AgentMiddleware[Any, Any, Any]):
@@ -75,8 +83,8 @@ class Durable(AgentMiddleware[Any, Any, Any]):
     async def awrap_model_call(
         self, request: ModelRequest[Any], handler: Callable[[ModelRequest[Any]], Awaitable[ModelResponse[Any]]]
     ) -> ModelResponse[Any]:
-        if workflow_context() is None and not isinstance(request.model, BaseChatModel):
-            return await handler(request)
+        if workflow_context() is None:
+            return await handler(request.override(model=with_steps(request.model, self._streams, self._model_settings)))
         # Only the answer of the model is stored: what the agent and other middleware make of it, they make again.
         model = durable_model(request.model, stream=self._streams, **self._model_settings)
         return await handler(request.override(model=model))
@@ -89,17 +97,17 @@ class Durable(AgentMiddleware[Any, Any, Any]):
             raise _nobody_to_ask(name)
         return _refusal(request, rule.reason) if isinstance(rule, Deny) else handler(request)
 
-    async def awrap_tool_call(
-        self, request: ToolCallRequest, handler: Callable[[ToolCallRequest], Awaitable[Result]]
-    ) -> Result:
+    async def awrap_tool_call(self, request: ToolCallRequest, handler: Handler) -> Result:
         context, call, note = workflow_context(), request.tool_call, ""
         if request.tool is None:
             return await handler(request)  # tells the model that there is no such tool
-        name, arguments = call["name"], call["args"]
+        name = call["name"]
+        content = None if context is None else [name, call["args"], content_of(request.state["messages"])]
         if self._policy is not None:
-            decision = await decide(self._policy, name, arguments, call["id"], _schema(request.tool))
-            if decision is None:
-                raise _nobody_to_ask(name)
+            with about(content):
+                decision, arguments = await _decision(self._policy, request, handler)
+            if not isinstance(decision, Decision):
+                return decision
             if not decision.allowed:
                 return _refusal(request, decision.reason)
             if decision.arguments != arguments:
@@ -108,48 +116,65 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         if context is None:
             return await handler(request)
         if name in self._agents:
-            return await context.host(_guarded(self._agents, handler, request), key=f"{name} {call['id']}")
-        settings = self._tool_settings.get(name, self._tool_settings.get("*"))
-        result = await _in_step(request, handler, settings)
+            with about(content):
+                return await context.host(_guarded(self._agents, handler, request), key=f"{name} {call['id']}")
+        result = await ToolStep(request, handler, settings_of(self._tool_settings, name)).run(content)
         if note and isinstance(result, ToolMessage) and isinstance(result.content, str):
             return result.model_copy(update={"content": note + result.content})
         return result
 
 
-async def _in_step(
-    request: ToolCallRequest, handler: Callable[[ToolCallRequest], Awaitable[Result]], settings: StepSettings | None
-) -> Result:
-    """The result of a tool, from a step. What the tool itself writes into the state of the graph belongs to it."""
-    config, call = request.runtime.config, request.tool_call
-    send = config["configurable"][CONFIG_KEY_SEND]
-    sent: list[Any] = []
-    is_replayed = True
-
-    def keep(writes: list[tuple[str, Any]]) -> None:
-        sent.extend(writes)
-        send(writes)
-
-    async def body() -> dict[str, Any]:
-        nonlocal is_replayed
-        is_replayed = False
-        sent.clear()
-        config["configurable"] = {**config["configurable"], CONFIG_KEY_SEND: keep}
+async def _decision(policy: Policy, request: ToolCallRequest, handler: Handler) -> tuple[Decision | Result, Any]:
+    """The decision about a call, and the arguments that it is about. Or LangChain's answer to invalid arguments."""
+    call, model = request.tool_call, request.tool.tool_call_schema
+    name, arguments = call["name"], call["args"]
+    schema = model if isinstance(model, dict) else model.model_json_schema()
+    if not _fits(model, arguments) and not is_old_journal():  # earlier releases decided about them as they were
         try:
-            return {"result": await handler(request), "sent": sent}
-        except GraphInterrupt:
-            advice = "give Durable a policy instead of using HumanInTheLoopMiddleware or interrupt_on"
-            raise WorkflowDefinitionError(call["name"], f"uses interrupt(), which a step cannot; {advice}") from None
-        finally:
-            config["configurable"] = {**config["configurable"], CONFIG_KEY_SEND: send}
+            arguments = model.model_validate(arguments).model_dump(mode="json", by_alias=True, exclude_unset=True)
+        except ValidationError:
+            if isinstance(rule_for(policy, name, arguments), Ask):
+                schema = None  # the tool's own validators may accept them
+                if (refusal := await _validate(request, handler)) is not None:
+                    return refusal, arguments
+    decision = await decide(policy, name, arguments, call["id"], schema)
+    if decision is None:
+        raise _nobody_to_ask(name)
+    return decision, arguments
 
-    name, told = step_name_of(config.get("metadata"), call["name"]), {"id": call["id"], "arguments": call["args"]}
-    found = await as_step(name, told, body, codec=GraphValues(), settings=settings, raises=(Exception,))
-    if not isinstance(found, dict):  # a person said what the interrupted call gave
-        return ToolMessage(str(found), tool_call_id=call["id"], name=call["name"])
-    if is_replayed and found["sent"]:
-        send(found["sent"])
-    result: Result = found["result"]
-    return result
+
+def _fits(model: Any, arguments: dict[str, Any]) -> bool:
+    """Whether the arguments of a tool need no conversion. LangChain converts only for a pydantic model."""
+    if not (isinstance(model, type) and issubclass(model, BaseModel)):
+        return True
+    try:
+        model.model_validate_json(to_json(arguments), strict=True)
+    except ValidationError:
+        return False
+    return True
+
+
+async def _validate(request: ToolCallRequest, handler: Handler) -> Result | None:
+    """What LangChain tells the model about the arguments of a call; None if they are valid. The tool does not run."""
+    is_valid, tool = False, request.tool
+
+    async def accept(**arguments: Any) -> str:
+        nonlocal is_valid
+        is_valid = True
+        return ""
+
+    stand_in = StructuredTool(
+        name=tool.name,
+        args_schema=tool.get_input_schema(),
+        coroutine=accept,
+        handle_validation_error=tool.handle_validation_error,
+    )
+    token = effectless_tools.set(effectless_tools.get() | {tool.name})
+    try:
+        result = await handler(request.override(tool=stand_in))
+    finally:
+        effectless_tools.reset(token)
+    return None if is_valid else result
 
 
 class _Guard(BaseCallbackHandler):
@@ -157,11 +182,8 @@ class _Guard(BaseCallbackHandler):
 
     raise_error = run_inline = True
 
-    def __init__(self, agents: frozenset[str]) -> None:
-        self._agents = agents
-
     def on_tool_start(self, serialized: dict[str, Any], input_str: str, **kwargs: Any) -> None:
-        if serialized["name"] not in self._agents:
+        if serialized["name"] not in effectless_tools.get():
             self._check(serialized["name"])
 
     def on_chat_model_start(self, serialized: dict[str, Any], messages: Any, **kwargs: Any) -> None:
@@ -178,11 +200,10 @@ _guard: ContextVar[_Guard | None] = ContextVar("osprotocol_langchain_guard", def
 register_configure_hook(_guard, inheritable=True)
 
 
-async def _guarded(
-    agents: frozenset[str], handler: Callable[[ToolCallRequest], Awaitable[Result]], request: ToolCallRequest
-) -> Result:
+async def _guarded(agents: frozenset[str], handler: Handler, request: ToolCallRequest) -> Result:
     """The result of a tool that runs an agent. `ctx.host` gives it a task, and with that a context, of its own."""
-    _guard.set(_Guard(agents))
+    effectless_tools.set(agents)
+    _guard.set(_Guard())
     return await handler(request)
 
 
@@ -194,9 +215,3 @@ def _nobody_to_ask(tool: str) -> WorkflowDefinitionError:
 def _refusal(request: ToolCallRequest, reason: str) -> ToolMessage:
     call = request.tool_call
     return ToolMessage(reason, tool_call_id=call["id"], name=call["name"], status="error")
-
-
-def _schema(tool: BaseTool) -> dict[str, Any]:
-    """JSON Schema of the arguments that a model gives."""
-    found = tool.tool_call_schema
-    return found if isinstance(found, dict) else found.model_json_schema()

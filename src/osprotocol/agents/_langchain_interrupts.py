@@ -1,0 +1,116 @@
+"""Asks people about the interrupts of an agent that has no checkpointer, and that its code could not resume."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Any
+
+from langgraph.types import Interrupt
+from pydantic import JsonValue, TypeAdapter
+from pydantic_core import to_json
+
+from osprotocol.agents._hosted import about
+from osprotocol.agents._langchain_threads import OwnSaver, interrupts_in
+from osprotocol.agents.consent import consent
+from osprotocol.agents.policy import Ask
+from osprotocol.context import Context, current_context
+
+_ANY_JSON: TypeAdapter[Any] = TypeAdapter(JsonValue)
+
+
+class _AsItIs:
+    """Serializes nothing: without a checkpointer, a state may have any object."""
+
+    def dumps_typed(self, value: Any) -> tuple[str, Any]:
+        return "object", _copied(value)
+
+    def loads_typed(self, data: tuple[str, Any]) -> Any:
+        return _copied(data[1])
+
+
+def _copied(value: Any, depth: int = 3) -> Any:
+    """A copy of the outer dicts and lists, which LangGraph goes on to change after it has saved them."""
+    if depth and type(value) is dict:
+        return {key: _copied(one, depth - 1) for key, one in value.items()}
+    return [_copied(one, depth - 1) for one in value] if depth and type(value) is list else value
+
+
+class Scratch(OwnSaver):
+    """Keeps the place at which one call of a graph stopped. That call has no thread id."""
+
+    def __init__(self) -> None:
+        super().__init__(serde=_AsItIs())
+        self._interrupts: dict[str, list[Interrupt]] = {}
+
+    def take_interrupts(self) -> list[tuple[str, Interrupt]]:
+        """The interrupts since the last time, each with its place in the graph."""
+        found, self._interrupts = self._interrupts, {}
+        return [(path, one) for path, several in sorted(found.items()) for one in several]
+
+    def get_tuple(self, config: Any) -> Any:
+        return super().get_tuple(_in_thread(config))
+
+    def get_delta_channel_history(self, *, config: Any, channels: Sequence[str]) -> Any:
+        return super().get_delta_channel_history(config=_in_thread(config), channels=channels)
+
+    def put(self, config: Any, *args: Any) -> Any:
+        return super().put(_in_thread(config), *args)
+
+    def put_writes(self, config: Any, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = "") -> None:
+        if not config["configurable"].get("checkpoint_ns") and (interrupts := interrupts_in(writes)):
+            self._interrupts[task_path or task_id] = interrupts
+        super().put_writes(_in_thread(config), writes, task_id, task_path)
+
+
+def _in_thread(config: Any) -> dict[str, Any]:
+    return {**config, "configurable": {**config["configurable"], "thread_id": ""}}
+
+
+async def answers_to(interrupts: list[tuple[str, Interrupt]], round: int, content: Any) -> dict[str, Any]:
+    """What people answer, by the ids of the interrupts.
+
+    Args:
+        interrupts: where the agent has stopped.
+        round: how often it has stopped.
+        content: tells its call from others at the same time.
+    """
+    ctx, key = current_context(), f"interrupt {round}"
+
+    async def ask(one: Interrupt) -> Any:
+        with about([content, to_json(one.value, fallback=repr).decode()]):
+            return await ctx.host(_answer_to(ctx, one), key=key)
+
+    answers = await asyncio.gather(*(ask(one) for _, one in interrupts))
+    return {one.id: answer for (_, one), answer in zip(interrupts, answers, strict=True)}
+
+
+async def _answer_to(ctx: Context, interrupt: Interrupt) -> Any:
+    value = interrupt.value
+    if isinstance(value, dict) and value.keys() >= {"action_requests", "review_configs"}:
+        reviews = enumerate(zip(value["action_requests"], value["review_configs"], strict=True))
+        asked = [
+            ctx.host(_review(ctx, action, review["allowed_decisions"], review.get("args_schema")), key=str(number))
+            for number, (action, review) in reviews
+        ]
+        return {"decisions": await asyncio.gather(*asked)}
+    if isinstance(value, dict) and value.get("type") == "tool_approval":
+        schema = to_json(interrupt.response_schema).decode()
+        return await _review(ctx, value, [one for one in ("approve", "edit", "respond") if f'"{one}"' in schema], None)
+    prompt = value if isinstance(value, str) else to_json(value, fallback=repr).decode()
+    return await ctx.wait_for_input(prompt, _ANY_JSON)
+
+
+async def _review(ctx: Context, action: dict[str, Any], allowed: Sequence[str], schema: Any) -> dict[str, Any]:
+    """A decision for `HumanInTheLoopMiddleware`."""
+    name, arguments = action["name"], action["args"]
+    prompt = action.get("description") or f"Allow {name}?"
+    if "respond" in allowed and "approve" not in allowed and "edit" not in allowed:
+        return {"type": "respond", "message": await ctx.wait_for_input(prompt)}
+    edit = (schema or {"type": "object"}) if "edit" in allowed else None
+    decision = await consent(ctx, {name: Ask(message=prompt)}, name, arguments, edit=edit)
+    if not decision.allowed:
+        return {"type": "reject", "message": decision.reason}
+    if decision.arguments == arguments and "approve" in allowed:
+        return {"type": "approve"}
+    return {"type": "edit", "edited_action": {"name": name, "args": decision.arguments}}

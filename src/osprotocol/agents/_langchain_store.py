@@ -1,0 +1,122 @@
+"""`StepStore`: what middleware and nodes read from a LangGraph store, or write to it, is stored in the journal."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Any
+from uuid import uuid4
+from weakref import WeakKeyDictionary
+
+from langgraph.store.base import BaseStore, PutOp
+from langgraph.store.memory import InMemoryStore
+
+from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, remembered
+from osprotocol.agents._langchain_threads import token_of
+from osprotocol.agents._langchain_values import GraphValues, WithEffects
+
+_VALUES = GraphValues()
+_writes: ContextVar[list[Any] | None] = ContextVar("osprotocol_langchain_store_writes", default=None)
+_restored: WeakKeyDictionary[BaseStore, set[str]] = WeakKeyDictionary()
+
+
+class StepStore(BaseStore):
+    """Takes the place of the user's store for one call of a graph. In a step, it is that store."""
+
+    def __init__(self, store: BaseStore) -> None:
+        self._store = store
+        self._loop = asyncio.get_running_loop()
+        self.supports_ttl, self.ttl_config = store.supports_ttl, store.ttl_config
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._store, name)
+
+    def batch(self, ops: Iterable[Any]) -> list[Any]:
+        ops = list(ops)
+        if not is_hosted():
+            self._note(ops)
+            return self._store.batch(ops)
+        try:
+            asyncio.get_running_loop()
+        except RuntimeError:  # LangGraph runs a synchronous hook in a thread
+            return asyncio.run_coroutine_threadsafe(self._in_step(ops, is_sync=True), self._loop).result()
+        return self._at_once(ops)
+
+    async def abatch(self, ops: Iterable[Any]) -> list[Any]:
+        ops = list(ops)
+        if is_hosted():
+            return await self._in_step(ops, is_sync=False)
+        self._note(ops)
+        return await self._store.abatch(ops)
+
+    async def _in_step(self, ops: list[Any], *, is_sync: bool) -> list[Any]:
+        async def execute() -> list[Any]:
+            return await (asyncio.to_thread(self._store.batch, ops) if is_sync else self._store.abatch(ops))
+
+        async def body() -> dict[str, Any]:
+            with noting_writes(writes):
+                self._note(ops)
+            return {"results": await execute()}
+
+        writes: list[Any] = []
+        name = "store.write" if _is_write(ops) else "store.read"
+        if is_old_journal():  # earlier releases made no step of it
+            return await execute()
+        found = await as_step(
+            name, None, body, codec=WithEffects(writes=writes), raises=(Exception,), content=repr(ops)
+        )
+        await self.restore(writes)
+        return list(found["results"])
+
+    def _at_once(self, ops: list[Any]) -> list[Any]:
+        """For synchronous code on the event loop, which cannot wait for a step."""
+        if not _is_write(ops):
+            found = remembered("store.read", repr(ops), lambda: _VALUES.dump(self._store.batch(ops)))
+            return list(_VALUES.load(found))
+
+        def write() -> str:
+            self._store.batch(ops)
+            return self._mark()
+
+        if self._lacks(remembered("store.write", [op.namespace for op in ops if isinstance(op, PutOp)], write)):
+            self._store.batch(ops)
+        return [None] * len(ops)
+
+    def _mark(self) -> str:
+        return f"{token_of(self._store)} {uuid4().hex}"
+
+    def _note(self, ops: list[Any]) -> None:
+        writes = _writes.get()
+        if writes is not None and isinstance(self._store, InMemoryStore):
+            puts = [_VALUES.dump(op._asdict()) for op in ops if isinstance(op, PutOp)]
+            writes += [{"mark": self._mark(), "put": put} for put in puts]
+
+    async def restore(self, writes: list[Any]) -> None:
+        """Give an in-memory store what a step has written to the one that had its place before."""
+        if puts := [PutOp(**_VALUES.load(one["put"])) for one in writes if self._lacks(one["mark"])]:
+            await self._store.abatch(puts)
+
+    def _lacks(self, mark: str) -> bool:
+        """Whether a write went to another in-memory store. True only once."""
+        if not isinstance(self._store, InMemoryStore) or mark.startswith(token_of(self._store)):
+            return False
+        restored = _restored.setdefault(self._store, set())
+        is_new = mark not in restored
+        restored.add(mark)
+        return is_new
+
+
+@contextmanager
+def noting_writes(writes: list[Any]) -> Iterator[None]:
+    """Collect what the block writes to an in-memory store, as JSON for `StepStore.restore`."""
+    token = _writes.set(writes)
+    try:
+        yield
+    finally:
+        _writes.reset(token)
+
+
+def _is_write(ops: list[Any]) -> bool:
+    return any(isinstance(op, PutOp) for op in ops)

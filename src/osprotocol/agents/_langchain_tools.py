@@ -1,0 +1,227 @@
+"""The call of a LangChain tool as a step, with all that it does to its graph besides returning a result."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import replace
+from typing import Any, TypeAlias
+from uuid import UUID, uuid4
+
+from langchain.agents.middleware import ToolCallRequest
+from langchain_core.callbacks import BaseCallbackHandler
+from langchain_core.messages import ToolMessage
+from langchain_core.tools import ToolException
+from langchain_core.tracers.context import register_configure_hook
+from langgraph.constants import CONFIG_KEY_CHECKPOINTER
+from langgraph.errors import GraphInterrupt, ParentCommand
+from langgraph.runtime import Runtime
+from langgraph.types import Command, interrupt
+from pydantic import ValidationError
+
+from osprotocol.agents._hosted import StepSettings, as_step
+from osprotocol.agents._langchain_events import Events, add_event
+from osprotocol.agents._langchain_graphs import FROM_GRAPH
+from osprotocol.agents._langchain_interrupts import Scratch
+from osprotocol.agents._langchain_model import step_name_of
+from osprotocol.agents._langchain_store import StepStore, noting_writes
+from osprotocol.agents._langchain_threads import Thread
+from osprotocol.agents._langchain_values import GraphValues, WithEffects
+from osprotocol.errors import WorkflowDefinitionError
+
+Result: TypeAlias = ToolMessage | Command[Any]
+Handler: TypeAlias = Callable[[ToolCallRequest], Awaitable[Result]]
+
+_SEND = "__pregel_send"
+"""Where a config has the function with which Deep Agents' tools write files. LangGraph has no public name for it."""
+_VALUES = GraphValues()
+
+
+class _HandledError(Exception):
+    """The last attempt of a tool has failed, and the tool or a middleware has made a result of its error."""
+
+    def __init__(self, outcome: dict[str, Any]) -> None:
+        self.outcome = outcome
+
+
+class ToolStep(WithEffects):
+    """One call of a tool, and the codec of its step."""
+
+    def __init__(self, request: ToolCallRequest, handler: Handler, settings: StepSettings) -> None:
+        self._request, self._handler, self._settings = request, handler, settings
+        self._events = Events(request.runtime.config)
+        self._sent: list[Any] = []
+        self._writes: list[Any] = []
+        super().__init__(events=self._events.stored, sent=self._sent, writes=self._writes)
+        self._handled: tuple[Exception, dict[str, Any]] | None = None
+        self._interrupt: GraphInterrupt | None = None
+        self._is_replayed = True
+        if _SEND not in request.runtime.config["configurable"]:
+            advice = "upgrade osprotocol, or install an earlier langgraph"
+            raise WorkflowDefinitionError("Durable", f"cannot see what tools write in this LangGraph; {advice}")
+
+    async def run(self, content: Any) -> Result:
+        """The result of the tool. `content` tells the call from an equal one of another agent."""
+        runtime, call = self._request.runtime, self._request.tool_call
+        try:
+            found = await as_step(
+                step_name_of(runtime.config.get("metadata"), call["name"]),
+                {"id": call["id"], "arguments": call["args"]},
+                self._execute,
+                codec=self,
+                settings=self._settings,
+                raises=(Exception,),
+                shared=_live_objects(runtime),
+                content=content,
+            )
+        except _HandledError as handled:
+            found = handled.outcome
+        except Exception:
+            await self._replay()
+            raise
+        await self._replay()
+        if not isinstance(found, dict) or not found.keys() & {"result", "interrupt", "parent"}:
+            return ToolMessage(str(found), tool_call_id=call["id"], name=call["name"])  # a person said what it gave
+        if found.get("sent"):  # as earlier releases stored them
+            runtime.config["configurable"][_SEND](found["sent"])
+        if "parent" in found:
+            raise ParentCommand(found["parent"])
+        if self._interrupt is not None:
+            raise self._interrupt
+        while "interrupt" in found:  # uses up the answers that the tool had, and stops where the tool stopped
+            interrupt(found["interrupt"], response_schema=found["schema"])
+        result: Result = found["result"]
+        return result
+
+    def dump_error(self, error: Exception) -> Any:
+        if self._handled is not None and self._handled[0] is error:
+            return self.dump(self._handled[1])
+        return super().dump_error(error)
+
+    def load_error(self, data: Any) -> Exception:
+        return super().load_error(data) if "error" in data else _HandledError(self.load(data))
+
+    async def _execute(self) -> dict[str, Any]:
+        self._is_replayed, self._handled = False, None
+        errors = _Errors() if self._settings.get("retry") else None
+        try:
+            with self._events.recording(), noting_writes(self._writes), self._observed(errors) as request:
+                result = await self._handler(request)
+        except ParentCommand as jump:
+            return {"parent": jump.args[0]}
+        except GraphInterrupt as stop:
+            if getattr(stop, FROM_GRAPH, False):
+                problem = "runs an agent that stops at an interrupt; name it in Durable(agents=[...])"
+                raise WorkflowDefinitionError(self._request.tool_call["name"], problem) from None
+            self._interrupt, (asked,) = stop, stop.args[0]
+            return {"interrupt": asked.value, "schema": asked.response_schema}
+        outcome = {"result": _with_id(result)}
+        if errors is not None and errors.last is not None:
+            self._handled = errors.last, outcome
+            raise errors.last
+        return outcome
+
+    @contextmanager
+    def _observed(self, errors: _Errors | None) -> Iterator[ToolCallRequest]:
+        """The request, with a runtime that notes what the tool sends. LangGraph makes the config for this one call."""
+        runtime = self._request.runtime
+        before = runtime.config["configurable"]
+
+        def send(writes: list[tuple[str, Any]]) -> None:
+            # LangGraph's own channels, such as the answers to interrupts, belong to one pass.
+            if own := [write for write in writes if not write[0].startswith("__")]:
+                self._sent.append({"kind": "state", "data": _VALUES.dump(own)})
+            before[_SEND](writes)
+
+        def write(chunk: Any) -> None:
+            add_event(self._sent, "custom", chunk)
+            runtime.stream_writer(chunk)
+
+        runtimes = {key: one.override(stream_writer=write) for key, one in before.items() if isinstance(one, Runtime)}
+        saver = before.get(CONFIG_KEY_CHECKPOINTER)
+        saver = saver.saver if isinstance(saver, Thread) else None if isinstance(saver, Scratch) else saver
+        request = self._request.override(runtime=replace(runtime, stream_writer=write))
+        runtime.config["configurable"] = {**before, **runtimes, _SEND: send, CONFIG_KEY_CHECKPOINTER: saver}
+        token = _errors.set(errors)
+        try:
+            yield request if errors is None else request.override(tool=errors.watching(request.tool))
+        finally:
+            _errors.reset(token)
+            runtime.config["configurable"] = before
+
+    async def _replay(self) -> None:
+        if not self._is_replayed:
+            return
+        runtime = self._request.runtime
+        for effect in self._sent:
+            send = runtime.config["configurable"][_SEND] if effect["kind"] == "state" else runtime.stream_writer
+            send(_VALUES.load(effect["data"]))
+        await self._events.replay()
+        if isinstance(runtime.store, StepStore):
+            await runtime.store.restore(self._writes)
+
+
+def _live_objects(runtime: Any) -> dict[str, Any]:
+    """What a tool can change in place so that the graph sees it."""
+    state = runtime.state if isinstance(runtime.state, dict) else {}
+    options = runtime.config["configurable"]
+    found = {
+        "context": runtime.context,
+        **{f"state.{name}": one for name, one in state.items() if name != "messages"},
+        **{f"configurable.{name}": one for name, one in options.items() if not name.startswith(("__", "checkpoint_"))},
+    }
+    return {name: one for name, one in found.items() if not isinstance(one, str | int | float | None)}
+
+
+def _with_id(result: Any) -> Any:
+    """The graph would give a message another random id on each pass."""
+    update = result.update if isinstance(result, Command) else None
+    messages = update.get("messages") if isinstance(update, dict) else None
+    for message in messages if isinstance(messages, list) else [result]:
+        if isinstance(message, ToolMessage) and message.id is None:
+            message.id = str(uuid4())
+    return result
+
+
+class _Errors(BaseCallbackHandler):
+    """Sees the error of a tool before the tool or a middleware makes a message of it.
+
+    Attributes:
+        last: with which the tool ended. Arguments that do not fit are none: another attempt would have the same.
+    """
+
+    run_inline = True
+
+    def __init__(self) -> None:
+        self.last: Exception | None = None
+        self._running: UUID | None = None
+
+    def watching(self, tool: Any) -> Any:
+        """The tool, or a copy if it handles its errors itself: LangChain has no callback for those."""
+        handle = tool.handle_tool_error
+
+        def note(error: ToolException) -> Any:
+            self.last = error
+            if handle is True:
+                return error.args[0] if error.args else "Tool execution error"
+            return handle(error) if callable(handle) else handle
+
+        return tool.model_copy(update={"handle_tool_error": note}) if handle else tool
+
+    def on_tool_start(self, serialized: Any, input_str: str, *, run_id: UUID, **kwargs: Any) -> None:
+        if self._running is None:  # else the tool calls another one
+            self._running, self.last = run_id, None
+
+    def on_tool_end(self, output: Any, *, run_id: UUID, **kwargs: Any) -> None:
+        if run_id == self._running:
+            self._running = None
+
+    def on_tool_error(self, error: BaseException, *, run_id: UUID, **kwargs: Any) -> None:
+        if run_id == self._running:
+            self._running = None
+            self.last = error if isinstance(error, Exception) and not isinstance(error, ValidationError) else None
+
+
+_errors: ContextVar[_Errors | None] = ContextVar("osprotocol_langchain_errors", default=None)
+register_configure_hook(_errors, inheritable=False)

@@ -1,0 +1,77 @@
+"""The tokens and dollars of a model's answer count for the budget of the run."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Any
+from uuid import UUID
+
+from langchain_core.callbacks import BaseCallbackHandler
+from langchain_core.messages import BaseMessage
+from langchain_core.outputs import ChatGeneration, LLMResult
+from langchain_core.tracers.context import register_configure_hook
+
+from osprotocol.agents._prices import spend
+from osprotocol.context import CurrentStep
+
+_PROVIDERS = {"google_genai": "google", "google_vertexai": "google", "bedrock_converse": "aws", "mistralai": "mistral"}
+"""Providers that have another name in the list of prices."""
+
+
+def spend_on(step: CurrentStep, message: BaseMessage, model: str | None = None) -> None:
+    """Add what an answer has cost to a step.
+
+    Args:
+        step: the step that asked the model.
+        message: the answer. One that reports no usage costs nothing.
+        model: the name of the model, for an answer that does not have it.
+    """
+    usage = getattr(message, "usage_metadata", None)
+    if not usage:
+        return
+    metadata, cached = message.response_metadata, usage.get("input_token_details") or {}
+    provider = metadata.get("model_provider")
+    spend(
+        step,
+        metadata.get("model_name") or metadata.get("model") or model,
+        input_tokens=usage["input_tokens"],
+        # Some providers count reasoning in the total alone.
+        output_tokens=max(usage["output_tokens"], usage["total_tokens"] - usage["input_tokens"]),
+        cache_read_tokens=cached.get("cache_read") or 0,
+        cache_write_tokens=cached.get("cache_creation") or 0,
+        provider=_PROVIDERS.get(provider, provider),
+        usd=usage.get("total_cost"),  # 0 for an answer from LangChain's cache
+    )
+
+
+class _Meter(BaseCallbackHandler):
+    raise_error = run_inline = True
+
+    def __init__(self, step: CurrentStep) -> None:
+        self._step = step
+        self._model_by_run: dict[UUID, str | None] = {}
+
+    def on_chat_model_start(self, serialized: Any, messages: Any, *, run_id: UUID, **kwargs: Any) -> None:
+        self._model_by_run[run_id] = (kwargs.get("metadata") or {}).get("ls_model_name")
+
+    def on_llm_end(self, response: LLMResult, *, run_id: UUID, **kwargs: Any) -> None:
+        model = self._model_by_run.pop(run_id, None)
+        for first, *_ in filter(None, response.generations):  # each candidate reports the usage of all
+            if isinstance(first, ChatGeneration):
+                spend_on(self._step, first.message, model)
+
+
+_meter: ContextVar[_Meter | None] = ContextVar("osprotocol_langchain_meter", default=None)
+register_configure_hook(_meter, inheritable=False)
+
+
+@contextmanager
+def metering(step: CurrentStep) -> Iterator[None]:
+    """Add the cost of each call of a chat model that begins in the block to a step. It counts once if blocks nest."""
+    token = _meter.set(_Meter(step))
+    try:
+        yield
+    finally:
+        _meter.reset(token)

@@ -1,0 +1,40 @@
+"""Warns of calls of LangChain's models and tools that a workflow makes outside of steps. Importing it turns that on."""
+
+from __future__ import annotations
+
+from contextvars import ContextVar
+from typing import Any
+
+from langchain_core.callbacks import BaseCallbackHandler
+from langchain_core.tracers.context import register_configure_hook
+
+from osprotocol.agents._hosted import warn
+from osprotocol.workflow import OwnCode, running
+
+effectless_tools: ContextVar[frozenset[str]] = ContextVar("osprotocol_langchain_effectless", default=frozenset())
+"""The names of tools that need no step here, such as those that run an agent whose calls are steps."""
+
+
+class _Watcher(BaseCallbackHandler):
+    run_inline = ignore_chain = True
+
+    def on_chat_model_start(self, serialized: Any, messages: Any, **kwargs: Any) -> None:
+        _warn("a model", "add Durable to the middleware of its agent, or use durable_model(model)")
+
+    def on_llm_start(self, serialized: Any, prompts: Any, **kwargs: Any) -> None:
+        _warn("a text model", "call it in a step")
+
+    def on_retriever_start(self, serialized: Any, query: str, **kwargs: Any) -> None:
+        _warn("a retriever", "call it in a step or a tool")
+
+    def on_tool_start(self, serialized: dict[str, Any], input_str: str, **kwargs: Any) -> None:
+        if serialized["name"] not in effectless_tools.get():
+            _warn(f"the tool {serialized['name']!r}", "use create_agent with Durable, run_graph, or a step")
+
+
+def _warn(what: str, advice: str) -> None:
+    if isinstance(running.get(), OwnCode):
+        warn(f"LangChain's call of {what} is not durable, so each replay repeats it; {advice}")
+
+
+register_configure_hook(ContextVar("osprotocol_langchain_watcher", default=_Watcher()), inheritable=False)  # noqa: B039
