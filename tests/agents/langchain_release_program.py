@@ -22,7 +22,10 @@ class Model(BaseChatModel):
     """Makes its calls one after another, and then repeats their results."""
 
     calls: list[tuple[str, dict]]
-    _llm_type = "scripted"
+
+    @property
+    def _llm_type(self):
+        return "scripted"
 
     def bind_tools(self, tools, **options):
         return self

@@ -22,7 +22,7 @@ from langchain.tools import ToolRuntime
 from langchain_core.messages import AIMessage, BaseMessage, ToolMessage
 from langchain_core.messages.ai import UsageMetadata
 from langchain_core.tools import ToolException, tool
-from langgraph.types import Command
+from langgraph.types import Command, interrupt
 from pydantic import BaseModel
 
 from osprotocol import Context, Retry, current_context, current_step, testing, workflow
@@ -329,6 +329,33 @@ async def test_a_rule_that_allows_a_tool_leaves_its_middleware_in_place(mode: st
     agent = create_agent(model, [pay], middleware=[guard, Durable({"*": Allow()})])
     _, again = await run(lambda: ask(agent), decide)
     assert texts(again)[-1].endswith("with reason: fraud")
+
+
+class Delivery(BaseModel):
+    """What a tool asks for."""
+
+    answer: Answer
+
+
+async def test_an_interrupt_with_a_schema_is_a_form() -> None:
+    """An answer that does not fit is rejected, and the tool gets its own type. A long question is shortened."""
+
+    @tool
+    async def choose() -> str:
+        """Ask."""
+        return repr(interrupt("Which? " * 5_000, response_schema=Delivery))
+
+    async def decide(request: Any) -> None:
+        if request.kind == "approval":
+            await request.approve(by="ann")
+            return
+        with pytest.raises(InvalidAnswerError):
+            await request.respond({"answer": {"orders": "all"}}, by="ann")
+        await request.respond({"answer": {"orders": [7]}}, by="ann")
+
+    agent = create_agent(Scripted(script=once(("c0", "choose", {}))), [choose], middleware=[Durable()])
+    _, again = await run(lambda: ask(agent), decide)
+    assert texts(again)[-1] == "Delivery(answer=Answer(orders=[7]))"
 
 
 async def test_calls_with_one_id_need_an_approval_each() -> None:

@@ -75,7 +75,8 @@ class SharedState:
     @types.coroutine
     def _watch(self, step: str, body: Callable[[], Awaitable[Any]]) -> Generator[Any, Any, Any]:
         self._begin(step)
-        inner, left = body().__await__(), _PARTS_PER_TRY
+        awaited: Any = body()  # a generator, if another state watches it too
+        inner, left = awaited if isinstance(awaited, Generator) else awaited.__await__(), _PARTS_PER_TRY
         resume: Callable[[], Any] = partial(inner.send, None)
         while True:
             is_watched = (left := left - 2 * self._last.size) > 0

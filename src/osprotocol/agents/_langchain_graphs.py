@@ -61,7 +61,7 @@ class _Call:
         self._scratch = Scratch() if graph.checkpointer is None else None
         self.thread: Thread | None = None
         if isinstance(graph.checkpointer, BaseCheckpointSaver) and not is_old_journal():
-            self.thread = Thread(graph.checkpointer, _deltas_of(graph), self._content)
+            self.thread = Thread(graph.checkpointer, deltas_of(graph), self._content)
         saver = self.thread or self._scratch or graph.checkpointer
         self.graph = graph.copy({"checkpointer": saver, "store": graph.store and StepStore(graph.store)})
         self.graph.__dict__[_IS_COPY] = True
@@ -129,7 +129,8 @@ def _configurable_of(graph: Pregel, config: Any) -> dict[str, Any]:
     }
 
 
-def _deltas_of(graph: Pregel) -> list[str]:
+def deltas_of(graph: Pregel) -> list[str]:
+    """The names of a graph's delta channels, for `Thread`."""
     for name, channel in graph.channels.items():
         if type(channel).__name__ == "TranscriptChannel":  # it has no public interface
             advice = "use add_messages or a DeltaChannel"

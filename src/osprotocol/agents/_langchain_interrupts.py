@@ -4,19 +4,18 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from typing import Any
+from typing import Annotated, Any
 
 from langgraph.types import Interrupt
-from pydantic import JsonValue, TypeAdapter
+from pydantic import JsonValue, TypeAdapter, WithJsonSchema
 from pydantic_core import to_json
 
+from osprotocol import _limits
 from osprotocol.agents._hosted import about
 from osprotocol.agents._langchain_threads import OwnSaver, interrupts_in
 from osprotocol.agents.consent import consent
 from osprotocol.agents.policy import Ask
 from osprotocol.context import Context, current_context
-
-_ANY_JSON: TypeAdapter[Any] = TypeAdapter(JsonValue)
 
 
 class _AsItIs:
@@ -95,16 +94,44 @@ async def _answer_to(ctx: Context, interrupt: Interrupt) -> Any:
         ]
         return {"decisions": await asyncio.gather(*asked)}
     if isinstance(value, dict) and value.get("type") == "tool_approval":
-        schema = to_json(interrupt.response_schema).decode()
-        return await _review(ctx, value, [one for one in ("approve", "edit", "respond") if f'"{one}"' in schema], None)
-    prompt = value if isinstance(value, str) else to_json(value, fallback=repr).decode()
-    return await ctx.wait_for_input(prompt, _ANY_JSON)
+        choices = to_json(interrupt.response_schema).decode()
+        return await _review(ctx, value, [one for one in ("approve", "edit", "respond") if f'"{one}"' in choices], None)
+    prompt = value if isinstance(value, str) and value.strip() else to_json(value, fallback=repr).decode()
+    schema: Any = interrupt.response_schema or {}
+    form: Any = Annotated[JsonValue, WithJsonSchema(_inlined(schema, schema.get("$defs", {})))] if schema else Any
+    return await ctx.wait_for_input(_shortened(prompt), TypeAdapter(form))
+
+
+def _inlined(part: Any, definitions: dict[str, Any]) -> Any:
+    """A JSON Schema without references, which pydantic does not pass on. One that leads back to itself allows all."""
+    if isinstance(part, list):
+        return [_inlined(one, definitions) for one in part]
+    if not isinstance(part, dict):
+        return part
+    rest = {
+        key: _inlined(one, definitions)
+        for key, one in part.items()
+        if key != "$defs" and not (key == "$ref" and isinstance(one, str)) and not _is_discriminator(key, one)
+    }
+    if not isinstance(part.get("$ref"), str):
+        return rest
+    name = part["$ref"].rpartition("/")[2]
+    return _inlined(definitions.get(name, {}), {**definitions, name: {}}) | rest
+
+
+def _is_discriminator(key: str, value: Any) -> bool:
+    return key == "discriminator" and isinstance(value, dict) and "propertyName" in value
+
+
+def _shortened(prompt: str) -> str:
+    limit = _limits.TEXT_CHARACTERS
+    return prompt if len(prompt) <= limit else f"{prompt[: limit - 1]}…"
 
 
 async def _review(ctx: Context, action: dict[str, Any], allowed: Sequence[str], schema: Any) -> dict[str, Any]:
     """A decision for `HumanInTheLoopMiddleware`."""
     name, arguments = action["name"], action["args"]
-    prompt = action.get("description") or f"Allow {name}?"
+    prompt = _shortened(action.get("description") or f"Allow {name}?")
     if "respond" in allowed and "approve" not in allowed and "edit" not in allowed:
         return {"type": "respond", "message": await ctx.wait_for_input(prompt)}
     edit = (schema or {"type": "object"}) if "edit" in allowed else None

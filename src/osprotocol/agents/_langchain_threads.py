@@ -83,6 +83,7 @@ class Thread(BaseCheckpointSaver[Any]):
         self._namespace = ""
         self._asked: set[tuple[str, str | None]] = set()
         self._bases: list[CheckpointLog] = []
+        self._journaled: dict[str, list[str]] = {}
         self._log = CheckpointLog(saver.serde)
         self._local, self._applied = InMemorySaver(serde=saver.serde), 0
 
@@ -167,6 +168,8 @@ class Thread(BaseCheckpointSaver[Any]):
         )
         self.id = self.id or found["id"]
         self._bases.append(base := CheckpointLog(self.serde, **found["log"]))
+        if is_hosted():  # a replay does not have what was read within another step
+            self._journaled |= base.values
         await base.apply(self._local, self._configurable)
 
     # ------------------------------------------------------------------ its end
@@ -179,7 +182,7 @@ class Thread(BaseCheckpointSaver[Any]):
         """Write the checkpoints of the call, unless an earlier pass did. Returns the id of the last one."""
         if not self._log.entries:
             return None
-        known = {key: value for base in self._bases for key, value in base.values.items()}
+        known = self._journaled
         interrupts = [one for _, several in sorted(self.interrupts.items()) for one in several]
 
         async def record() -> dict[str, Any]:

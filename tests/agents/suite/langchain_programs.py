@@ -126,7 +126,7 @@ class Booking(AgentState):
 @suite.program("Context and state", in_turn(call("discount"), call("pay")), asks=["pay"])
 async def context_and_state(run):
     @tool
-    def discount(runtime: ToolRuntime) -> Command:
+    def discount(runtime: ToolRuntime[Cart]) -> Command:
         """Give a discount."""
         runtime.context.total -= 40
         runtime.state["seen"].append("discount")
@@ -134,7 +134,7 @@ async def context_and_state(run):
         return Command(update={"due": date(2030, 1, 2), "messages": [found]})
 
     @tool("pay")
-    def charge(runtime: ToolRuntime) -> str:
+    def charge(runtime: ToolRuntime[Cart]) -> str:
         """Charge the total."""
         return effect(f"{runtime.context.total} by {runtime.state['due']!r} after {runtime.state['seen']}")
 
