@@ -299,11 +299,17 @@ class Hosted:
 
     @cached_property
     def has_old_steps(self) -> bool:
-        """Whether a release up to 62416b8 has recorded steps of this code, or of the hosted code around it."""
-        outermost = f"{host_of(self._position) or self._position}."
+        """Whether a release up to 62416b8 has recorded steps of this code, or of the hosted code around it.
+
+        Also if that code has ended without any step: calls that are steps today were none then.
+        """
+        outermost = host_of(self._position) or self._position
         replay = self.attempt.replay
         steps = (one for one in (*replay.recorded.values(), *replay.offers, *replay.undone) if one.kind == "step")
-        return any(one.position.startswith(outermost) and MARK not in (one.digest or "") for one in steps)
+        digests = [one.digest or "" for one in steps if one.position.startswith(f"{outermost}.")]
+        branch, dot, number = outermost.rpartition(".")
+        is_passed = not digests and replay.has_passed(f"{branch}{dot}{int(number) + 1}")
+        return is_passed or any(MARK not in digest for digest in digests)
 
     def _content(self, name: str, arguments: Any) -> Any:
         """What an operation is about. For hosted code without a key, that is the data in its arguments."""
