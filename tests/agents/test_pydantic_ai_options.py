@@ -14,7 +14,7 @@ from pydantic_ai.messages import ModelResponse, TextPart
 from pydantic_ai.models.function import FunctionModel
 from pydantic_ai.usage import RequestUsage, RunUsage
 
-from osprotocol import Retry
+from osprotocol import Retry, current_context
 from osprotocol.agents import Allow, Ask, Deny
 from osprotocol.agents.pydantic_ai import Durable
 from tests.agents.test_pydantic_ai import call, hosting, noting, scripted
@@ -115,6 +115,40 @@ async def test_an_output_function_that_asks_for_another_answer_is_not_retried():
         agent = Agent(model, name="a", output_type=[pay, str], capabilities=[Durable(tools={"pay": {"retry": 3}})])
         assert await h.result(await h.start(hosting(h, agent))) == "paid nothing"
         assert payments(h) == ["paid nothing"]
+
+
+async def test_an_output_function_may_still_use_the_context_of_its_workflow():
+    async with EmbeddedHarness(always_park=True) as h:
+
+        async def confirm(amount: int) -> str:
+            approval = await current_context().wait_for_approval(f"Pay {amount}?")
+            return f"approved: {approval.approved}"
+
+        model = scripted(h, [call("final_result", amount=5)])
+        execution = await h.start(hosting(h, Agent(model, name="a", output_type=confirm, capabilities=[Durable()])))
+        await execution.approve()
+        assert await h.result(execution) == "approved: True"
+
+
+async def test_an_output_function_may_still_return_a_live_object():
+    async with EmbeddedHarness(always_park=True) as h:
+
+        def adder(amount: int):
+            return lambda more: amount + more
+
+        agent = Agent(
+            scripted(h, [call("final_result", amount=5)]), name="a", output_type=adder, capabilities=[Durable()]
+        )
+
+        @h.workflow
+        async def flow(ctx) -> int:
+            add = (await ctx.host(agent.run("Go."))).output
+            await ctx.wait_for_approval("Go on?")
+            return add(1)
+
+        execution = await h.start(flow)
+        await execution.approve()
+        assert await h.result(execution) == 6
 
 
 async def test_a_retry_of_the_model_waits_as_long_as_the_provider_says():

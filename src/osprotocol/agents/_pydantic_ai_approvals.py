@@ -47,7 +47,7 @@ class Approvals:
             ApprovalRequired: the policy is a function, and does not allow this call.
             ToolFailed: something else has approved the call, and the policy does not.
         """
-        policy, run, which = self._policy, run_of(ctx), (call.tool_call_id, call.tool_name)
+        policy, run, which = self._policy, run_of(ctx), (ctx.run_step, call.tool_call_id, call.tool_name)
         if which in run.decided:
             run.decided.remove(which)
             return
@@ -89,13 +89,12 @@ class Approvals:
             if decision.by:
                 answered_by[call.tool_call_id] = ", ".join(decision.by)
             if decision.allowed:
-                run.decided.add((call.tool_call_id, call.tool_name))
+                run.decided.add((ctx.run_step, call.tool_call_id, call.tool_name))
                 changed = None if decision.arguments == arguments else decision.arguments
                 approvals[call.tool_call_id] = ToolApproved(override_args=changed)
             else:
                 approvals[call.tool_call_id] = ToolDenied(decision.reason)
 
-        run.decided.clear()
         await asyncio.gather(*map(answer_one, requests.approvals))
         return requests.build_results(approvals=approvals, answered_by=answered_by)
 

@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any
 
 from pydantic_ai.tools import RunContext
 
-from osprotocol._runtime.lineage import Lineage, lineage
-from osprotocol._runtime.marks import short_digest
 from osprotocol._runtime.running import executing_attempt
-from osprotocol.agents._hosted import is_hosted, is_recorded, is_replaying
+from osprotocol.agents._hosted import is_recorded, is_replaying
 
 
 @dataclass
@@ -26,7 +22,7 @@ class AgentRun:
         deps: which its steps may change.
         model_step: the name of its last request to a model.
         is_from_release: whether a release up to 62416b8 has stored the answer to that request.
-        decided: the calls that the policy has allowed and that have not begun, as (id, tool).
+        decided: the calls that the policy has allowed and that have not begun, as (turn, id, tool).
         output_kind: which member of a union of outputs the model has picked in its last text.
     """
 
@@ -35,7 +31,7 @@ class AgentRun:
     deps: Any = None
     model_step: str | None = None
     is_from_release: bool = False
-    decided: set[tuple[str, str]] = field(default_factory=set)
+    decided: set[tuple[int, str, str]] = field(default_factory=set)
     output_kind: str | None = None
 
     def has_gone_on(self) -> bool:
@@ -56,22 +52,6 @@ class AgentRun:
 
 
 current_run: ContextVar[AgentRun | None] = ContextVar("osprotocol_agent_run", default=None)
-
-
-@contextmanager
-def running_as(run: AgentRun) -> Iterator[None]:
-    """Make a run the current one. Its operations are known by its label, whichever task of a pool has taken it."""
-    current_run.set(run)
-    own = asking = lineage.get()
-    if asking is not None and is_hosted():
-        own = Lineage(asking.is_library, asking.born)
-        own.task = own.birth = short_digest(f"agent {run.label}".encode())
-        own.unstored = asking.unstored
-    token = lineage.set(own)
-    try:
-        yield
-    finally:
-        lineage.reset(token)
 
 
 def run_of(ctx: RunContext[Any]) -> AgentRun:

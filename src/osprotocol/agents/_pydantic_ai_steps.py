@@ -23,17 +23,17 @@ from pydantic_ai.durable_exec import (
     durable_unit_scope,
     record_durable_unit,
 )
-from pydantic_ai.exceptions import ApprovalRequired, CallDeferred, ModelRetry, ToolFailed, ToolRetryError
+from pydantic_ai.exceptions import ApprovalRequired, CallDeferred, ModelRetry, ToolFailed, ToolRetryError, UserError
 from pydantic_ai.tools import RunContext
 from pydantic_ai.toolsets import ToolsetTool, WrapperToolset
 
-from osprotocol._values.tagged import dump_tagged, load_tagged
+from osprotocol._values.tagged import UnstorableError, dump_tagged, load_tagged
 from osprotocol.agents._hosted import StepSettings, as_step, settings_of, warn
 from osprotocol.agents._pydantic_ai_context import ContextChanges
 from osprotocol.agents._pydantic_ai_run import AgentRun, current_run, run_of
 from osprotocol.agents._pydantic_ai_values import AsJson
 from osprotocol.context import current_context, current_step
-from osprotocol.errors import InputExpiredError
+from osprotocol.errors import InputExpiredError, NoClientError, WrongTaskError
 
 _FORMAT = "osprotocol_format"
 """In the answers of a model. Releases up to 62416b8 did not write it, and made fewer steps after an answer."""
@@ -44,6 +44,7 @@ _SIGNALS: dict[str, type[Exception]] = {
 
 called_tool: ContextVar[str] = ContextVar("osprotocol_called_tool", default="")
 """The name by which the model calls the tool that runs here. Its toolset may know it by another."""
+_asking_delegates: ContextVar[list[str] | None] = ContextVar("osprotocol_asking_delegates", default=None)
 
 
 class Steps(CallableOperationBackend[StepSettings]):
@@ -93,35 +94,83 @@ class Steps(CallableOperationBackend[StepSettings]):
     async def call_function(
         self, ctx: RunContext[Any], name: str, body: Callable[[], Awaitable[Any]], settings: StepSettings | None = None
     ) -> Any:
-        """Make a step of a function for which Pydantic AI has no durable operation."""
+        """Make a step of a function for which Pydantic AI has no durable operation.
 
-        async def outcome() -> Any:
-            try:
-                with durable_unit_scope():
-                    return {"result": dump_tagged(await body())}
-            except ToolRetryError as wrapped:  # of an output function for text
-                if not isinstance(wrapped.__cause__, ModelRetry):
-                    raise
-                return _dump_signal(wrapped.__cause__)
-            except tuple(_SIGNALS.values()) as signal:
-                return _dump_signal(signal)
-
+        Such a function cannot opt out with ``durable=False``. If it turns out that it cannot be a step, its step says
+        so, and it runs as code of the workflow in each pass.
+        """
         run = run_of(ctx)
         step, call = f"{self._agent}.{name}", [[run.label, ctx.tool_call_id]]
         if run.ran_without_step(step, call):
             warn(f"{step} runs again at each replay of this run, because an earlier release did not store its result")
             return await body()
-        changes = ContextChanges(ctx, with_messages=True)
-        stored = await _step(step, call, outcome, settings or self._settings(name), run.deps, changes)
+        attempt, changes = _FunctionCall(body), ContextChanges(ctx, with_messages=True)
+        stored = await _step(step, call, attempt.outcome, settings or self._settings(name), run.deps, changes)
         if "signal" in stored:
             raise _SIGNALS[stored["signal"]](**load_tagged(stored["arguments"]))
-        return load_tagged(stored["result"])
+        if "result" in stored:
+            return load_tagged(stored["result"])
+        warn(f"{step} runs again at each replay, because {stored['not_a_step']}; put its effects in a tool")
+        if attempt.unstorable:
+            return attempt.unstorable[0]
+
+        async def again() -> Any:
+            return await body()
+
+        return await current_context().host(again(), key=f"{run.label} {ctx.tool_call_id} {step}")
 
     def execution_attempt(self) -> int:
         return current_step().attempt
 
 
-def _dump_signal(signal: Exception) -> dict[str, Any]:
+class _FunctionCall:
+    """What the step of `Steps.call_function` does.
+
+    Attributes:
+        unstorable: has the result, if that cannot be stored.
+    """
+
+    def __init__(self, body: Callable[[], Awaitable[Any]]) -> None:
+        self._body = body
+        self.unstorable: list[Any] = []
+
+    async def outcome(self) -> dict[str, Any]:
+        """What is stored."""
+        result: Any = None
+        delegates: list[str] = []
+        _asking_delegates.set(delegates)
+        try:
+            with durable_unit_scope():
+                result = await self._body()
+        except (WrongTaskError, NoClientError):
+            return {"not_a_step": "it uses the context of the workflow"}
+        except Exception as error:
+            signal = error.__cause__ if isinstance(error, ToolRetryError) else error  # wrapped for text output
+            if not delegates and isinstance(signal, tuple(_SIGNALS.values())):
+                return _dump_signal(signal)
+            if not delegates:
+                raise
+        if delegates:
+            return {"not_a_step": f"it runs agent {delegates[0]!r}, which may ask people"}
+        try:
+            return {"result": dump_tagged(result)}
+        except UnstorableError as error:
+            self.unstorable.append(result)
+            return {"not_a_step": f"its result cannot be stored: {error}"}
+
+
+def leave_function_step(agent: str) -> None:
+    """An agent may have to ask people, which it cannot in a step.
+
+    Raises:
+        UserError: it runs in a step of `Steps.call_function`, which takes this as its cue.
+    """
+    if (delegates := _asking_delegates.get()) is not None:
+        delegates.append(agent)
+        raise UserError(f"Agent {agent!r} may need approvals, so it cannot run in a step.")
+
+
+def _dump_signal(signal: object) -> dict[str, Any]:
     name = next(name for name, kind in _SIGNALS.items() if isinstance(signal, kind))
     arguments = {key: value for key, value in vars(signal).items() if key in ("message", "metadata", "kind")}
     return {"signal": name, "arguments": dump_tagged(arguments)}

@@ -46,8 +46,8 @@ from osprotocol.agents._hosted import (
 )
 from osprotocol.agents._pydantic_ai_approvals import Approvals
 from osprotocol.agents._pydantic_ai_model import AskedInStep
-from osprotocol.agents._pydantic_ai_run import AgentRun, current_run, run_of, running_as
-from osprotocol.agents._pydantic_ai_steps import InSteps, Messages, Steps, called_tool
+from osprotocol.agents._pydantic_ai_run import AgentRun, current_run, run_of
+from osprotocol.agents._pydantic_ai_steps import InSteps, Messages, Steps, called_tool, leave_function_step
 from osprotocol.agents._pydantic_ai_values import WithTypes
 from osprotocol.agents.policy import Policy
 from osprotocol.context import current_context
@@ -81,7 +81,6 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         durable_container_noun="workflow",
         codec=WithTypes(),
         toolset_lifecycles={"function": "enter-always", "mcp": "enter-in-durable-unit", "dynamic": "enter-never"},
-        unsupported_runtime_toolset_kinds=frozenset(("dynamic",)),
     )
 
     def __init__(
@@ -115,7 +114,8 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         label = ctx.run_id or ""
         if workflow_context() is not None:
             label = label_of(f"pydantic-ai {self.name}", _content_of(ctx), label)
-        with running_as(AgentRun(ctx.run_id, label, ctx.deps, is_from_release=is_old_journal())), replay_scope():
+        current_run.set(AgentRun(ctx.run_id, label, ctx.deps, is_from_release=is_old_journal()))
+        with replay_scope():
             return await super().wrap_run(ctx, handler=handler)
 
     def get_default_run_id(self) -> str | None:
@@ -172,7 +172,10 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         )
 
     async def prepare_tools(self, ctx: RunContext[AgentDepsT], tool_defs: list[ToolDefinition]) -> list[ToolDefinition]:
-        return list(map(self._approvals.marked, await super().prepare_tools(ctx, tool_defs)))
+        tools = list(map(self._approvals.marked, await super().prepare_tools(ctx, tool_defs)))
+        if callable(self._policy) or any(tool.kind == "unapproved" for tool in tools):
+            leave_function_step(self.name)
+        return tools
 
     async def handle_deferred_tool_calls(
         self, ctx: RunContext[AgentDepsT], *, requests: DeferredToolRequests

@@ -82,7 +82,7 @@ async def ask(run: Run, options: ClaudeAgentOptions, prompt: str = "Go.") -> Res
     """`run_claude` in the workflow; else `query`, with a `can_use_tool` that asks people about payments."""
     if run.ctx is not None:
         claude.query = query_with_origin  # in the process of this program alone
-        return await run.host(run_claude(run.ctx, prompt, options, policy=POLICY, at_most_once=False))
+        return await run_claude(run.ctx, prompt, options, policy=POLICY, at_most_once=False)
 
     async def can_use_tool(name, arguments, context):
         if name != PAY:
@@ -155,9 +155,16 @@ def without_results(body: str) -> str:
     return json.dumps(request)
 
 
-@suite.program("Sessions side by side", in_turn(call(PAY)), parallel=True, expected=["paid 1", "paid 2"])
+@suite.program("Sessions side by side", in_turn(call(PAY)), parallel=True, expected=(["paid 1", "paid 2"], [PAY, PAY]))
 async def side_by_side(run):
-    async def both():
-        return await asyncio.gather(*(ask(run, options_of({"total": total})) for total in (1, 2)))
+    used = []
 
-    return [result.result for result in await run.host(both())]
+    async def note(call, id, context):
+        used.append(call["tool_name"])
+        return {}
+
+    async def both():
+        hooks = {"PostToolUse": [HookMatcher(hooks=[note])]}
+        return await asyncio.gather(*(ask(run, options_of({"total": total}, hooks=hooks)) for total in (1, 2)))
+
+    return [result.result for result in await run.host(both())], used

@@ -34,7 +34,7 @@ from pydantic_ai import (
     UsageLimitExceeded,
     UsageLimits,
 )
-from pydantic_ai.capabilities import HandleDeferredToolCalls, Hooks, ProcessHistory
+from pydantic_ai.capabilities import Capability, HandleDeferredToolCalls, Hooks, ProcessHistory
 from pydantic_ai.exceptions import ModelHTTPError
 from pydantic_ai.messages import ToolReturnPart
 from pydantic_ai.models.anthropic import AnthropicModel
@@ -223,9 +223,36 @@ async def other_toolsets(run):
     return await output_of(run, agent_of(run, toolsets=[Counter()]), toolsets=[FunctionToolset([guarded()])])
 
 
-@suite.program("A toolset function in `run(toolsets=...)`", rejected="cannot be added at runtime")
-async def dynamic_toolset_of_a_run(run):
-    return await output_of(run, agent_of(run), toolsets=[DynamicToolset(lambda ctx: None, id="late")])
+@suite.program("`@agent.toolset`", LOOKS_AND_PAYS, expected="order 7 | paid 5")
+async def toolset_function(run):
+    agent = agent_of(run)
+    agent.toolset(lambda ctx: FunctionToolset([look_up, guarded()]))
+    return await output_of(run, agent)
+
+
+@suite.program("A toolset without `id` in `Agent(toolsets=...)`", rejected="need to have a unique `id`")
+async def toolset_without_id(run):
+    return await output_of(run, agent_of(run, toolsets=[FunctionToolset([look_up])]))
+
+
+@suite.program(
+    "Capabilities that load on demand",
+    in_turn(call("load_capability", id="billing"), call("pay", amount=5)),
+)
+async def deferred_capability(run):
+    billing = Capability(id="billing", description="Payments.", tools=[guarded()], defer_loading=True)
+    return await output_of(run, agent_of(run, capabilities=[billing]))
+
+
+@suite.program("`args_validator`", in_turn(call("pay", amount=-1), call("pay", amount=500)))
+async def args_validator(run):
+    def check(ctx, amount):
+        if amount < 0:
+            raise ModelRetry("not negative")
+        if not ctx.tool_call_approved:
+            raise ApprovalRequired
+
+    return await output_of(run, agent_of(run, Tool(pay, args_validator=check), policy={"*": Allow()}))
 
 
 @suite.program("External tools", in_turn(call("price")), expected="40 EUR")
@@ -364,6 +391,19 @@ async def delegates(run):
     usage = RunUsage()
     agent = agent_of(run, delegate, output_type=ToolOutput(delegate, name="hand_off"))
     return await output_of(run, agent, usage=usage), usage, type(usage) is RunUsage
+
+
+@suite.program(
+    "An output function whose agent needs approvals",
+    lambda prompt: call("final_result", task="pay") if "pay" not in prompt.tools else LOOKS_AND_PAYS(prompt),
+    warns="runs again at each replay",
+    expected="order 7 | paid 5",
+)
+async def hand_off_with_approvals(run):
+    async def hand_off(task: str) -> str:
+        return (await agent_of(run, look_up, guarded(), name="cashier").run(task)).output
+
+    return await output_of(run, agent_of(run, output_type=hand_off))
 
 
 @suite.program("Usage limits", in_turn(call("delegate"), call("pay", amount=5)), expected=3)
@@ -529,6 +569,18 @@ async def not_durable(run):
         return [(await agent.run("Go.")).output for agent in (agent_of(run), Agent(MODEL, name="plain"))]
 
     return await run.host(both())
+
+
+@suite.program("Another model for one run", lambda prompt: prompt.model, expected=["gpt-4o-mini", "claude-sonnet-4-6"])
+async def model_of_a_run(run):
+    claude = AnthropicModel("claude-sonnet-4-6")
+    agent = agent_of(run, durable={"models": {"claude": claude}})
+    return [await output_of(run, agent, model=model) for model in ("openai:gpt-4o-mini", claude)]
+
+
+@suite.program("A `Model` object for one run that is not in `Durable(models=...)`", rejected="was not registered")
+async def unregistered_model(run):
+    return await output_of(run, agent_of(run), model=AnthropicModel("claude-sonnet-4-6"))
 
 
 @suite.program("`cancellation_token`", rejected="`cancellation_token` cannot be used")
