@@ -22,6 +22,7 @@ from pydantic_core import to_jsonable_python
 
 from osprotocol._lifecycle.schema import problems_in, problems_of
 from osprotocol.agents._hosted import decide, is_hosted_recorded, is_recorded, needs_decision
+from osprotocol.agents._pydantic_ai_outputs import function_of
 from osprotocol.agents._pydantic_ai_run import AgentRun, run_of
 from osprotocol.agents.consent import Decision
 from osprotocol.agents.policy import Allow, Ask, Policy, names, rule_for
@@ -119,9 +120,11 @@ class Approvals:
     def output_name(self, ctx: RunContext[Any], context: OutputContext, output: Any) -> str | None:
         """What a policy and the steps call an output. None for plain data, unless the policy names its tool."""
         tool = None if context.tool_def is None else context.tool_def.name
-        if not context.has_function:
-            return tool if not callable(self._policy) and tool in self._policy else None
-        function = context.function_name or run_of(ctx).output_kind or "output"
+        rules = {} if callable(self._policy) else self._policy
+        suspects = [name for name, rule in rules.items() if not (isinstance(rule, Allow) or name in ("*", *ctx.tools))]
+        function = function_of(ctx, context, output, suspects)
+        if function is None:
+            return tool if tool in rules else None
         if tool is None:
             return function
         both = (function, tool) if tool.startswith(_DEFAULT_OUTPUT_TOOL) else (tool, function)

@@ -20,7 +20,7 @@ _HANDLED = (
     exceptions.UserError,
 )
 """Errors that capabilities and users' code tell apart, for example to ask another model."""
-_TYPED = "typed_result"
+_TYPED, _LOSS = "typed_result", "lost_type"
 
 
 class WithTypes(DurabilityCodec):
@@ -37,14 +37,18 @@ class WithTypes(DurabilityCodec):
         try:
             typed = dump_tagged(result)
         except UnstorableError as error:
-            warn(f"a tool has returned a {type(result).__name__}, of which only the JSON is stored: {error}")
-            return data
+            return data | {
+                _LOSS: f"a tool has returned a {type(result).__name__}, of which only the JSON is kept: {error}"
+            }
         return data if typed == dump_tagged(JSON_CODEC.load(tp, data).result) else data | {_TYPED: typed}
 
     def load(self, tp: Any, payload: Any) -> Any:
         value = JSON_CODEC.load(tp, payload)
-        is_typed = tp is CallToolResult and _TYPED in payload
-        return replace(value, result=load_tagged(payload[_TYPED])) if is_typed else value
+        if tp is not CallToolResult:
+            return value
+        if _LOSS in payload:
+            warn(payload[_LOSS])
+        return replace(value, result=load_tagged(payload[_TYPED])) if _TYPED in payload else value
 
 
 class AsJson(StepCodec[Any]):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
@@ -32,7 +31,6 @@ from pydantic_ai.output import OutputContext
 from pydantic_ai.run import AgentRunResult
 from pydantic_ai.tools import AgentDepsT, DeferredToolRequests, DeferredToolResults, RunContext, ToolDefinition
 from pydantic_ai.toolsets import AbstractToolset, ExternalToolset
-from pydantic_core import from_json
 
 from osprotocol._clock import SystemClock, to_datetime
 from osprotocol.agents._hosted import (
@@ -46,6 +44,7 @@ from osprotocol.agents._hosted import (
 )
 from osprotocol.agents._pydantic_ai_approvals import Approvals
 from osprotocol.agents._pydantic_ai_model import AskedInStep
+from osprotocol.agents._pydantic_ai_outputs import kind_in
 from osprotocol.agents._pydantic_ai_run import AgentRun, current_run, run_of
 from osprotocol.agents._pydantic_ai_steps import InSteps, Messages, Steps, called_tool, leave_function_step
 from osprotocol.agents._pydantic_ai_values import WithTypes
@@ -186,7 +185,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         self, ctx: RunContext[AgentDepsT], *, output_context: OutputContext, output: RawOutput
     ) -> RawOutput:
         if output_context.has_function and output_context.function_name is None:
-            run_of(ctx).output_kind = _kind_in(output)
+            run_of(ctx).output_kind = kind_in(output)
         return output
 
     async def wrap_output_process(
@@ -213,11 +212,3 @@ def _content_of(ctx: RunContext[Any]) -> list[Any]:
     """What tells a run of an agent from others beside it."""
     history = [getattr(part, "content", None) for message in ctx.messages for part in message.parts]
     return [ctx.prompt, history, ctx.deps, ctx.metadata]
-
-
-def _kind_in(output: RawOutput) -> str | None:
-    """The member of a union that the model has picked, as the schema in its request tells it to."""
-    with suppress(ValueError, LookupError, TypeError):  # Pydantic AI tells the model what is wrong
-        data = from_json(output[output.index("{") : output.rindex("}") + 1]) if isinstance(output, str) else output
-        return str(data["result"]["kind"])
-    return None

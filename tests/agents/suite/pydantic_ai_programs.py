@@ -18,6 +18,8 @@ from pydantic_ai import (
     BinaryContent,
     CallDeferred,
     CancellationToken,
+    Choice,
+    Choices,
     DeferredToolRequests,
     FunctionToolset,
     ModelRetry,
@@ -358,10 +360,27 @@ async def output_function_of_json(run):
     return [await output_of(run, agent, deps=cart) for agent in agents], cart
 
 
-@suite.program("Output functions", in_turn({"result": {"kind": "pay", "data": {"amount": 5}}}), asks=["pay"])
+def picking(prompt):
+    kind = prompt.users[0]
+    return {"result": {"kind": kind, "data": {"amount": 5} if kind == "pay" else INVOICE}}
+
+
+@suite.program("Output functions", picking, asks=["pay", "file", "file"])
 async def output_function_of_a_union(run):
-    kind = PromptedOutput([look_up, pay])
-    return await output_of(run, agent_of(run, output_type=kind, policy={"pay": Ask(), "*": Deny("no")}))
+    def file(invoice: Invoice) -> str:
+        return effect(f"filed {invoice.total}")
+
+    union, policy = PromptedOutput([Invoice, file, pay]), {"file": Ask(), "pay": Ask(), "*": Deny("no")}
+    agent = agent_of(run, output_type=union, policy=policy)
+    outputs = [await output_of(run, agent, kind) for kind in ("pay", "Invoice", "Invoice_2")]
+    other = agent_of(run, policy={"file": Ask(), "*": Allow()})
+    return outputs, await output_of(run, other, "Invoice", output_type=PromptedOutput([file, pay]))
+
+
+@suite.program("`Choices` with actions", in_turn(call("final_result", response="refund")), expected="refunded")
+async def choices(run):
+    kind = Choices({"refund": Choice("Pay back.", value=lambda: effect("refunded")), "keep": Choice("Do nothing.")})
+    return await output_of(run, agent_of(run, output_type=kind))
 
 
 @suite.program("Output functions", asks=["publish"], expected=("Done.",))
