@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import subprocess
 import sys
+import threading
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -18,6 +19,7 @@ from agents import (
     ModelSettings,
     OpenAIConversationsSession,
     RetryDecision,
+    RunContextWrapper,
     Runner,
     ShellTool,
     SQLiteSession,
@@ -511,6 +513,55 @@ async def test_a_denial_reaches_the_model_past_the_schema_of_the_output() -> Non
         model = scripted(h, "clerk", (0, [function_call("look", {}, call_id="clerk-0")]))
         execution = await h.start(flow_of(h, Agent("clerk", model=model, tools=[look]), policy={"look": Deny("never")}))
         assert await h.result(execution) == "never"
+
+
+async def test_people_can_change_arguments_that_the_sdk_has_parsed() -> None:
+    """It parses them for the function that says whether a call needs an approval."""
+    async with EmbeddedHarness() as h:
+
+        @function_tool(needs_approval=lambda context, arguments, call_id: False)
+        async def pay(to: str) -> str:
+            return f"paid {to}"
+
+        model = scripted(h, "clerk", (0, [function_call("pay", {"to": "a"}, call_id="clerk-0")]))
+        execution = await h.start(flow_of(h, Agent("clerk", model=model, tools=[pay]), policy={"pay": Ask()}))
+        await execution.approve(value={"tool": "pay", "arguments": {"to": "z"}})
+        assert await h.result(execution) == "paid z"
+
+
+async def test_a_change_that_cannot_be_stored_ends_the_run_at_once() -> None:
+    """Also in an agent that is a tool, whose errors the SDK tells the model."""
+    async with EmbeddedHarness() as h:
+
+        @function_tool
+        async def lock(context: RunContextWrapper[dict[str, Any]]) -> None:
+            context.context["lock"] = threading.Lock()
+
+        turns = (0, [function_call("lock", {}, call_id="expert-0")])
+        expert = Agent("expert", model=scripted(h, "expert", turns), tools=[lock])
+        model = scripted(h, "clerk", (0, [function_call("ask", {"input": "Go."}, call_id="clerk-0")]))
+        agent = Agent("clerk", model=model, tools=[expert.as_tool("ask", "Asks.")])
+
+        @h.workflow
+        async def flow(ctx: Context) -> None:
+            await run_agent(ctx, agent, "Go.", context={"lock": 1})
+
+        error = await h.error(await h.start(flow), RunFailedError)
+        assert "expert.lock" in str(error)
+        assert h.ledger == ["clerk 0", "expert 0"]
+
+
+async def test_a_result_that_cannot_be_stored_is_kept_as_text_with_a_warning() -> None:
+    async with EmbeddedHarness() as h:
+
+        @function_tool
+        async def lock() -> Any:
+            return threading.Lock()
+
+        model = scripted(h, "clerk", (0, [function_call("lock", {}, call_id="clerk-0")]))
+        execution = await h.start(flow_of(h, Agent("clerk", model=model, tools=[lock])))
+        assert "lock object" in await h.result(execution)
+        assert any("kept only as the text" in line.message for line in await execution.read_logs())
 
 
 async def test_a_policy_counts_for_a_shell() -> None:

@@ -12,7 +12,7 @@ from openai import BaseModel
 from openai.types.responses import Response, ResponseStreamEvent, ResponseUsage
 from pydantic_core import to_jsonable_python
 
-from osprotocol.agents._hosted import as_step, is_old_journal, is_recorded
+from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, is_recorded
 from osprotocol.agents._openai_proxies import Proxy, Substitute, substitute
 from osprotocol.agents._openai_scope import Scope
 from osprotocol.agents._prices import spend
@@ -56,6 +56,9 @@ class _ModelInSteps(Proxy):
     _target: Model
 
     async def get_response(self, *args: Any, **kwargs: Any) -> ModelResponse:
+        if not is_hosted():  # the SDK has put the proxy into a configuration, with which a tool runs an agent
+            return await self._target.get_response(*args, **kwargs)
+
         async def ask() -> ModelResponse:
             if self._scope.options.streams:
                 response = _response_of(await self._events(args, kwargs))
@@ -80,6 +83,7 @@ class _ModelInSteps(Proxy):
             yield event
 
     async def _step(self, ask: Callable[[], Awaitable[Any]], codec: StepCodec[Any]) -> Any:
+        self._scope.options.raise_rejection()
         name, settings = self._scope.step_name("model", None), self._scope.options.model
         return await as_step(name, None, ask, codec=codec, settings=settings, raises=(Exception,))
 

@@ -33,6 +33,7 @@ class Options:
 
     Attributes:
         allowed_ids: of the calls that were allowed. Releases up to 62416b8 allowed any further call with such an id.
+        rejections: why the run cannot be durable. The SDK may have made them a text for a model.
     """
 
     agent: str
@@ -42,6 +43,12 @@ class Options:
     streams: bool
     provider: ModelProvider
     allowed_ids: set[str] = field(default_factory=set)
+    rejections: list[Exception] = field(default_factory=list)
+
+    def raise_rejection(self) -> None:
+        """Raise the first of the `rejections`, if there is one."""
+        if self.rejections:
+            raise self.rejections[0]
 
 
 @dataclass(frozen=True)
@@ -85,7 +92,6 @@ class Scope:
         agent: the name of the agent that it starts with.
         awaits_runner: the next `Runner.run` of that agent is this one.
         result: the latest.
-        rejection: why the agent cannot run in a workflow. The SDK would tell the model of an agent above it.
         interrupted: the agents as tools that wait for approvals, by their tools and the ids of their calls.
     """
 
@@ -93,7 +99,6 @@ class Scope:
     agent: str
     awaits_runner: bool = False
     result: RunResult | RunResultStreaming | None = None
-    rejection: Exception | None = None
     interrupted: dict[tuple[str, str], Scope] = field(default_factory=dict)
     proxies: dict[tuple[int, int], Any] = field(default_factory=dict)
     _grants: dict[tuple[str, str], Decision] = field(default_factory=dict)

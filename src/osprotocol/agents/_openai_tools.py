@@ -29,6 +29,7 @@ from agents import (
     Usage,
     default_tool_error_function,
 )
+from agents.sandbox import SandboxAgent
 from agents.tool import (
     get_function_tool_origin,
     invoke_function_tool,
@@ -49,7 +50,7 @@ from osprotocol.codec import StepCodec
 from osprotocol.context import current_context
 from osprotocol.errors import InvalidOptionError
 
-_OUTPUT, _USAGE = "osp:output", "osp:usage"
+_OUTPUT, _USAGE, _TEXT = "osp:output", "osp:usage", "osp:text"
 """The keys of a result that is more than plain JSON. Plain JSON is stored as it is."""
 _Outcome = tuple[Any, dict[str, Any]]
 """The output of a tool, and what it added to the usage."""
@@ -58,20 +59,32 @@ _Outcome = tuple[Any, dict[str, Any]]
 def install() -> None:
     """Make calls of tools steps in `run_agent`."""
     substitute(Agent, tools=_checked)
-    # The step measures the time, so that the wait for people does not count and a replay has the same outcome.
-    substitute(FunctionTool, on_invoke_tool=_FunctionInSteps.of, timeout_seconds=lambda scope, tool, seconds: None)
+    substitute(FunctionTool, on_invoke_tool=_FunctionInSteps.of, timeout_seconds=_timeout)
     substitute(CustomTool, on_invoke_tool=_CustomInSteps.of)
     substitute(ShellTool, executor=_ShellInSteps.of)
     substitute(LocalShellTool, executor=_ShellInSteps.of)
     substitute(ApplyPatchTool, editor=_EditorInSteps.of)
 
 
+def _timeout(scope: Scope, tool: FunctionTool, seconds: float | None) -> float | None:
+    """A step measures the time itself, so that the wait for people does not count and a replay has the same outcome."""
+    return None if _agent_of(tool) is None else seconds
+
+
+def _agent_of(tool: FunctionTool) -> str | None:
+    """The name of the agent that the tool is made of."""
+    origin = get_function_tool_origin(tool)
+    return origin.agent_name if origin is not None and origin.type is ToolOriginType.AGENT_AS_TOOL else None
+
+
 def _checked(scope: Scope, agent: Agent[Any], tools: list[Tool]) -> list[Tool]:
+    if isinstance(agent, SandboxAgent):
+        warn(f"the sandbox of agent {agent.name!r} is not durable: a replay starts a new one; run it inside one step")
     for tool in tools:
         if isinstance(tool, ComputerTool):
             problem = "cannot be a step, because a restart loses its screen; run its agent inside one step"
-            scope.rejection = InvalidOptionError(f"tool {tool.name!r}", problem)
-            raise scope.rejection
+            scope.options.rejections.append(InvalidOptionError(f"tool {tool.name!r}", problem))
+            scope.options.raise_rejection()
     return tools
 
 
@@ -128,16 +141,30 @@ class _ToolStep(StepCodec[_Outcome]):
         try:
             data = dump_tagged(output)
         except UnstorableError as error:
-            warn(f"the result of step {self.name!r} is kept only as the text that the model gets: {error}")
-            data = output = str(output)
+            data = output = self._as_text(str(output), error)
+        if not added and _is_plain(output):
+            return output
+        stored = {_OUTPUT: data}
         if added:
-            return {_OUTPUT: data, _USAGE: added}
-        return output if _is_plain(output) and data == output else {_OUTPUT: data}
+            stored[_USAGE] = added
+        if "<locals>" in json.dumps(data):  # after a restart, a class that the tool defines does not exist
+            stored[_TEXT] = str(output)
+        return stored
 
     def load(self, data: Any) -> _Outcome:
         if not (isinstance(data, dict) and _OUTPUT in data):
             return data, {}
-        return load_tagged(data[_OUTPUT]), data.get(_USAGE, {})
+        try:
+            output = load_tagged(data[_OUTPUT])
+        except LookupError as error:
+            if _TEXT not in data:
+                raise
+            output = self._as_text(data[_TEXT], error)
+        return output, data.get(_USAGE, {})
+
+    def _as_text(self, text: str, why: Exception) -> str:
+        warn(f"the result of step {self.name!r} is kept only as the text that the model gets: {why}")
+        return text
 
     def dump_error(self, error: Exception) -> Any:
         return {_OUTPUT: dump_tagged(self.report[1])} if self.report and self.report[0] is error else None
@@ -186,8 +213,7 @@ class _FunctionInSteps(Proxy):
     async def __call__(self, context: ToolContext[Any], text: str) -> Any:
         tool = self._owner
         call = ToolCall.of_text(tool.name, context.tool_call_id, text, tool)
-        origin = get_function_tool_origin(tool)
-        agent = origin.agent_name if origin is not None and origin.type is ToolOriginType.AGENT_AS_TOOL else None
+        agent = _agent_of(tool)
         step = _ToolStep(self._scope, tool.name, call.id, context)
         is_done = step.is_done if agent is None else partial(is_hosted_recorded, call.id)
         decision = await self._scope.permit(call, is_done)
@@ -198,7 +224,7 @@ class _FunctionInSteps(Proxy):
         elif agent is not None:
             return await self._run_agent(agent, context, text, decision)
         else:
-            output = await step.run(lambda: self._invoke(step, context, text))
+            output = await step.run(lambda: self._invoke(step, _with_arguments(context, text), text))
         return await _past_the_schema(tool, context, output, is_denied=not decision.allowed)
 
     async def _invoke(self, step: _ToolStep, context: ToolContext[Any], text: str) -> Any:
@@ -218,13 +244,20 @@ class _FunctionInSteps(Proxy):
             return await self._target(context, text)
 
         output = await current_context().host(run(), key=context.tool_call_id)
-        if inner.rejection is not None:
-            outer.rejection = inner.rejection
-            raise inner.rejection
         if inner.result is not None and inner.result.interruptions:
             outer.interrupted[key] = inner
             outer.grant(*key, decision)  # the SDK calls the tool again to continue
         return output
+
+
+def _with_arguments(context: ToolContext[Any], text: str) -> ToolContext[Any]:
+    """A context for the arguments that people approved. The SDK's may hold the model's, already parsed."""
+    if text == context.tool_arguments:
+        return context
+    kept = {
+        name: getattr(context, name) for name in ("tool_call", "agent", "tool_name", "tool_namespace", "run_config")
+    }
+    return ToolContext.from_agent_context(context, context.tool_call_id, tool_arguments=text, **kept)
 
 
 def _raising(tool: FunctionTool, step: _ToolStep) -> FunctionTool:

@@ -10,7 +10,7 @@ from osprotocol._extras import require_extra
 
 require_extra("openai-agents", "osprotocol.agents.openai")
 
-from agents import Agent, RunConfig, Runner, RunResult, TResponseInputItem, gen_trace_id
+from agents import Agent, RunConfig, Runner, RunResult, TResponseInputItem, UserError, gen_trace_id
 
 from osprotocol.agents import _openai_models, _openai_runner, _openai_tools
 from osprotocol.agents._hosted import StepSettings, about, label_of
@@ -77,7 +77,12 @@ async def run_agent(
         state: Any = input
         while True:
             current.expect_runner()
-            result = await Runner.run(agent, state, run_config=traced, **options)
+            try:
+                result = await Runner.run(agent, state, run_config=traced, **options)
+            except UserError:
+                current.options.raise_rejection()
+                raise
+            current.options.raise_rejection()
             if not result.interruptions:
                 return result
             state = result.to_state()

@@ -16,6 +16,8 @@ import mcp_types
 from agents import Agent, ModelSettings, RunConfig, RunContextWrapper, Runner, RunResult, function_tool
 from agents.extensions.handoff_filters import remove_all_tools
 from agents.mcp import MCPServer
+from agents.sandbox import SandboxAgent, SandboxRunConfig
+from agents.sandbox.sandboxes.unix_local import UnixLocalSandboxClient
 from agents.tool_context import ToolContext
 from openai import AsyncOpenAI, BadRequestError
 from pydantic import BaseModel
@@ -149,6 +151,26 @@ async def hooks(run):
     model, invoke, cart = agents.OpenAIResponsesModel(MODEL, AsyncOpenAI()), note.on_invoke_tool, Cart()
     agent = clerk(note, pay, model=model, hooks=OfAgent())
     return (await ask(run, agent, context=cart, hooks=OfRun())).last_agent is agent, cart
+
+
+@suite.program("Hooks", in_turn([call("count")] * 3, PAY), parallel=True, expected=(3 * 111 + 110 + 100))
+async def hooks_beside_parallel_tools(run):
+    @function_tool
+    async def count(context: RunContextWrapper[Cart]) -> str:
+        await asyncio.sleep(0)
+        context.context.total += 1
+        return effect("counted")
+
+    class Counting(agents.RunHooks):
+        async def on_tool_start(self, context, agent, tool):
+            context.context.total += 10
+
+        async def on_tool_end(self, context, agent, tool, result):
+            context.context.total += 100
+
+    cart = Cart()
+    await ask(run, clerk(count, pay), context=cart, hooks=Counting())
+    return cart.total
 
 
 @suite.program("Forced tool use, `tool_use_behavior`, typed results", in_turn(call("quote")))
@@ -315,6 +337,18 @@ async def custom_function_tool(run):
     return (await ask(run, clerk(raw, whose), ours={"policy": {"raw": Ask(), "*": Allow()}})).final_output
 
 
+@suite.program("Results of a class that is defined in the tool", in_turn(call("give")), notes="kept only as the text")
+async def local_class(run):
+    @function_tool
+    def give() -> Any:
+        class Row(BaseModel):
+            price: int
+
+        return Row(price=3)
+
+    return (await ask(run, clerk(give))).final_output
+
+
 @suite.program("Output schemas of tools", in_turn([call("quote", price=3), call("quote", price=0)], PAY))
 async def output_schema(run):
     class Price(BaseModel):
@@ -378,6 +412,21 @@ async def usage_of_a_tool(run):
         return result.final_output
 
     return (await ask(run, clerk(delegate, pay))).context_wrapper.usage
+
+
+_IN_NAMESPACE = {
+    "type": "function_call",
+    "call_id": "c1",
+    "name": "pay",
+    "namespace": "bank",
+    "arguments": PAY.arguments,
+}
+
+
+@suite.program("Namespaces and tool search", in_turn(Raw(_IN_NAMESPACE)), expected="paid ann")
+async def namespace(run):
+    tools = agents.tool_namespace(name="bank", description="Pays.", tools=[pay])
+    return (await ask(run, clerk(*tools, agents.ToolSearchTool()))).final_output
 
 
 _SHELL = {"type": "shell_call", "id": "sh_1", "call_id": "c1", "status": "completed", "action": {"commands": ["ls"]}}
@@ -523,6 +572,28 @@ async def streamed_agent_as_tool(run):
 
     tool = expert(look_up).as_tool(None, "Helps.", on_stream=note, run_config=RunConfig(model="gpt-4o-mini"))
     return (await ask(run, clerk(tool))).final_output, seen
+
+
+@suite.program(
+    "Agents as tools, with approvals and context",
+    by_instructions(
+        clerk=in_turn([call("expert", input="ann"), call("expert", input="eve")]),
+        expert=lambda prompt: (
+            prompt.results[0] if prompt.results else Call("pay", f'{{"to": "{prompt.users[0]}"}}', "c0")
+        ),
+    ),
+    answer=lambda question: question.arguments["to"] == "ann" or Reject("fraud"),
+    parallel=True,
+    expected="paid ann | fraud",
+)
+async def one_agent_as_two_calls(run):
+    return (await ask(run, clerk(expert(pay).as_tool(None, "Helps.")))).final_output
+
+
+@suite.program("Sandbox agents", warns="is not durable: a replay starts a new one")
+async def sandbox(run):
+    config = RunConfig(sandbox=SandboxRunConfig(client=UnixLocalSandboxClient()))
+    return (await ask(run, SandboxAgent("coder", model=MODEL, capabilities=[]), run_config=config)).final_output
 
 
 class Reason(BaseModel):
