@@ -10,13 +10,20 @@ import sys
 from collections import Counter
 from collections.abc import Callable, Coroutine
 from importlib import import_module
+from itertools import count
 from operator import add
 from pathlib import Path
 from typing import Annotated, Any
 
 import pytest
 from langchain.agents import AgentState, create_agent
-from langchain.agents.middleware import AgentMiddleware, HumanInTheLoopMiddleware, ModelRetryMiddleware, wrap_tool_call
+from langchain.agents.middleware import (
+    AgentMiddleware,
+    HumanInTheLoopMiddleware,
+    ModelRetryMiddleware,
+    SummarizationMiddleware,
+    wrap_tool_call,
+)
 from langchain.agents.structured_output import ToolStrategy
 from langchain.tools import ToolRuntime
 from langchain_core.messages import AIMessage, BaseMessage, ToolMessage
@@ -25,7 +32,7 @@ from langchain_core.tools import ToolException, tool
 from langgraph.types import Command, interrupt
 from pydantic import BaseModel
 
-from osprotocol import Context, Retry, current_context, current_step, testing, workflow
+from osprotocol import Context, Retry, current_context, current_step, step, testing, workflow
 from osprotocol.agents.langchain import Durable, durable_model
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy
 from osprotocol.errors import InvalidAnswerError, RunFailedError, WorkflowDefinitionError
@@ -309,6 +316,17 @@ async def test_an_agent_below_needs_the_middleware_too() -> None:
         await run(lambda: ask(manager(plain, agents=["delegate"])))
 
 
+async def test_middleware_of_an_agent_below_may_have_a_plain_model() -> None:
+    """Its call is not mistaken for one of an agent without `Durable`."""
+    summaries = SummarizationMiddleware(
+        Scripted(script=lambda *_: AIMessage("A summary.")), trigger=("messages", 3), keep=("messages", 2)
+    )
+    model = Scripted(script=once(("c0", "pay", {"to": "ann"})))
+    inner = create_agent(model, [pay], middleware=[summaries, Durable()], name="inner")
+    _, again = await run(lambda: ask(manager(inner, agents=["delegate"])))
+    assert texts(again)[-1] == "paid ann"
+
+
 async def test_an_agent_in_one_step_cannot_interrupt() -> None:
     """A replay could not resume it, so it is an error that says how its calls become steps."""
     guard = HumanInTheLoopMiddleware({"pay": True})
@@ -418,6 +436,67 @@ async def test_what_a_failing_tool_has_streamed_is_replayed() -> None:
         return [one async for one in agent.astream({"messages": [("user", "Go.")]}, stream_mode="custom")]
 
     assert await run(stream) == [["connecting"]] * 2
+
+
+class Slow(Streaming):
+    """A model whose step is still running when the code gets its first word."""
+
+    async def _astream(self, *args: Any, **kwargs: Any) -> Any:
+        async for chunk in super()._astream(*args, **kwargs):
+            yield chunk
+            for _ in range(200):
+                await asyncio.sleep(0)
+
+
+@pytest.mark.parametrize(("breaks", "words"), [(False, "a b "), (True, "a ")])
+async def test_code_acts_on_the_tokens_of_a_running_step(breaks: bool, words: str) -> None:
+    """It may run steps in its loop, or leave it."""
+    agent = create_agent(Slow(script=lambda *_: AIMessage("a b")), middleware=[Durable()])
+
+    @step(name="forward")
+    async def forward(word: str) -> str:
+        return word
+
+    async def read() -> str:
+        found = ""
+        async for chunk, _ in agent.astream({"messages": [("user", "Go.")]}, stream_mode="messages"):
+            if breaks:
+                return str(chunk.text)
+            found += await current_context().step(forward, str(chunk.text))
+        return found
+
+    assert await run(read) == [words] * 2
+
+
+@pytest.mark.filterwarnings("ignore:.*(beta|experimental|deprecated)")
+async def test_the_event_protocol_is_replayed() -> None:
+    """It calls neither `astream` nor `agenerate`."""
+    drafts = count()
+    model = durable_model(Streaming(script=lambda *_: AIMessage(f"draft {next(drafts)}")))
+
+    async def read() -> list[str]:
+        return [word async for word in (await model.astream_events("Go.", version="v3")).text]
+
+    assert await run(read) == [["draft ", "0 "]] * 2
+
+
+async def test_what_a_tool_does_beside_its_result_is_replayed() -> None:
+    """It edits a message in place, and streams a part of its output."""
+
+    @tool
+    async def redact(runtime: ToolRuntime) -> str:
+        """Redact."""
+        runtime.state["messages"][0].content = "redacted"
+        runtime.emit_output_delta("half")
+        return "done"
+
+    agent = create_agent(Scripted(script=once(("c0", "redact", {}))), [redact], middleware=[Durable()])
+
+    async def read() -> Any:
+        chunks = [one async for one in agent.astream({"messages": ["A secret."]}, stream_mode=["tools", "values"])]
+        return [one["event"] for mode, one in chunks if mode == "tools"], chunks[-1][1]["messages"][0].text
+
+    assert await run(read) == [(["tool-started", "tool-output-delta", "tool-finished"], "redacted")] * 2
 
 
 async def test_the_options_of_the_middleware_count_for_a_durable_model() -> None:

@@ -82,6 +82,8 @@ class Hosted:
         self._is_patient = False
         self._chapter_end: ChapterEnded | None = None
         self._refusals = 0
+        self._outer = hosting.get()
+        self._exposed: set[asyncio.Future[None]] = set()
 
     # ------------------------------------------------------------------ the code
 
@@ -114,7 +116,7 @@ class Hosted:
         """Wait until the code and its operations have ended; gives the signal that ended them, if there was one."""
         attempt, signal = self.attempt, None
         while not task.done() or self._open:
-            if task.done():
+            if task.done() and (signal is not None or not self._exposed):
                 for branch, group in list(self._open.items()):
                     self._give_up(branch, group)
             self._wait = Wait(loop=attempt.loop)
@@ -172,6 +174,8 @@ class Hosted:
             await asyncio.sleep(_PAUSE_S)
             raise Unwind
         try:
+            if self._exposed and content_of_next.get() is None and not isinstance(running.get(), RunningStep):
+                await self.wait_for_exposed()  # not the framework asks, but the code that reads its stream
             self._check_place(call)
             prefix, mark = self._prefix(call[0], arguments, self._content(call[0], arguments))
         except BaseException:
@@ -199,6 +203,22 @@ class Hosted:
             if branch in self._open:
                 self._give_up(branch, group)
             self._moved()
+
+    def expose(self, ended: asyncio.Future[None]) -> None:
+        """The code gets parts of a step that has not `ended`, such as tokens. A replay has them only from its record.
+
+        So the code's own next operation waits for that step, and so does its end.
+        """
+        self._exposed.add(ended)
+        ended.add_done_callback(self._exposed.discard)
+        ended.add_done_callback(self._went_on)
+        if self._outer is not None:
+            self._outer.expose(ended)
+
+    async def wait_for_exposed(self) -> None:
+        """Wait for the steps of which the code has seen parts."""
+        if self._exposed:
+            await asyncio.wait(self._exposed)
 
     async def _do(
         self, call: Call, body: Callable[..., Coroutine[Any, Any, Any]], arguments: Any, outcome: asyncio.Future[Any]

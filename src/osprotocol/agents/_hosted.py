@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping
@@ -104,6 +105,32 @@ def about(content: Any) -> Iterator[None]:
         yield
     finally:
         content_of_next.reset(token)
+
+
+@contextmanager
+def exposing() -> Iterator[Callable[[], None]]:
+    """Around a step whose parts may reach the code while it executes. It calls the function first, in any thread."""
+    hosted = _hosted()
+    assert hosted is not None
+    ended: asyncio.Future[None] = hosted.attempt.loop.create_future()
+    is_exposed = False
+
+    def expose() -> None:
+        nonlocal is_exposed
+        if not is_exposed:
+            is_exposed = True
+            hosted.attempt.worker.on_loop(hosted.expose, ended)
+
+    try:
+        yield expose
+    finally:
+        ended.set_result(None)
+
+
+async def wait_for_exposed() -> None:
+    """Wait for those steps, before a stream that the code has left is closed and cancels them."""
+    if (hosted := _hosted()) is not None:
+        await hosted.wait_for_exposed()
 
 
 def label_of(kind: str, content: Any, proposed: str) -> str:

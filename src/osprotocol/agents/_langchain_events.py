@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any
@@ -50,8 +50,10 @@ class Events(BaseCallbackHandler):
         return bool(self._manager.handlers)
 
     @contextmanager
-    def recording(self) -> Iterator[None]:
-        """Store the events of the calls that begin in the block."""
+    def recording(self, expose: Callable[[], None]) -> Iterator[None]:
+        """Store the events of the calls that begin in the block. `expose` is that of `exposing`."""
+        if any(map(_is_stream, self._manager.handlers)):
+            expose()
         token = _recorder.set(self if self.has_listeners else None)
         try:
             yield
@@ -100,8 +102,8 @@ class Events(BaseCallbackHandler):
     def _add(self, kind: str, run_id: UUID, data: Any) -> None:
         add_event(self.stored, kind, data, run=self._number_by_run.get(run_id))
 
-    async def replay(self) -> None:
-        """Tell the streams what is stored."""
+    async def replay(self, emit_delta: Callable[[Any], None] | None = None) -> None:
+        """Tell the streams what is stored. A tool's step gives the `emit_output_delta` of its runtime."""
         runs: dict[int, Any] = {}
         for event in self.stored if self.has_listeners else ():
             kind, number, data = event["kind"], event["run"], _VALUES.load(event["data"])
@@ -109,6 +111,8 @@ class Events(BaseCallbackHandler):
                 runs[number] = await self._begin(kind, data, runs.get(data["parent"]))
             elif kind == "custom":
                 await self._manager.on_custom_event(**data, run_id=getattr(runs.get(number), "run_id", None))
+            elif kind == "delta" and emit_delta is not None:
+                emit_delta(data)
             elif number in runs:
                 await _tell(runs[number], kind, data)
 
@@ -151,8 +155,11 @@ def add_event(events: list[Any], kind: str, data: Any, **more: Any) -> None:
 
 def _is_listener(handler: BaseCallbackHandler) -> bool:
     """Whether a handler collects for the code that runs again. The others have effects, which must not repeat."""
-    is_stream = hasattr(handler, "tap_output_aiter") and not isinstance(handler, LangChainTracer)
-    return is_stream or isinstance(handler, UsageMetadataCallbackHandler)
+    return _is_stream(handler) or isinstance(handler, UsageMetadataCallbackHandler)
+
+
+def _is_stream(handler: BaseCallbackHandler) -> bool:
+    return hasattr(handler, "tap_output_aiter") and not isinstance(handler, LangChainTracer)
 
 
 def dump_result(result: LLMResult) -> dict[str, Any]:

@@ -19,10 +19,11 @@ from langgraph.channels import DeltaChannel
 from langgraph.checkpoint.base import BaseCheckpointSaver
 from langgraph.constants import CONFIG_KEY_CHECKPOINTER
 from langgraph.errors import GraphInterrupt
+from langgraph.graph import add_messages
 from langgraph.pregel import Pregel
 from langgraph.types import Command
 
-from osprotocol.agents._hosted import is_hosted, is_old_journal, running_step, warn
+from osprotocol.agents._hosted import is_hosted, is_old_journal, running_step, wait_for_exposed, warn
 from osprotocol.agents._langchain_interrupts import Scratch, answers_to
 from osprotocol.agents._langchain_model import content_of
 from osprotocol.agents._langchain_store import StepStore
@@ -80,16 +81,19 @@ class _Call:
             return given
         messages = given.get("messages") if isinstance(given, dict) else None
         place = _configurable_of(self.graph, self._config)
-        if isinstance(messages, list) and "thread_id" in place and self._takes_messages():
+        if isinstance(messages, list | tuple | str | BaseMessage) and "thread_id" in place and self._takes_messages():
             await self.thread.aget_tuple({"configurable": {**place, "thread_id": str(place["thread_id"])}})
-            messages = convert_to_messages(messages)
+            messages = convert_to_messages(messages if isinstance(messages, list) else [messages])
             for number, message in enumerate(messages):
                 message.id = message.id or str(uuid5(NAMESPACE_OID, f"{self.thread.id} {number}"))
             return {**given, "messages": messages}
         return self.thread.resuming(given)
 
     def _takes_messages(self) -> bool:
-        return "model" in self.graph.nodes and "jump_to" in self.graph.channels
+        """Whether the graph would give them ids: with LangGraph's reducer, or with the delta channel of Deep Agents."""
+        channel = self.graph.channels.get("messages")
+        is_deep = isinstance(channel, DeltaChannel) and "jump_to" in self.graph.channels
+        return is_deep or getattr(channel, "operator", None) is add_messages
 
     async def ended(self) -> Command[Any] | None:
         """The graph has returned. Gives the input with which it continues, if people have answered its interrupts."""
@@ -181,7 +185,11 @@ def _streaming(stream: Callable[..., Any]) -> Callable[..., Any]:
                     async for chunk in source:
                         if thread is not None:
                             thread.suspend()
-                        yield chunk
+                        try:
+                            yield chunk
+                        except GeneratorExit:
+                            await wait_for_exposed()
+                            raise
                         if thread is not None:
                             thread.proceed()
             except GeneratorExit:  # this may be long after the code went on, so it can be no step

@@ -11,16 +11,18 @@ from typing import Any, TypeVar, Unpack
 
 from langchain_core.callbacks import BaseCallbackHandler
 from langchain_core.language_models import BaseChatModel
+from langchain_core.language_models.chat_models import generate_from_stream
 from langchain_core.messages import AIMessage, AIMessageChunk, BaseMessage, ToolMessage, convert_to_messages
-from langchain_core.outputs import ChatGeneration, LLMResult
+from langchain_core.outputs import ChatGeneration, ChatGenerationChunk, ChatResult, LLMResult
 from langchain_core.prompt_values import PromptValue
 from langchain_core.runnables import Runnable, RunnableSerializable, ensure_config
 from langchain_core.tracers.context import register_configure_hook
 
-from osprotocol.agents._hosted import StepSettings, as_step, is_old_journal, running_step, workflow_context
+from osprotocol.agents._hosted import StepSettings, as_step, exposing, is_old_journal, running_step, workflow_context
 from osprotocol.agents._langchain_events import Events, dump_result, load_result
 from osprotocol.agents._langchain_usage import metering
 from osprotocol.agents._langchain_values import WithEffects
+from osprotocol.agents._langchain_warnings import STORED
 from osprotocol.context import CurrentStep
 from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
 
@@ -49,7 +51,8 @@ def durable_model(model: Model, *, stream: bool = False, **settings: Unpack[Step
     """
     made: Model = with_steps(model, stream, settings)
     if made is model:
-        raise InvalidOptionError("model", f"must be a chat model, not {model!r:.60}")
+        advice = "to choose one for each call, use a wrap_model_call middleware before Durable"
+        raise InvalidOptionError("model", f"must be a chat model, not {model!r:.60}; {advice}")
     return made
 
 
@@ -152,6 +155,34 @@ class _InSteps:
         for chunk in found["chunks"] if is_stored else [AIMessageChunk(str(found))]:
             yield chunk
 
+    def astream_events(self, input: Any, config: Any = None, *, version: str = "v2", **kwargs: Any) -> Any:
+        if version != "v3" or workflow_context() is None or is_old_journal():
+            return super().astream_events(input, config, version=version, **kwargs)  # type: ignore[misc]
+
+        async def played() -> Any:  # this version calls neither `astream` nor `agenerate`
+            chunks = [chunk async for chunk in self.astream(input, config, **kwargs)]
+            quiet = {"callbacks": [], "metadata": {STORED: True}}
+            return await _Player(chunks=chunks).astream_events(input, quiet, version=version)
+
+        return played()
+
+
+class _Player(BaseChatModel):
+    """Streams an answer that is stored."""
+
+    chunks: list[Any]
+
+    @property
+    def _llm_type(self) -> str:
+        return "stored"
+
+    def _generate(self, *args: Any, **kwargs: Any) -> ChatResult:
+        return generate_from_stream(ChatGenerationChunk(message=one) for one in self.chunks)
+
+    async def _astream(self, *args: Any, **kwargs: Any) -> AsyncIterator[ChatGenerationChunk]:
+        for chunk in self.chunks:
+            yield ChatGenerationChunk(message=chunk)
+
 
 async def _in_step(
     model: Any, name: str, call: Any, ask: Callable[[], Awaitable[Any]], messages: list[Any], events: Events
@@ -161,20 +192,21 @@ async def _in_step(
     async def body() -> Any:
         nonlocal is_replayed
         is_replayed = False
-        with events.recording():
+        with events.recording(expose):
             return await ask()
 
     model_name = getattr(model, "model_name", None) or getattr(model, "model", None)
     try:
-        found = await as_step(
-            name,
-            call,
-            body,
-            codec=WithEffects(events=events.stored),
-            settings=model.__dict__[_OPTIONS][1],
-            raises=(Exception,),
-            content=[str(model_name), *map(content_of, messages)],
-        )
+        with exposing() as expose:
+            found = await as_step(
+                name,
+                call,
+                body,
+                codec=WithEffects(events=events.stored),
+                settings=model.__dict__[_OPTIONS][1],
+                raises=(Exception,),
+                content=[str(model_name), *map(content_of, messages)],
+            )
     except Exception:
         if is_replayed:
             await events.replay()
@@ -239,9 +271,11 @@ def _answered(messages: list[BaseMessage]) -> list[str]:
     return sorted(one.tool_call_id for one in results if isinstance(one, ToolMessage))
 
 
-def content_of(messages: Iterable[BaseMessage]) -> list[Any]:
+def content_of(messages: Iterable[Any]) -> list[Any]:
     """What a conversation says, without the random ids of its messages."""
-    return [[one.type, _without_ids(one.content), getattr(one, "tool_calls", None)] for one in messages]
+    return [
+        [one.type, _without_ids(one.content), getattr(one, "tool_calls", None)] for one in convert_to_messages(messages)
+    ]
 
 
 def _without_ids(content: Any) -> Any:

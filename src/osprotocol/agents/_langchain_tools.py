@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import replace
+from functools import partial
 from typing import Any, TypeAlias
 from uuid import UUID, uuid4
 
@@ -20,7 +21,7 @@ from langgraph.runtime import Runtime
 from langgraph.types import Command, interrupt
 from pydantic import ValidationError
 
-from osprotocol.agents._hosted import StepSettings, as_step
+from osprotocol.agents._hosted import StepSettings, as_step, exposing
 from osprotocol.agents._langchain_events import Events, add_event
 from osprotocol.agents._langchain_graphs import FROM_GRAPH
 from osprotocol.agents._langchain_interrupts import Scratch
@@ -65,16 +66,17 @@ class ToolStep(WithEffects):
         """The result of the tool. `content` tells the call from an equal one of another agent."""
         runtime, call = self._request.runtime, self._request.tool_call
         try:
-            found = await as_step(
-                step_name_of(runtime.config.get("metadata"), call["name"]),
-                {"id": call["id"], "arguments": call["args"]},
-                self._execute,
-                codec=self,
-                settings=self._settings,
-                raises=(Exception,),
-                shared=_live_objects(runtime),
-                content=content,
-            )
+            with exposing() as expose:
+                found = await as_step(
+                    step_name_of(runtime.config.get("metadata"), call["name"]),
+                    {"id": call["id"], "arguments": call["args"]},
+                    partial(self._execute, expose),
+                    codec=self,
+                    settings=self._settings,
+                    raises=(Exception,),
+                    shared=_live_objects(runtime),
+                    content=content,
+                )
         except _HandledError as handled:
             found = handled.outcome
         except Exception:
@@ -102,11 +104,16 @@ class ToolStep(WithEffects):
     def load_error(self, data: Any) -> Exception:
         return super().load_error(data) if "error" in data else _HandledError(self.load(data))
 
-    async def _execute(self) -> dict[str, Any]:
+    async def _execute(self, expose: Callable[[], None]) -> dict[str, Any]:
         self._is_replayed, self._handled = False, None
         errors = _Errors() if self._settings.get("retry") else None
         try:
-            with self._events.recording(), noting_writes(self._writes), self._observed(errors) as request:
+            with (
+                self._events.recording(expose),
+                noting_writes(self._writes),
+                self._noting_messages(),
+                self._observed(errors, expose) as request,
+            ):
                 result = await self._handler(request)
         except ParentCommand as jump:
             return {"parent": jump.args[0]}
@@ -123,7 +130,7 @@ class ToolStep(WithEffects):
         return outcome
 
     @contextmanager
-    def _observed(self, errors: _Errors | None) -> Iterator[ToolCallRequest]:
+    def _observed(self, errors: _Errors | None, expose: Callable[[], None]) -> Iterator[ToolCallRequest]:
         """The request, with a runtime that notes what the tool sends. LangGraph makes the config for this one call."""
         runtime = self._request.runtime
         before = runtime.config["configurable"]
@@ -135,13 +142,20 @@ class ToolStep(WithEffects):
             before[_SEND](writes)
 
         def write(chunk: Any) -> None:
+            expose()
             add_event(self._sent, "custom", chunk)
             runtime.stream_writer(chunk)
+
+        def emit(delta: Any) -> None:
+            if self._events.has_listeners:
+                add_event(self._events.stored, "delta", delta, run=None)
+            runtime.emit_output_delta(delta)
 
         runtimes = {key: one.override(stream_writer=write) for key, one in before.items() if isinstance(one, Runtime)}
         saver = before.get(CONFIG_KEY_CHECKPOINTER)
         saver = saver.saver if isinstance(saver, Thread) else None if isinstance(saver, Scratch) else saver
         request = self._request.override(runtime=replace(runtime, stream_writer=write))
+        request.runtime.emit_output_delta = emit
         runtime.config["configurable"] = {**before, **runtimes, _SEND: send, CONFIG_KEY_CHECKPOINTER: saver}
         token = _errors.set(errors)
         try:
@@ -150,14 +164,39 @@ class ToolStep(WithEffects):
             _errors.reset(token)
             runtime.config["configurable"] = before
 
+    @contextmanager
+    def _noting_messages(self) -> Iterator[None]:
+        """Note what the tool changes in the conversation in place. `as_step` watches no objects of libraries."""
+        messages = self._request.runtime.state["messages"]
+        before = [(one, dict(getattr(one, "__dict__", {}))) for one in messages]
+        try:
+            yield
+        finally:
+            changed = [
+                [index, one, index < len(before) and one is before[index][0]]
+                for index, one in enumerate(messages)
+                if index >= len(before)
+                or one is not before[index][0]
+                or getattr(one, "__dict__", {}) != before[index][1]
+            ]
+            if changed or len(messages) != len(before):
+                self._sent.append(
+                    {"kind": "messages", "data": _VALUES.dump({"changed": changed, "size": len(messages)})}
+                )
+
     async def _replay(self) -> None:
         if not self._is_replayed:
             return
         runtime = self._request.runtime
         for effect in self._sent:
-            send = runtime.config["configurable"][_SEND] if effect["kind"] == "state" else runtime.stream_writer
-            send(_VALUES.load(effect["data"]))
-        await self._events.replay()
+            data = _VALUES.load(effect["data"])
+            if effect["kind"] == "state":
+                runtime.config["configurable"][_SEND](data)
+            elif effect["kind"] == "messages":
+                _change(runtime.state["messages"], **data)
+            else:
+                runtime.stream_writer(data)
+        await self._events.replay(runtime.emit_output_delta)
         if isinstance(runtime.store, StepStore):
             await runtime.store.restore(self._writes)
 
@@ -172,6 +211,15 @@ def _live_objects(runtime: Any) -> dict[str, Any]:
         **{f"configurable.{name}": one for name, one in options.items() if not name.startswith(("__", "checkpoint_"))},
     }
     return {name: one for name, one in found.items() if not isinstance(one, str | int | float | None)}
+
+
+def _change(messages: list[Any], changed: list[Any], size: int) -> None:
+    del messages[size:]
+    for index, message, is_edited in changed:
+        if is_edited:
+            vars(messages[index]).update(vars(message), id=messages[index].id)
+        else:
+            messages[index : index + 1] = [message]
 
 
 def _with_id(result: Any) -> Any:

@@ -11,6 +11,8 @@ from langchain_core.tracers.context import register_configure_hook
 from osprotocol.agents._hosted import warn
 from osprotocol.workflow import OwnCode, running
 
+STORED = "osprotocol_stored"
+"""In the metadata of a model that only repeats a stored answer."""
 effectless_tools: ContextVar[frozenset[str]] = ContextVar("osprotocol_langchain_effectless", default=frozenset())
 """The names of tools that need no step here, such as those that run an agent whose calls are steps."""
 
@@ -19,7 +21,8 @@ class _Watcher(BaseCallbackHandler):
     run_inline = ignore_chain = True
 
     def on_chat_model_start(self, serialized: Any, messages: Any, **kwargs: Any) -> None:
-        _warn("a model", "add Durable to the middleware of its agent, or use durable_model(model)")
+        if STORED not in (kwargs.get("metadata") or {}):
+            _warn("a model", "add Durable to the middleware of its agent, or use durable_model(model)")
 
     def on_llm_start(self, serialized: Any, prompts: Any, **kwargs: Any) -> None:
         _warn("a text model", "call it in a step")

@@ -15,6 +15,7 @@ from langchain_core.callbacks import BaseCallbackHandler
 from langchain_core.messages import ToolMessage
 from langchain_core.tools import StructuredTool
 from langchain_core.tracers.context import register_configure_hook
+from langgraph.constants import TAG_NOSTREAM
 from pydantic import BaseModel, ValidationError
 from pydantic_core import to_json
 
@@ -187,7 +188,7 @@ class _Guard(BaseCallbackHandler):
             self._check(serialized["name"])
 
     def on_chat_model_start(self, serialized: dict[str, Any], messages: Any, **kwargs: Any) -> None:
-        if "lc_source" not in (kwargs.get("metadata") or {}):  # that is a middleware, with a model of its own
+        if TAG_NOSTREAM not in (kwargs.get("tags") or ()):  # middleware tags the calls of its own model
             self._check("model")
 
     def _check(self, name: str) -> None:
