@@ -60,7 +60,8 @@ class ClosedOver:
             self._variable("self", value)
 
     def _function(self, function: FunctionType) -> None:
-        is_own = not self._scope.is_library(function.__globals__.get("__name__", ""))
+        module = function.__globals__.get("__name__", "")
+        is_own = module.partition(".")[0] not in _HOLDERS and not self._scope.is_library(module)
         for name, cell in cells_of(function):
             if not is_own or self._scope.reaches(cell):
                 self._search(cell.cell_contents)
@@ -72,7 +73,8 @@ class ClosedOver:
             self._variable("default", one)
 
     def _variable(self, name: str, value: Any) -> None:
-        if isinstance(value, FunctionType | MethodType | partial) or type(value).__module__.startswith(_HOLDERS):
+        is_holder = type(value).__module__.partition(".")[0] in _HOLDERS
+        if is_holder or isinstance(value, FunctionType | MethodType | partial):
             self._search(value)
         elif kind_of(value) != "atom" and not any(value is known for known in self._objects.values()):
             is_ours = type(value).__module__.startswith("osprotocol.")  # the context

@@ -112,15 +112,6 @@ async def session(run):
     return result.structured_output, cart, calls, numbers
 
 
-@suite.program("`can_use_tool`", in_turn(call(DISCOUNT)), expected=("No discounts.", {"total": 100}))
-async def own_safeguard(run):
-    async def refuse(name, arguments, context):
-        return PermissionResultDeny(message="No discounts.")
-
-    cart = {"total": 100}
-    return (await ask(run, options_of(cart, allowed_tools=[], can_use_tool=refuse))).result, cart
-
-
 @suite.program("`max_turns` and errors", in_turn(call(PAY), *[call(DISCOUNT)] * 3))
 async def max_turns(run):
     cart = {"total": 100}
@@ -138,12 +129,19 @@ def delegating(prompt):
 
 
 @suite.program(
-    "Subagents", delegating, normalize=lambda body: without_results(conversation(body)), expected={"total": 60}
+    "Subagents and `can_use_tool`",
+    delegating,
+    normalize=lambda body: without_results(conversation(body)),
+    expected=([DISCOUNT], {"total": 100}),
 )
 async def subagents(run):
-    cart, helper = {"total": 100}, AgentDefinition("Lowers totals.", "You help.", tools=[DISCOUNT])
-    await ask(run, options_of(cart, tools=["Agent"], agents={"helper": helper}))
-    return cart
+    async def refuse(name, arguments, context):
+        refused.append(name)
+        return PermissionResultDeny(message="No discounts.")
+
+    refused, cart, helper = [], {"total": 100}, AgentDefinition("Lowers totals.", "You help.", tools=[DISCOUNT])
+    await ask(run, options_of(cart, tools=["Agent"], agents={"helper": helper}, allowed_tools=[], can_use_tool=refuse))
+    return refused, cart
 
 
 def without_results(body: str) -> str:

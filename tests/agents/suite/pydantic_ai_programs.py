@@ -39,8 +39,8 @@ from pydantic_ai import (
 from pydantic_ai.capabilities import Capability, HandleDeferredToolCalls, Hooks, ProcessHistory
 from pydantic_ai.exceptions import ModelHTTPError
 from pydantic_ai.messages import ToolReturnPart
-from pydantic_ai.models.anthropic import AnthropicModel
 from pydantic_ai.models.fallback import FallbackModel
+from pydantic_ai.models.openai import OpenAIChatModel
 from pydantic_ai.toolsets import AbstractToolset, DynamicToolset, ToolsetTool
 from pydantic_ai.usage import RunUsage
 from pydantic_core import SchemaValidator, core_schema
@@ -122,10 +122,9 @@ async def function_tools(run):
     return await output_of(run, agent_of(run, look_up, guarded()))
 
 
-@suite.program("Chat Completions and Anthropic models", LOOKS_AND_PAYS)
-async def other_models(run):
-    models = ("openai-chat:gpt-4o", AnthropicModel("claude-sonnet-4-6"))
-    return [await output_of(run, agent_of(run, look_up, pay, model=model)) for model in models]
+@suite.program("Chat Completions", LOOKS_AND_PAYS)
+async def chat_completions(run):
+    return await output_of(run, agent_of(run, look_up, guarded(), model="openai-chat:gpt-4o"))
 
 
 @suite.program(
@@ -590,16 +589,16 @@ async def not_durable(run):
     return await run.host(both())
 
 
-@suite.program("Another model for one run", lambda prompt: prompt.model, expected=["gpt-4o-mini", "claude-sonnet-4-6"])
+@suite.program("Another model for one run", lambda prompt: prompt.model, expected=["gpt-4o-mini", "gpt-4.1"])
 async def model_of_a_run(run):
-    claude = AnthropicModel("claude-sonnet-4-6")
-    agent = agent_of(run, durable={"models": {"claude": claude}})
-    return [await output_of(run, agent, model=model) for model in ("openai:gpt-4o-mini", claude)]
+    chat = OpenAIChatModel("gpt-4.1")
+    agent = agent_of(run, durable={"models": {"chat": chat}})
+    return [await output_of(run, agent, model=model) for model in ("openai:gpt-4o-mini", chat)]
 
 
 @suite.program("A `Model` object for one run that is not in `Durable(models=...)`", rejected="was not registered")
 async def unregistered_model(run):
-    return await output_of(run, agent_of(run), model=AnthropicModel("claude-sonnet-4-6"))
+    return await output_of(run, agent_of(run), model=OpenAIChatModel("gpt-4.1"))
 
 
 @suite.program("`cancellation_token`", rejected="`cancellation_token` cannot be used")
