@@ -25,10 +25,10 @@ PORT ?= 8321
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help setup check test test-slow test-all test-long test-postgres test-agents test-sign-in chaos-postgres test-wheel add-release lab lab-long publish-lab run serve bench bench-server bench-postgres bench-growth bench-many bench-processes bench-agents docs pictures format lock clean
+.PHONY: help setup check test test-slow test-all test-long test-postgres test-agents test-agents-newest test-sign-in chaos-postgres test-wheel add-release lab lab-long publish-lab run serve bench bench-server bench-postgres bench-growth bench-many bench-processes bench-agents docs pictures format lock clean
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' Makefile
 
 setup: $(STAMP) ## Prepare .venv with everything for development
 
@@ -85,6 +85,9 @@ test-agents: setup ## Test with agent frameworks, which it installs, and with th
 	  $(PIP) install -c constraints.txt --no-build-isolation -e '.[claude,langchain,openai-agents,pydantic-ai,test-agents]'
 	OSP_REQUIRE_AGENTS=1 $(BIN)/pytest -m agents tests/agents $(PYTEST_ARGS)
 	$(BIN)/python -m tests.server.agents.suites
+
+test-agents-newest: setup ## Test with the newest releases of the agent frameworks, in an environment of its own
+	@PYTHON=$(BIN)/python bash .ci/newest-agents $(PYTEST_ARGS)
 
 test-sign-in: setup ## Test single sign-on in a browser, with an identity provider from npm
 	$(BIN)/python -m tests.npm oidc-provider@9.16.1

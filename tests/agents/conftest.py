@@ -9,7 +9,9 @@ pytest.register_assert_rewrite("tests.agents.suite.runner")
 
 _FRAMEWORKS = {
     "test_claude*.py": "claude_agent_sdk",
+    "test_costs*.py": "genai_prices",
     "test_langchain*.py": "deepagents",
+    "test_langgraph*.py": "deepagents",
     "test_openai*.py": "agents",
     "test_pydantic_ai*.py": "pydantic_ai",
     "test_research*.py": "pydantic_ai",

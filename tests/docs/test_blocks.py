@@ -71,7 +71,7 @@ def all_blocks() -> Iterator[Block]:
             yield from blocks_of(path)
 
 
-FRAMEWORKS = tuple(f"docs/agents/{name}.md" for name in ("claude", "langchain", "openai", "pydantic-ai"))
+FRAMEWORKS = tuple(f"docs/agents/{name}.md" for name in ("claude", "langchain", "langgraph", "openai", "pydantic-ai"))
 """Pages whose blocks need what only `make test-agents` installs: tests/agents runs them."""
 PYTHON = [block for block in all_blocks() if block.language == "python" and block.document not in FRAMEWORKS]
 SHELL = [block for block in all_blocks() if block.language == "sh" and block.mark == "run"]

@@ -98,6 +98,18 @@ async def test_tasks_that_are_created_in_another_order_get_their_own_answers(con
         assert result == {item: item for item in ITEMS}
 
 
+async def test_tasks_that_differ_only_in_a_date_get_their_own_answers():
+    passes, days = Passes(), [f"2026-01-0{day}" for day in (1, 2, 3)]
+
+    async def handle(day):
+        return day, await passes.model(day, f"report for {day}")
+
+    async def code():
+        return dict(await asyncio.gather(*map(handle, days[passes.number % 3 :] + days[: passes.number % 3])))
+
+    assert await passes.results(code) == [dict(zip(days, days, strict=True))] * 3
+
+
 async def test_tasks_whose_arguments_have_changed_get_their_own_answers():
     passes = Passes()
 

@@ -56,6 +56,11 @@ class Box(BaseModel, Generic[T]):
     held: T
 
 
+class Sku(str):
+    def __repr__(self):
+        return f"Sku({self!s})"
+
+
 class Cart:
     def __init__(self, items):
         self.items = items
@@ -80,6 +85,7 @@ VALUES = [
     Line(Decimal("2.5"), [Size.SMALL]),
     Order(Net=2, anything=Line(Decimal(1)), more=(1,)),
     Box[int](held=1),
+    [Sku("a"), numpy.float64(1.5)],
     ValueError("no", 3).args,
 ]
 

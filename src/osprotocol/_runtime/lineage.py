@@ -56,7 +56,7 @@ class Lineage:
 
     def child(self, coroutine: Any) -> Lineage:
         """The task that it creates next."""
-        child, given = Lineage(self.is_library, self.born), subject_of(self.arguments_of(coroutine)).timeless
+        child, given = Lineage(self.is_library, self.born), subject_of(self.arguments_of(coroutine)).exact
         self._count += 1
         self._children[given] = alike = self._children.get(given, 0) + 1
         child.task = short_digest(f"{self.task} {given} {alike}".encode())

@@ -4,6 +4,7 @@ Stored values have these forms, so their meaning never changes. Beside ``$type``
 
     value, json   the part as the codec of that class writes it; the items of a plain tuple, set or dict
     items         the items of another container, with the `factory` of a defaultdict or the `maxlen` of a deque
+    scalar        the text or number that an instance of a subclass is
     http          a request or response; see `http_messages.py`
     fields        its attributes; for a model also which were `set`, and its `extra` and `private` ones
 
@@ -18,6 +19,7 @@ import sys
 from collections import ChainMap, OrderedDict, UserDict, UserList, defaultdict, deque
 from collections.abc import Iterator
 from dataclasses import MISSING, fields, is_dataclass
+from enum import Enum
 from types import MemberDescriptorType, SimpleNamespace
 from typing import Any, Final
 
@@ -145,7 +147,7 @@ class Writer:
         if kind in LIVE:
             return self._live(value)
         if kind == "atom":
-            return _by_codec(value)
+            return self._atom(value)
         if base not in (tuple, frozenset):
             self._note(value)
         if cls is list:
@@ -169,6 +171,14 @@ class Writer:
         if message is None:
             raise UnstorableError(value)
         return {TYPE: name_of(type(value)), "http": message}
+
+    def _atom(self, value: Any) -> dict[str, Any]:
+        cls: type = type(value)
+        base: Any = next((base for base in (str, int, float, bytes) if base in cls.__mro__[1:]), None)
+        if base is None or isinstance(value, Enum) or cls.__module__.startswith("numpy"):
+            return _by_codec(value)
+        (plain,) = base.__getnewargs__(value)
+        return {TYPE: name_of(cls), "scalar": self.write(plain), "fields": self._named(attributes_of(value))}
 
     def _items(self, value: Any, base: Any) -> list[Any]:
         if isinstance(value, dict):
@@ -249,6 +259,9 @@ class Reader:
         if name in _PLAIN:
             return self._container(_PLAIN[name], {"items": data["value"]})
         cls = class_named(name)
+        if "scalar" in data:
+            plain = self.read(data["scalar"])
+            return self._with_fields(type(plain).__new__(cls, plain), data)
         if "items" in data:
             return self._container(cls, data)
         if kind_of_class(cls) in LIVE:
@@ -280,6 +293,9 @@ class Reader:
                 base.__init__(made, list(map(self.read, data["items"])), *([data["maxlen"]] if base is deque else []))
         if "factory" in data:
             made.default_factory = class_named(data["factory"])
+        return self._with_fields(made, data)
+
+    def _with_fields(self, made: Any, data: dict[str, Any]) -> Any:
         for name, value in self._named(data.get("fields", {})).items():
             set_attribute(made, name, value)
         return made

@@ -57,7 +57,7 @@ class _Call:
 
     def __init__(self, graph: Pregel, config: Any, given: Any = None) -> None:
         self._config = config
-        self._content = _content_of(given)
+        self._content = content_of_input(given)
         self._rounds = 0
         self._scratch = Scratch() if graph.checkpointer is None else None
         self.thread: Thread | None = None
@@ -142,13 +142,14 @@ def deltas_of(graph: Pregel) -> list[str]:
     return [name for name, channel in graph.channels.items() if isinstance(channel, DeltaChannel)]
 
 
-def _content_of(given: Any) -> Any:
+def content_of_input(given: Any) -> Any:
+    """What a call of a graph is about, without the random ids of its messages."""
     if isinstance(given, BaseMessage):
         return content_of([given])
     if isinstance(given, dict):
-        return {str(key): _content_of(one) for key, one in given.items()}
+        return {str(key): content_of_input(one) for key, one in given.items()}
     if isinstance(given, list | tuple):
-        return list(map(_content_of, given))
+        return list(map(content_of_input, given))
     return given if isinstance(given, str | int | float) else None
 
 

@@ -1,0 +1,170 @@
+"""A copy of a graph in which the nodes, the conditional edges and the tasks are steps."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial, wraps
+from typing import Any, TypeAlias
+
+from langchain_core.runnables import Runnable, RunnableConfig
+from langgraph.cache.base import BaseCache
+from langgraph.config import get_config
+from langgraph.constants import END, START
+from langgraph.pregel import Pregel
+
+from osprotocol.agents._hosted import as_step, is_hosted, is_replaying
+from osprotocol.agents._langchain_store import StepStore
+from osprotocol.agents._langchain_values import GraphValues
+from osprotocol.agents._langgraph_retries import without_delays
+from osprotocol.agents._langgraph_state import message_keys, with_input_ids
+from osprotocol.agents._langgraph_steps import CALL, GraphRun, NodeStep, above, as_async, place_of, using
+from osprotocol.errors import WorkflowDefinitionError
+
+Graph: TypeAlias = "Pregel[Any, Any, Any, Any]"
+Invoke: TypeAlias = Callable[[Any, RunnableConfig], Awaitable[Any]]
+
+
+class _Async(Runnable[Any, Any]):
+    """A runnable that callbacks and traces do not see."""
+
+    def __init__(self, invoke: Invoke) -> None:
+        self._invoke = invoke
+
+    def invoke(self, input: Any, config: RunnableConfig | None = None, **kwargs: Any) -> Any:
+        raise WorkflowDefinitionError("run_graph", "has made this copy of a graph, which only it can run")
+
+    async def ainvoke(self, input: Any, config: RunnableConfig | None = None, **kwargs: Any) -> Any:
+        return await self._invoke(input, config or {})
+
+
+class Rewriter:
+    """Copies a graph and its subgraphs.
+
+    Attributes:
+        names: of the steps that it knows of. Those of tasks are known when they are called.
+        has_entrypoint: a part uses the functional API.
+        has_breakpoints: a graph stops before or after a node.
+    """
+
+    def __init__(self, run: GraphRun) -> None:
+        self._run = run
+        self.names: set[str] = set()
+        self.has_entrypoint = self.has_breakpoints = False
+
+    def graph(self, graph: Graph, prefix: str = "", outer_keys: frozenset[str] = frozenset()) -> Graph:
+        """The copy. The names of its steps begin with `prefix`."""
+        self.has_breakpoints |= bool(graph.interrupt_before_nodes or graph.interrupt_after_nodes)
+        keys = outer_keys | message_keys(graph)
+        nodes = {name: self._node(graph, name, prefix, keys) for name in graph.nodes}
+        store, cache = graph.store and StepStore(graph.store), graph.cache and _StepCache(graph.cache)
+        return graph.copy({"nodes": nodes, "store": store, "cache": cache})
+
+    def _node(self, graph: Graph, name: str, prefix: str, keys: frozenset[str]) -> Any:
+        node, whole = graph.nodes[name], prefix + name
+        changes: dict[str, Any] = {
+            "writers": [self._edge(one, whole.removesuffix(START), keys) for one in node.writers]
+        }
+        invoke: Invoke
+        if name == START:
+            return node.copy(changes)
+        if isinstance(node.bound, Pregel):
+            inner = self.graph(node.bound, f"{whole}.", keys)
+            invoke, changes["subgraphs"] = partial(_nested, inner), [inner]
+        elif graph.input_channels == START and graph.output_channels == END:
+            self.has_entrypoint = True
+            invoke = partial(self._entrypoint, node.bound, prefix)
+        else:
+            self.names.add(whole)
+            # The timeout of a try would include a delay that is waited out in it.
+            policies = () if node.timeout else node.retry_policy or graph.retry_policy
+            changes |= {"retry_policy": without_delays(policies)} if policies else {}
+            invoke = partial(self._step, whole, node.bound.ainvoke, keys, policies)
+        return node.copy({**changes, "bound": _Async(invoke)})
+
+    def _edge(self, writer: Any, source: str, keys: frozenset[str]) -> Any:
+        """A writer of a node. That of a conditional edge calls a method of a tuple that has the user's function."""
+        route = getattr(writer, "afunc", None)
+        branch = getattr(route, "__self__", None)
+        if route is None or branch is writer:
+            return writer
+        if not isinstance(branch, tuple) or not isinstance(path := getattr(branch, "path", None), Runnable):
+            problem = "has an edge of an unknown kind; upgrade osprotocol, or install an earlier langgraph"
+            raise WorkflowDefinitionError(source or START, problem)
+        name = f"{source.rstrip('.')}.{path.name or 'condition'}".lstrip(".")
+        self.names.add(name)
+        in_step = _Async(partial(self._step, name, path.ainvoke, keys, None))
+        made = copy.copy(writer)
+        made.afunc = getattr(branch._replace(path=in_step), route.__name__)  # type: ignore[attr-defined]
+        return made
+
+    async def _step(
+        self, name: str, invoke: Invoke, keys: frozenset[str], policies: Any, state: Any, config: RunnableConfig
+    ) -> Any:
+        return await NodeStep(self._run, name, invoke, state, config, keys).result(policies)
+
+    async def _entrypoint(self, bound: Runnable[Any, Any], prefix: str, given: Any, config: RunnableConfig) -> Any:
+        """Its own code is replayed, as LangGraph does it after an interrupt."""
+        if CALL not in config["configurable"]:
+            advice = "upgrade osprotocol, or install an earlier langgraph"
+            raise WorkflowDefinitionError("run_graph", f"cannot see the tasks of this LangGraph; {advice}")
+        schedule = config["configurable"][CALL]
+
+        def call(function: Any, arguments: Any, *, retry_policy: Any = None, **options: Any) -> Any:
+            name = prefix + getattr(function, "__name__", type(function).__name__)
+            policies = () if options.get("timeout") else retry_policy or ()
+
+            @wraps(function)
+            async def task(*args: Any, **kwargs: Any) -> Any:
+                named = {**{str(at): one for at, one in enumerate(args)}, **kwargs}
+                invoke: Invoke = lambda *_: as_async(function)(*args, **kwargs)  # noqa: E731
+                return await self._step(name, invoke, frozenset(), policies, named, get_config())
+
+            return schedule(task, arguments, retry_policy=without_delays(policies) or retry_policy, **options)
+
+        with using(config, {CALL: call}) as own:
+            return await bound.ainvoke(given, own)
+
+
+async def _nested(graph: Graph, state: Any, config: RunnableConfig) -> Any:
+    token = above.set(place := place_of(config))
+    try:
+        return await graph.ainvoke(with_input_ids(state, message_keys(graph), place), config)
+    finally:
+        above.reset(token)
+
+
+class _StepCache(BaseCache[Any]):
+    """A replay finds in the cache what the first pass found there. So it asks for the same steps."""
+
+    def __init__(self, cache: BaseCache[Any]) -> None:
+        super().__init__(serde=cache.serde)
+        self._cache = cache
+
+    async def aget(self, keys: Sequence[Any]) -> dict[Any, Any]:
+        async def read() -> list[Any]:
+            found = await self._cache.aget(keys)
+            return [list(found[key]) if key in found else None for key in keys]
+
+        if not is_hosted():
+            return await self._cache.aget(keys)
+        call = [above.get(), [key[0][-1] for key in keys]]
+        values = await as_step("cache.read", call, read, codec=GraphValues(), raises=(Exception,), content=keys)
+        return {key: value for key, value in zip(keys, values, strict=True) if value is not None}
+
+    async def aset(self, pairs: Mapping[Any, Any]) -> None:
+        if not is_replaying():
+            await asyncio.shield(self._cache.aset(pairs))
+
+    async def aclear(self, namespaces: Sequence[Any] | None = None) -> None:
+        await self._cache.aclear(namespaces)
+
+    def get(self, keys: Sequence[Any]) -> dict[Any, Any]:
+        return self._cache.get(keys)
+
+    def set(self, pairs: Mapping[Any, Any]) -> None:
+        self._cache.set(pairs)
+
+    def clear(self, namespaces: Sequence[Any] | None = None) -> None:
+        self._cache.clear(namespaces)

@@ -1,0 +1,258 @@
+"""One execution of a node, a conditional edge or a task as a step.
+
+An interrupt ends the step. LangGraph then runs the node again from its start, which is another step.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass, field, replace
+from functools import partial, wraps
+from itertools import count
+from typing import Any
+from uuid import uuid4
+
+from langchain_core.runnables import RunnableConfig
+from langchain_core.runnables.config import var_child_runnable_config
+from langgraph.constants import CONFIG_KEY_CHECKPOINTER
+from langgraph.errors import GraphInterrupt, ParentCommand
+from langgraph.runtime import Runtime
+from langgraph.types import Interrupt, RetryPolicy, interrupt
+
+from osprotocol.agents._hosted import StepSettings, as_step
+from osprotocol.agents._langchain_store import StepStore, noting_writes
+from osprotocol.agents._langchain_usage import metering
+from osprotocol.agents._langchain_values import GraphValues, WithEffects
+from osprotocol.agents._langgraph_retries import wait_for_try
+from osprotocol.agents._langgraph_savers import NodeSaver
+from osprotocol.agents._langgraph_state import parts_of_state, with_message_ids, with_state, without_state
+from osprotocol.context import current_step
+from osprotocol.errors import WorkflowDefinitionError
+
+CALL, _SEND = "__pregel_call", "__pregel_send"
+"""Where a config has the functions that schedule a task and write to the state. LangGraph has no public names."""
+_UPDATE, _INTERRUPTS, _PARENT = "$update", "$interrupts", "$parent"
+_VALUES = GraphValues()
+
+above: ContextVar[str] = ContextVar("osprotocol_langgraph_above", default="")
+"""The place of the subgraph that runs here."""
+
+
+@dataclass
+class _Progress:
+    """What an execution of a node leaves for the next one, after an interrupt or an error.
+
+    Attributes:
+        name: of the namespace below which the graphs that it calls have their checkpoints.
+        tasks: by their numbers, the results of the tasks that it has called.
+    """
+
+    name: str = field(default_factory=lambda: str(uuid4()))
+    tasks: dict[int, Any] = field(default_factory=dict)
+
+
+@dataclass
+class GraphRun:
+    """One call of `run_graph` in one pass.
+
+    Attributes:
+        places: by the id of an interrupt, where it was raised.
+        progress: by place and name.
+        errors: the newest one at each place.
+    """
+
+    at_most_once: frozenset[str]
+    places: dict[str, str] = field(default_factory=dict)
+    progress: dict[str, _Progress] = field(default_factory=dict)
+    errors: dict[str, Exception] = field(default_factory=dict)
+
+
+def place_of(config: RunnableConfig) -> str:
+    """Where a task stands in the run of its graph. That is the same on replay, whatever the timing; its id is not."""
+    metadata = config["metadata"]
+    path = " ".join(str(one) for one in _flat(metadata["langgraph_path"]) if type(one) is int)
+    return f"{above.get()}/{metadata['langgraph_step']} {metadata['langgraph_node']} {path}".rstrip()
+
+
+def _flat(path: Sequence[Any]) -> Iterator[Any]:
+    for one in path:
+        yield from _flat(one) if isinstance(one, tuple | list) else (one,)
+
+
+@contextmanager
+def using(config: RunnableConfig, changes: dict[str, Any]) -> Iterator[RunnableConfig]:
+    """Another config for the code in the block."""
+    own: RunnableConfig = {**config, "configurable": {**config["configurable"], **changes}}
+    token = var_child_runnable_config.set(own)
+    try:
+        yield own
+    finally:
+        var_child_runnable_config.reset(token)
+
+
+def as_async(function: Any) -> Callable[..., Awaitable[Any]]:
+    """The function of a task. A synchronous one runs in a thread."""
+    is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
+    return function if is_async else partial(asyncio.to_thread, function)
+
+
+class NodeStep:
+    """One execution.
+
+    Args:
+        run: that it is a part of.
+        name: of the step.
+        invoke: the user's code.
+        state: what that is given.
+        config: likewise.
+        keys: of the state, which hold messages.
+    """
+
+    def __init__(
+        self,
+        run: GraphRun,
+        name: str,
+        invoke: Callable[[Any, RunnableConfig], Awaitable[Any]],
+        state: Any,
+        config: RunnableConfig,
+        keys: frozenset[str],
+    ) -> None:
+        self._run, self._name, self._invoke = run, name, invoke
+        self._state, self._config, self._keys = state, config, keys
+        self._options = config["configurable"]
+        self._place = place_of(config)
+        self._runtime = next(one for one in self._options.values() if isinstance(one, Runtime))
+        self._progress = run.progress.pop(f"{self._place} {name}", _Progress())
+        saver = self._options.get(CONFIG_KEY_CHECKPOINTER)
+        self._saver = None if saver is None else NodeSaver(saver)
+        self._effects: dict[str, list[Any]] = {"sent": [], "writes": [], "checkpoints": [], "progress": []}
+        self._is_replayed = True
+
+    async def result(self, policies: Sequence[RetryPolicy] | None) -> Any:
+        """What the user's code returns, or raises. An edge has no `policies`: it is tried again with its node."""
+        number = 1 if self._runtime.execution_info is None else self._runtime.execution_info.node_attempt
+        if policies and number > 1:
+            await wait_for_try(policies, self._run.errors.pop(self._place, None), number, self._place)
+        parts = parts_of_state(self._state) if policies is not None else {}
+        own = {key: one for key, one in self._options.items() if not key.startswith(("__", "checkpoint_"))}
+        shared = {"context": self._runtime.context, **_named("state", parts), **_named("configurable", own)}
+        try:
+            found = await as_step(
+                self._name,
+                self._place,
+                self._execute,
+                codec=WithEffects(**self._effects),
+                settings=StepSettings(at_most_once=self._name in self._run.at_most_once),
+                raises=(Exception,),
+                shared=shared,
+            )
+        except Exception as error:
+            self._run.errors[self._place] = error
+            await self._replay()
+            raise
+        await self._replay()
+        if not isinstance(found, dict) or not found.keys() & {_UPDATE, _INTERRUPTS, _PARENT}:
+            return found  # a person said what the interrupted step gave
+        if _PARENT in found:
+            command = with_state(found[_PARENT], self._state)
+            is_for_us = command.graph == self._namespace()
+            raise ParentCommand(replace(command, graph=self._options["checkpoint_ns"]) if is_for_us else command)
+        if _INTERRUPTS in found:
+            self._stop(found[_INTERRUPTS])
+        return with_state(found[_UPDATE], self._state)
+
+    def _stop(self, interrupts: list[dict[str, Any]]) -> None:
+        nested = [
+            Interrupt(one["value"], one["id"], response_schema=one["schema"]) for one in interrupts if "id" in one
+        ]
+        try:
+            while True:  # uses up the answers that the node had, and stops where it stopped
+                interrupt(interrupts[0]["value"], response_schema=interrupts[0]["schema"])
+        except GraphInterrupt as own:
+            raised = nested or own.args[0]
+            self._run.places |= {one.id: f"{self._place} {at:06}" for at, one in enumerate(raised)}
+            raise GraphInterrupt(raised) from None
+
+    def _namespace(self) -> str:
+        """For the graphs that it calls. The task's own has ids that are others in each pass."""
+        names = (part.partition(":")[0] for part in self._options["checkpoint_ns"].split("|"))
+        return "|".join(f"{name}:{self._progress.name}" for name in names)
+
+    async def _execute(self) -> dict[str, Any]:
+        self._is_replayed, is_finished = False, False
+        changes = {_SEND: self._send, CALL: partial(self._call, count()), "checkpoint_ns": self._namespace()}
+        changes = {key: one for key, one in changes.items() if key in self._options}
+        try:
+            with (
+                metering(current_step()),
+                noting_writes(self._effects["writes"]),
+                using(self._config, {**changes, CONFIG_KEY_CHECKPOINTER: self._saver}) as config,
+            ):
+                result = await self._invoke(self._state, config)
+        except GraphInterrupt as stop:
+            nested = set() if self._saver is None else self._saver.interrupt_ids
+            return {_INTERRUPTS: [_told(one, is_nested=one.id in nested) for one in stop.args[0]]}
+        except ParentCommand as jump:
+            return {_PARENT: self._prepared(jump.args[0])}
+        else:
+            is_finished = True
+            return {_UPDATE: self._prepared(result)}
+        finally:
+            self._note_progress(is_finished=is_finished)
+
+    def _prepared(self, result: Any) -> Any:
+        with_message_ids(self._state, self._keys)  # those that the node has put there itself
+        return without_state(with_message_ids(result, self._keys), self._state)
+
+    def _note_progress(self, *, is_finished: bool) -> None:
+        noted = [] if self._saver is None else self._saver.noted(is_finished=is_finished)
+        self._effects["checkpoints"] += map(_VALUES.dump, noted)
+        if not is_finished and (noted or self._progress.tasks):
+            self._effects["progress"].append(_VALUES.dump([self._progress.name, list(self._progress.tasks.items())]))
+
+    def _send(self, writes: Sequence[tuple[str, Any]]) -> None:
+        # LangGraph's own channels, such as the answers to interrupts, belong to one pass.
+        if own := [write for write in writes if not write[0].startswith("__")]:
+            self._effects["sent"].append(_VALUES.dump(own))
+        self._options[_SEND](writes)
+
+    def _call(self, numbers: Iterator[int], function: Any, arguments: Any, **options: Any) -> Any:
+        """A task that the step calls is part of it, and does not run again with it after an interrupt."""
+        number, done = next(numbers), self._progress.tasks
+
+        @wraps(function)
+        async def task(*args: Any, **kwargs: Any) -> Any:
+            if number not in done:
+                try:
+                    done[number] = await as_async(function)(*args, **kwargs)
+                except GraphInterrupt:
+                    problem = "calls a task that uses interrupt(); call interrupt() here, or the task in an entrypoint"
+                    raise WorkflowDefinitionError(self._name, problem) from None
+            return done[number]
+
+        return self._options[CALL](task, arguments, **options)
+
+    async def _replay(self) -> None:
+        """Do to the graph what the step did besides returning."""
+        for name, tasks in map(_VALUES.load, self._effects["progress"]):
+            self._progress = self._run.progress[f"{self._place} {self._name}"] = _Progress(name, dict(tasks))
+        if not self._is_replayed:
+            return
+        for writes in self._effects["sent"]:
+            self._options[_SEND](_VALUES.load(writes))
+        if self._saver is not None:
+            await self._saver.repeat(_VALUES.load(self._effects["checkpoints"]), self._config)
+        if isinstance(self._runtime.store, StepStore):
+            await self._runtime.store.restore(self._effects["writes"])
+
+
+def _named(root: str, parts: dict[str, Any]) -> dict[str, Any]:
+    return {f"{root}[{key!r}]" if key else root: one for key, one in parts.items()}
+
+
+def _told(one: Interrupt, *, is_nested: bool) -> dict[str, Any]:
+    return {"value": one.value, "schema": one.response_schema, **({"id": one.id} if is_nested else {})}
