@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import random
 import re
-from uuid import UUID
+from uuid import UUID, uuid4
 
 from osprotocol import _limits
 from osprotocol.errors import InvalidNameError
@@ -71,6 +71,11 @@ class Ids:
             self._letters = self._random.randbytes(1_024).translate(_LETTERS).decode()
         letters, self._letters = self._letters[:_RANDOM_CHARACTERS], self._letters[_RANDOM_CHARACTERS:]
         return self._time + letters
+
+
+def random_uuid() -> str:
+    """An id that no other pass or process has, also under a seed."""
+    return str(uuid4())
 
 
 def derived_id(*parts: str) -> str:

@@ -22,7 +22,7 @@ async def spent(model, budget=None, **usage):
     async with testing.connect():
         execution = await flow.start()
         await execution.result
-        return (await execution.refresh()).spending.usd, [line.message for line in await execution.read_logs()]
+        return (await execution.refresh()).snapshot.spending.usd, [line.message for line in await execution.read_logs()]
 
 
 @pytest.mark.parametrize("model", ["gpt-4o", "openai:gpt-4o", "litellm/openai/gpt-4o"])

@@ -127,8 +127,8 @@ async def test_a_retry_of_the_run_continues_at_the_node_that_failed():
     graph = chain(Log, node("a"), ("ask", lambda _: {"log": [interrupt("Sure?")]}), node("b"))
     async with testing.connect():
         execution = await flow_of(graph).start()
-        with pytest.raises(RunFailedError, match="not yet"):
-            await execution.attend(lambda request: request.respond("yes", by="ann"))
+        await execution.attend(lambda request: request.respond("yes", by="ann"))
+        assert execution.status is RunStatus.FAILED
         assert await (await execution.retry()).result == "{'log': ['a', 'yes', 'b']}"
     assert calls == ["a", "b", "b"]
 

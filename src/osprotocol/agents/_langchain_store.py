@@ -7,12 +7,12 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any
-from uuid import uuid4
 from weakref import WeakKeyDictionary
 
 from langgraph.store.base import BaseStore, PutOp
 from langgraph.store.memory import InMemoryStore
 
+from osprotocol._ids import random_uuid
 from osprotocol.agents._hosted import as_step, is_hosted, is_old_journal, remembered
 from osprotocol.agents._langchain_threads import token_of
 from osprotocol.agents._langchain_values import GraphValues, WithEffects
@@ -85,7 +85,7 @@ class StepStore(BaseStore):
         return [None] * len(ops)
 
     def _mark(self) -> str:
-        return f"{token_of(self._store)} {uuid4().hex}"
+        return f"{token_of(self._store)} {random_uuid()}"
 
     def _note(self, ops: list[Any]) -> None:
         writes = _writes.get()

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from typing import Any
-from uuid import uuid4
 from weakref import WeakKeyDictionary, finalize
 
 from langgraph.checkpoint.base import BaseCheckpointSaver, CheckpointTuple, get_checkpoint_metadata
 from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.types import Command, Interrupt
 
+from osprotocol._ids import random_uuid
 from osprotocol.agents._hosted import as_step, is_hosted
 from osprotocol.agents._langchain_checkpoints import CheckpointLog
 from osprotocol.context import Context, current_context
@@ -26,7 +26,7 @@ _token_by_id: dict[int, str] = {}
 def token_of(holder: object) -> str:
     """Tells a checkpointer or store from the one that takes its place on replay, and that may be empty."""
     if id(holder) not in _token_by_id:
-        _token_by_id[id(holder)] = uuid4().hex
+        _token_by_id[id(holder)] = random_uuid()
         finalize(holder, _token_by_id.pop, id(holder))
     return _token_by_id[id(holder)]
 
@@ -158,7 +158,7 @@ class Thread(BaseCheckpointSaver[Any]):
                 if other is not self and other._place == self._place:
                     await other.write_unfinished()
             await read(log := CheckpointLog(self.serde))
-            return {"id": uuid4().hex, "log": log.dump()}
+            return {"id": random_uuid(), "log": log.dump()}
 
         # The id of the thread is no part of the call: the code may make a random one on each pass.
         call = None if self.id is None else {"id": self.id, "namespace": namespace}

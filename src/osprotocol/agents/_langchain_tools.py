@@ -8,7 +8,7 @@ from contextvars import ContextVar
 from dataclasses import replace
 from functools import partial
 from typing import Any, TypeAlias
-from uuid import UUID, uuid4
+from uuid import UUID
 
 from langchain.agents.middleware import ToolCallRequest
 from langchain_core.callbacks import BaseCallbackHandler
@@ -21,6 +21,7 @@ from langgraph.runtime import Runtime
 from langgraph.types import Command, interrupt
 from pydantic import ValidationError
 
+from osprotocol._ids import random_uuid
 from osprotocol.agents._hosted import StepSettings, as_step, exposing
 from osprotocol.agents._langchain_events import Events, add_event
 from osprotocol.agents._langchain_graphs import FROM_GRAPH
@@ -228,7 +229,7 @@ def _with_id(result: Any) -> Any:
     messages = update.get("messages") if isinstance(update, dict) else None
     for message in messages if isinstance(messages, list) else [result]:
         if isinstance(message, ToolMessage) and message.id is None:
-            message.id = str(uuid4())
+            message.id = random_uuid()
     return result
 
 

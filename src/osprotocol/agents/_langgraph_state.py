@@ -7,11 +7,11 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import Any
-from uuid import uuid4
 
 from langchain_core.messages import BaseMessage, convert_to_messages
 from langgraph.types import Command, Overwrite, Send
 
+from osprotocol._ids import random_uuid
 from osprotocol._values.kinds import fields_of, kind_of, set_field
 from osprotocol.agents._hosted import remembered
 
@@ -44,17 +44,17 @@ def with_input_ids(given: Any, keys: frozenset[str], place: str) -> Any:
     made: list[str] = []
 
     def note(id: str | None) -> str:
-        made.append(id or str(uuid4()))
+        made.append(id or random_uuid())
         return made[-1]
 
     _with_ids(given, keys, note, copies=True)
     ids = iter(remembered("message-ids", place, lambda: made) if made else ())
-    return _with_ids(given, keys, lambda id: next(ids, None) or id or str(uuid4()), copies=True)
+    return _with_ids(given, keys, lambda id: next(ids, None) or id or random_uuid(), copies=True)
 
 
 def with_message_ids(update: Any, keys: frozenset[str]) -> Any:
     """An update whose messages have ids: a later node may name them. As in a reducer, a message itself gets its id."""
-    return _with_ids(update, keys, lambda id: id or str(uuid4()), copies=False)
+    return _with_ids(update, keys, lambda id: id or random_uuid(), copies=False)
 
 
 def _with_ids(update: Any, keys: frozenset[str], id_for: Callable[[str | None], str], *, copies: bool) -> Any:

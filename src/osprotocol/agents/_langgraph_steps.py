@@ -14,7 +14,6 @@ from dataclasses import dataclass, field, replace
 from functools import partial, wraps
 from itertools import count
 from typing import Any
-from uuid import uuid4
 
 from langchain_core.runnables import RunnableConfig
 from langchain_core.runnables.config import var_child_runnable_config
@@ -23,6 +22,7 @@ from langgraph.errors import GraphInterrupt, ParentCommand
 from langgraph.runtime import Runtime
 from langgraph.types import Interrupt, RetryPolicy, interrupt
 
+from osprotocol._ids import random_uuid
 from osprotocol.agents._hosted import StepSettings, as_step
 from osprotocol.agents._langchain_store import StepStore, noting_writes
 from osprotocol.agents._langchain_usage import metering
@@ -51,7 +51,7 @@ class _Progress:
         tasks: by their numbers, the results of the tasks that it has called.
     """
 
-    name: str = field(default_factory=lambda: str(uuid4()))
+    name: str = field(default_factory=random_uuid)
     tasks: dict[int, Any] = field(default_factory=dict)
 
 
