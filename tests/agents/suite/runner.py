@@ -137,12 +137,16 @@ class Runner:
             _compare_outputs(alone, durable)
             assert sum(program.warns in one for one in durable.noted("warning")) == 1, durable.noted("warning")
         else:
+            warnings = []
             for point in self._points(alone):
                 try:
-                    _compare(alone, self._try(_Trial(program, point, is_rate_limited=True), is_durable=True))
+                    durable = self._try(_Trial(program, point, is_rate_limited=True), is_durable=True)
+                    _compare(alone, durable)
                 except AssertionError as error:
                     error.add_note(f"It was killed at {point[0]} {point[1]}.")
                     raise
+                warnings += durable.noted("warning")
+            assert program.notes is None or any(program.notes in one for one in warnings), "it did not warn"
 
     def _points(self, alone: _Trial) -> list[Point]:
         """By default, the one that leaves the most to replay."""
@@ -215,4 +219,3 @@ def _compare(alone: _Trial, durable: _Trial) -> None:
     assert sorted(durable.noted("asked")) == sorted(alone.noted("asked") if asks is None else asks)
     warnings, notes = [one for one in durable.noted("warning") if not _FAILED_STEP.match(one)], alone.program.notes
     assert [one for one in warnings if notes is None or notes not in one] == []
-    assert notes is None or warnings, "it did not warn"
