@@ -33,6 +33,7 @@ from langgraph.types import Command, interrupt
 from pydantic import BaseModel
 
 from osprotocol import Context, Retry, current_context, current_step, step, testing, workflow
+from osprotocol.agents._langchain_model import content_of
 from osprotocol.agents.langchain import Durable, durable_model
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy
 from osprotocol.errors import InvalidAnswerError, RunFailedError, WorkflowDefinitionError
@@ -285,6 +286,13 @@ async def test_agents_at_the_same_time_have_parts_of_their_own() -> None:
         return [texts(one) for one in await asyncio.gather(*(ctx.host(ask(agent, key), key=key) for key in "ab"))]
 
     assert await run(both) == [[["a"], ["b"]]] * 2
+
+
+def test_long_conversations_that_differ_in_the_middle_have_different_content() -> None:
+    """Agents of one `abatch` are told apart by it alone."""
+    text = "x" * 10_000
+    for first, second in (([f"{text}a{text}"], [f"{text}b{text}"]), (list("xxxaxxx"), list("xxxbxxx"))):
+        assert content_of([*map(AIMessage, first)]) != content_of([*map(AIMessage, second)])
 
 
 def manager(inner: Agent, **options: Any) -> Agent:

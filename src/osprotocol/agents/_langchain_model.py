@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import aclosing, contextmanager
 from contextvars import ContextVar
-from functools import cache
+from functools import cache, reduce
 from itertools import takewhile
 from typing import Any, TypeVar, Unpack
+from zlib import crc32
 
 from langchain_core.callbacks import BaseCallbackHandler
 from langchain_core.language_models import BaseChatModel
@@ -28,6 +29,7 @@ from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
 
 Model = TypeVar("Model", bound=Runnable[Any, Any])
 _OPTIONS = "_osprotocol"
+_END_MESSAGES, _END_CHARACTERS = 2, 2_000
 _is_prompted: ContextVar[bool] = ContextVar("osprotocol_langchain_is_prompted", default=False)
 """Whether `agenerate` is called through `agenerate_prompt`. Only those calls were steps in earlier releases."""
 
@@ -271,17 +273,26 @@ def _answered(messages: list[BaseMessage]) -> list[str]:
     return sorted(one.tool_call_id for one in results if isinstance(one, ToolMessage))
 
 
-def content_of(messages: Iterable[Any]) -> list[Any]:
-    """What a conversation says, without the random ids of its messages."""
-    return [
-        [one.type, _without_ids(one.content), getattr(one, "tool_calls", None)] for one in convert_to_messages(messages)
-    ]
+def content_of(messages: Sequence[Any]) -> list[Any]:
+    """What a conversation says, without random ids. Its ends are kept, where it may have the time; the rest is a sum."""
+    texts = list(map(_said, messages))
+    if len(texts) > 2 * _END_MESSAGES:
+        texts[_END_MESSAGES:-_END_MESSAGES] = [_checksum(texts[_END_MESSAGES:-_END_MESSAGES])]
+    end = _END_CHARACTERS
+    return [one if len(one) <= 2 * end else [one[:end], _checksum([one[end:-end]]), one[-end:]] for one in texts]
 
 
-def _without_ids(content: Any) -> Any:
-    if isinstance(content, str):
-        return content
-    return [{**block, "id": None} if isinstance(block, dict) else block for block in content]
+def _said(message: Any) -> str:
+    if not isinstance(message, BaseMessage):  # a reducer of the user may leave it as it was given
+        return str(message)
+    content = message.content
+    if not isinstance(content, str):
+        content = str([{**block, "id": None} if isinstance(block, dict) else block for block in content])
+    return f"{content}{message.tool_calls}" if isinstance(message, AIMessage) else content
+
+
+def _checksum(texts: list[str]) -> str:
+    return f"{reduce(lambda value, text: crc32(text.encode(errors='replace'), value), texts, 0):x}"
 
 
 def refuse_sync(what: str) -> None:

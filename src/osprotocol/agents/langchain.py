@@ -188,7 +188,8 @@ class _Guard(BaseCallbackHandler):
             self._check(serialized["name"])
 
     def on_chat_model_start(self, serialized: dict[str, Any], messages: Any, **kwargs: Any) -> None:
-        if TAG_NOSTREAM not in (kwargs.get("tags") or ()):  # middleware tags the calls of its own model
+        # Middleware tags the calls of its own model. In older versions of LangChain, only its metadata says so.
+        if TAG_NOSTREAM not in (kwargs.get("tags") or ()) and "lc_source" not in (kwargs.get("metadata") or {}):
             self._check("model")
 
     def _check(self, name: str) -> None:
