@@ -11,15 +11,13 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing
 from functools import cache, wraps
 from typing import Any
-from uuid import NAMESPACE_OID, uuid5
 
-from langchain_core.messages import BaseMessage, convert_to_messages
+from langchain_core.messages import BaseMessage
 from langchain_core.runnables import ensure_config
 from langgraph.channels import DeltaChannel
 from langgraph.checkpoint.base import BaseCheckpointSaver
 from langgraph.constants import CONFIG_KEY_CHECKPOINTER
 from langgraph.errors import GraphInterrupt
-from langgraph.graph import add_messages
 from langgraph.pregel import Pregel
 from langgraph.types import Command
 
@@ -28,6 +26,7 @@ from osprotocol.agents._langchain_interrupts import Scratch, answers_to
 from osprotocol.agents._langchain_model import content_of
 from osprotocol.agents._langchain_store import StepStore
 from osprotocol.agents._langchain_threads import OwnSaver, Thread
+from osprotocol.agents._langgraph_state import message_keys, with_input_ids
 from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.workflow import OwnCode, running
 
@@ -79,21 +78,11 @@ class _Call:
         """The input. Its messages get ids that each pass agrees on, since the thread will know them by these."""
         if self.thread is None:
             return given
-        messages = given.get("messages") if isinstance(given, dict) else None
         place = _configurable_of(self.graph, self._config)
-        if isinstance(messages, list | tuple | str | BaseMessage) and "thread_id" in place and self._takes_messages():
+        if "thread_id" in place:  # else LangGraph says what is missing
             await self.thread.aget_tuple({"configurable": {**place, "thread_id": str(place["thread_id"])}})
-            messages = convert_to_messages(messages if isinstance(messages, list) else [messages])
-            for number, message in enumerate(messages):
-                message.id = message.id or str(uuid5(NAMESPACE_OID, f"{self.thread.id} {number}"))
-            return {**given, "messages": messages}
+            given = with_input_ids(given, message_keys(self.graph), str(self.thread.id))
         return self.thread.resuming(given)
-
-    def _takes_messages(self) -> bool:
-        """Whether the graph would give them ids: with LangGraph's reducer, or with the delta channel of Deep Agents."""
-        channel = self.graph.channels.get("messages")
-        is_deep = isinstance(channel, DeltaChannel) and "jump_to" in self.graph.channels
-        return is_deep or getattr(channel, "operator", None) is add_messages
 
     async def ended(self) -> Command[Any] | None:
         """The graph has returned. Gives the input with which it continues, if people have answered its interrupts."""

@@ -274,7 +274,7 @@ def _answered(messages: list[BaseMessage]) -> list[str]:
 
 
 def content_of(messages: Sequence[Any]) -> list[Any]:
-    """What a conversation says, without random ids. Its ends are kept, where it may have the time; the rest is a sum."""
+    """What a conversation says, without random ids. Its ends may have the time; the rest is a checksum."""
     texts = list(map(_said, messages))
     if len(texts) > 2 * _END_MESSAGES:
         texts[_END_MESSAGES:-_END_MESSAGES] = [_checksum(texts[_END_MESSAGES:-_END_MESSAGES])]

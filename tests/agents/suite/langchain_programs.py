@@ -374,7 +374,7 @@ async def saver_in_a_file(run):
 @suite.program("`aget_state` and `aupdate_state`", echo)
 async def thread_state(run):
     agent = agent_of(run, checkpointer=InMemorySaver())
-    first = await run.host(agent.ainvoke(said("A secret."), THREAD))
+    first = await run.host(agent.ainvoke({"messages": [HumanMessage("A secret.")]}, THREAD))
     await run.wait()
     await run.host(agent.aupdate_state(THREAD, {"messages": [RemoveMessage(one.id) for one in first["messages"]]}))
     await ask(run, agent, "Hello.", THREAD)
