@@ -1,8 +1,9 @@
 """A run is started from the form that its input's schema makes."""
 
+import asyncio
 import re
 
-from playwright.async_api import Page, expect
+from playwright.async_api import Page, Route, expect
 
 from tests.browser import flows
 from tests.browser.desk import Desk
@@ -83,7 +84,18 @@ async def test_a_double_click_starts_one_run(desk: Desk) -> None:
     page = await desk.sign_in("ada", java_script_enabled=False)
     await page.goto("/workflows/many_steps/start")
     await page.locator("main form input:not([type=hidden])").first.fill("1")
-    async with page.expect_request(lambda request: request.method == "POST"):
-        await page.get_by_role("button", name="Start").dblclick()
-    await page.wait_for_load_state("networkidle")  # wherever the second click led, if the run's page was there by then
+    has_arrived = asyncio.Event()
+
+    async def hold(route: Route) -> None:
+        """The first click reaches the server, and the page is still there for the second."""
+        await route.fetch(max_redirects=0)
+        await route.fulfill(status=204)
+        has_arrived.set()
+
+    await page.route("**/workflows/many_steps/start", hold, times=1)
+    await page.get_by_role("button", name="Start").click()
+    await has_arrived.wait()
+    assert len((await desk.client.runs(workflow="many_steps")).items) == 1
+    await page.get_by_role("button", name="Start").click()
+    await page.wait_for_url(re.compile("/runs/"))
     assert len((await desk.client.runs(workflow="many_steps")).items) == 1

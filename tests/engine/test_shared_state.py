@@ -11,6 +11,7 @@ from functools import cached_property
 from io import StringIO
 from typing import Any
 
+import fastapi
 import numpy
 import pandas
 import pytest
@@ -291,6 +292,36 @@ async def test_a_client_that_is_made_on_first_use_gets_a_warning(change):
     assert deps.total == 1
     assert len(logs) == 1
     assert "a replay cannot do the same" in logs[0]
+
+
+async def test_the_inside_of_a_librarys_service_is_left_alone():
+    def make():
+        return {"route": fastapi.params.Depends(print)}
+
+    deps, logs = await replayed(lambda deps: tool(deps, does("deps['route'].__dict__['cache'] = iter([])")), make)
+    assert (hasattr(deps["route"], "cache"), logs) == (False, [])
+
+
+async def test_a_retry_of_the_run_has_the_changes_of_the_steps_that_it_keeps():
+    tries = []
+
+    def flaky(deps):
+        deps.append("second")
+        tries.append(1)
+        assert len(tries) > 1
+
+    @workflow(name="shared.retried")
+    async def flow(ctx):
+        deps = []
+        await ctx.host(tool(deps, does("deps.append('first')")))
+        await ctx.host(tool(deps, flaky))
+        return deps
+
+    async with testing.connect():
+        execution = await flow.start()
+        with pytest.raises(RunFailedError):
+            await execution.result
+        assert await (await execution.retry()).result == ["first", "second"]
 
 
 async def test_a_strict_workflow_rejects_that_too():

@@ -2,6 +2,7 @@
 
 import asyncio
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from itertools import count
 
 import pytest
@@ -9,6 +10,7 @@ import pytest
 from osprotocol import RunStatus, current_context, testing, workflow
 from osprotocol._runtime.marks import subject_of
 from osprotocol.agents._hosted import as_step, label_of
+from osprotocol.errors import RunFailedError
 
 ITEMS = ["a", "b", "c"]
 
@@ -161,6 +163,68 @@ async def test_hosted_code_without_a_key_is_known_by_its_arguments():
 
     for result in await passes.results(code):
         assert result == {item: item for item in ITEMS}
+
+
+@pytest.mark.parametrize("way", ["retry", "fork"])
+async def test_a_run_that_continues_another_gets_the_same_answers(way):
+    passes = Passes()
+
+    async def handle(item):
+        await passes.late(item)
+        return await passes.model(item)
+
+    async def code():
+        return await asyncio.gather(*map(handle, ITEMS))
+
+    @workflow(name="twins.continued")
+    async def flow(ctx):
+        passes.number += 1
+        answers = await ctx.host(code())
+        await as_step("check", None, lambda: asyncio.sleep(0))
+        assert passes.number > 1
+        return answers
+
+    async with testing.connect():
+        execution = await flow.start()
+        with pytest.raises(RunFailedError):
+            await execution.result
+        continued = await (execution.retry() if way == "retry" else execution.fork(after_step="check"))
+        assert (await continued.result, len(passes.asked)) == (ITEMS, 3)
+
+
+@pytest.mark.parametrize("has_own_host", [False, True])
+async def test_a_retry_gives_no_task_the_answer_of_another(has_own_host):
+    passes, has_failed = Passes(), asyncio.Event()
+
+    async def agent(item):
+        async def ask(turn):
+            if item == "a" and passes.number == 1:
+                has_failed.set()
+                raise ConnectionError
+            await has_failed.wait()
+            return f"{item} {turn}"
+
+        return [await as_step("model", None, partial(ask, turn), content=[item, turn]) for turn in range(3)]
+
+    async def handle(item):
+        return await (current_context().host(agent(item)) if has_own_host else agent(item))
+
+    async def code():
+        return await asyncio.gather(*map(handle, "ab"), return_exceptions=True)
+
+    @workflow(name="twins.retried")
+    async def flow(ctx):
+        passes.number += 1
+        first, second = await ctx.host(code())
+        if isinstance(first, Exception):
+            raise first
+        return first + second
+
+    async with testing.connect():
+        execution = await flow.start()
+        with pytest.raises(RunFailedError):
+            await execution.result
+        assert await (await execution.retry()).result == [f"{item} {turn}" for item in "ab" for turn in range(3)]
 
 
 async def test_a_task_keeps_its_uuid():

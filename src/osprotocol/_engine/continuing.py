@@ -300,7 +300,7 @@ def _entries(known: Iterable[Recorded]) -> tuple[c.Entry, ...]:
 def _entries_of(one: Recorded) -> Iterator[tuple[int, c.Entry]]:
     if one.begun is not None and one.kind == "step" and one.completed is None:
         told = None if one.key is None else encode({KEY: one.key})
-        yield one.begun.number, c.Entry("step.started", one.position, one.name, one.digest, value=told)
+        yield one.begun.number, c.Entry("step.started", one.position, one.name, one.marked_digest, value=told)
     elif one.begun is not None and one.kind != "step":
         begun = one.begun
         yield begun.number, c.Entry(begun.type, one.position, begun.name, one.digest, begun.started_at, begun.value)
@@ -308,7 +308,9 @@ def _entries_of(one: Recorded) -> Iterator[tuple[int, c.Entry]]:
         last = one.completed
         # With an instant: without one, a record tells that an offer was taken.
         began = last.started_at or last.at
-        outcome = c.Entry(last.type, last.position, last.name, one.digest, began, last.value, last.at, last.title)
+        outcome = c.Entry(
+            last.type, last.position, last.name, one.marked_digest, began, last.value, last.at, last.title
+        )
         yield last.number, outcome
         for name, digest in one.accepted:
             yield last.number, c.Entry(ACCEPTED, last.position, name, digest)

@@ -17,10 +17,10 @@ from contextvars import ContextVar
 from types import FrameType
 from typing import Any
 
-from osprotocol._runtime.marks import short_digest, subject_of
+from osprotocol._runtime.marks import short_digest
 from osprotocol._runtime.operations import ContextOperation, hosting
 from osprotocol._runtime.watchers import on_library_task
-from osprotocol._values.content import Content
+from osprotocol._values.content import Content, as_json
 from osprotocol._values.kinds import LIVE, SCALARS, attributes_of, kind_of
 from osprotocol.workflow import OwnCode, running
 
@@ -56,7 +56,7 @@ class Lineage:
 
     def child(self, coroutine: Any) -> Lineage:
         """The task that it creates next."""
-        child, given = Lineage(self.is_library, self.born), subject_of(self.arguments_of(coroutine)).exact
+        child, given = Lineage(self.is_library, self.born), short_digest(as_json(self.arguments_of(coroutine)))
         self._count += 1
         self._children[given] = alike = self._children.get(given, 0) + 1
         child.task = short_digest(f"{self.task} {given} {alike}".encode())

@@ -89,11 +89,11 @@ Marks: TypeAlias = dict[str, dict[str, Mark]]
 """By kind and label."""
 
 
-def take_marks(digest: str, into: Marks) -> str:
-    """The digest of a record without its marks, which are added to the known ones."""
-    digest, *texts = digest.split(SEPARATOR)
+def take_marks(digest: str, into: Marks) -> tuple[str, str]:
+    """The digest of a record and the text of its marks, which are added to the known ones."""
+    own, *texts = digest.split(SEPARATOR)
     for text in texts:
         parts = text.split(",")
         if len(parts) == len(Mark._fields):
             into.setdefault(parts[0], {})[parts[1]] = Mark(*parts)
-    return digest
+    return own, digest[len(own) :]

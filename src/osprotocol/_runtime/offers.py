@@ -139,6 +139,6 @@ async def record_anew(attempt: Attempt, branch: Branch, position: str, taken: Re
         taken.completed = await fetched_event(attempt, branch, taken.completed)
     # Without an instant at which it began: so whoever reads the journal knows that nothing was done here.
     last = taken.completed
-    entry = c.Entry(last.type, position, taken.name, taken.digest, None, last.value, title=last.title)
+    entry = c.Entry(last.type, position, taken.name, taken.marked_digest, None, last.value, title=last.title)
     await attempt.agenda.await_old_turn(branch, last)
     await attempt.conclude(branch, entry)

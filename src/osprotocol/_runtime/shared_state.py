@@ -7,15 +7,15 @@ includes the work of a step that is still running, the record also says how to t
 
 from __future__ import annotations
 
-import types
 from collections import deque
 from collections.abc import Awaitable, Callable, Collection, Generator
 from contextlib import suppress
 from functools import partial
+from types import SimpleNamespace, coroutine
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from osprotocol._runtime.scope import Scope
-from osprotocol._values.kinds import is_native, kind_of
+from osprotocol._values.kinds import LIVE, attributes_of, is_native, kind_of
 from osprotocol._values.patches import PatchReader, PatchWriter, path_of
 from osprotocol._values.snapshots import ABSENT, Difference, Snapshot
 from osprotocol._values.type_tags import UnstorableError
@@ -60,11 +60,17 @@ class SharedState:
         return bool(self.users or self._undo or self._doubts)
 
     def _is_data(self, instance: Any) -> bool:
-        """The user's own classes are, and the collections of libraries. Services that all runs use are not."""
+        """The user's own classes are, except for services that all runs use. So are the collections of libraries.
+
+        A library's record is, unless it holds a function or a client, as a model or an agent does.
+        """
         cls = type(instance)
+        is_library = cls is not SimpleNamespace and self._scope.is_library(cls.__module__)
+        if kind_of(instance) == "record":
+            return not is_library or LIVE.isdisjoint(map(kind_of, attributes_of(instance).values()))
         if is_native(cls) or self._scope.name_of(instance) is not None:
             return False
-        return not self._scope.is_library(cls.__module__) or issubclass(cls, Collection)
+        return not is_library or issubclass(cls, Collection)
 
     # ------------------------------------------------------------ the first pass
 
@@ -72,7 +78,7 @@ class SharedState:
         """Run one try of a step, and look at the data whenever its task goes on or stops."""
         return await self._watch(step, body)
 
-    @types.coroutine
+    @coroutine
     def _watch(self, step: str, body: Callable[[], Awaitable[Any]]) -> Generator[Any, Any, Any]:
         self._begin(step)
         awaited: Any = body()  # a generator, if another state watches it too

@@ -87,7 +87,7 @@ class Snapshot:
     Args:
         name: of the value.
         root: the value.
-        is_data: whether the attributes of an instance of a plain class count. Those of the root always do.
+        is_data: whether the attributes of a record or another object count. Those of the root always do.
 
     Attributes:
         nodes: by the id of their holder.
@@ -105,7 +105,7 @@ class Snapshot:
                 continue
             if kind == "iterator" and not isinstance(value, StringIO | BytesIO):
                 continue
-            if kind == "object" and parent is not None and not is_data(value):
+            if kind in ("object", "record") and parent is not None and not is_data(value):
                 continue
             items = items_of(value)
             has_attributes = kind in ("record", "object") or (kind != "array" and hasattr(type(value), "__weakref__"))
