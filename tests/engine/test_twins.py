@@ -9,7 +9,7 @@ import pytest
 
 from osprotocol import RunStatus, current_context, testing, workflow
 from osprotocol._runtime.marks import subject_of
-from osprotocol.agents._hosted import as_step, label_of
+from osprotocol.agents._hosted import about, as_step, label_of
 from osprotocol.errors import RunFailedError
 
 ITEMS = ["a", "b", "c"]
@@ -225,6 +225,41 @@ async def test_a_retry_gives_no_task_the_answer_of_another(has_own_host):
         with pytest.raises(RunFailedError):
             await execution.result
         assert await (await execution.retry()).result == [f"{item} {turn}" for item in "ab" for turn in range(3)]
+
+
+@pytest.mark.parametrize("has_own_host", [False, True])
+async def test_a_retry_reuses_an_answer_only_for_its_own_prompt(has_own_host):
+    """The code goes on after a failure, and raises it at its end. What followed it is offered to the retry."""
+    passes = Passes()
+
+    async def agent(ctx, prompt):
+        async def ask():
+            if prompt == "a" and passes.number == 1:
+                raise ConnectionError
+            passes.asked.append(prompt)
+            return prompt
+
+        async def run():
+            return await as_step("model", None, ask, content=None if has_own_host else [prompt, stamp(passes)])
+
+        with about([prompt, stamp(passes)] if has_own_host else None):
+            return await ctx.host(run())
+
+    @workflow(name="twins.offered")
+    async def flow(ctx):
+        passes.number += 1
+        (first,) = await ctx.gather(agent(ctx, "a"), return_exceptions=True)
+        answers = [first, await agent(ctx, "b"), await agent(ctx, f"summary of {first == 'a'}")]
+        if isinstance(first, Exception):
+            raise first
+        return answers
+
+    async with testing.connect():
+        execution = await flow.start()
+        with pytest.raises(RunFailedError):
+            await execution.result
+        assert await (await execution.retry()).result == ["a", "b", "summary of True"]
+    assert passes.asked.count("b") == 1
 
 
 async def test_a_task_keeps_its_uuid():

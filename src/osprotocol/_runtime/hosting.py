@@ -55,7 +55,7 @@ _TELLING = {
 """Which arguments tell an operation from others; for those that are not here, all of them."""
 _TRACELESS = frozenset(("ctx.log", "ctx.report_progress"))
 
-content_of_next: contextvars.ContextVar[Any] = contextvars.ContextVar("osprotocol_content", default=None)
+subject_of_next: contextvars.ContextVar[Subject | None] = contextvars.ContextVar("osprotocol_subject", default=None)
 """What the operation that is awaited here is about."""
 
 
@@ -93,7 +93,7 @@ class Hosted:
         context = contextvars.copy_context()
         context.run(hosting.set, self)
         context.run(lineage.set, self._root)
-        context.run(content_of_next.set, None)
+        context.run(subject_of_next.set, None)
         self._task = task = self.attempt.loop.create_task(coroutine, context=context)
         task.add_done_callback(self._went_on)
         self._moved()
@@ -174,10 +174,10 @@ class Hosted:
             await asyncio.sleep(_PAUSE_S)
             raise Unwind
         try:
-            if self._exposed and content_of_next.get() is None and not isinstance(running.get(), RunningStep):
+            if self._exposed and subject_of_next.get() is None and not isinstance(running.get(), RunningStep):
                 await self.wait_for_exposed()  # not the framework asks, but the code that reads its stream
             self._check_place(call)
-            prefix, mark = self._prefix(call[0], arguments, self._content(call[0], arguments))
+            prefix, mark = self._prefix(call[0], arguments, self._subject(call[0], arguments))
         except BaseException:
             discard(arguments)
             raise
@@ -226,7 +226,7 @@ class Hosted:
         attempt = self.attempt
         branch = attempt.branch_here()
         assert branch is not None
-        content_of_next.set(None)
+        subject_of_next.set(None)
         try:
             try:
                 attempt.enter(call)
@@ -276,7 +276,7 @@ class Hosted:
     def place(self, call: Call, *arguments: Any) -> Branch:
         """Where an operation that gives its result at once stands in the code."""
         self._check_place(call)
-        prefix, mark = self._prefix(call[0], arguments, None)
+        prefix, mark = self._prefix(call[0], arguments, Subject())
         if mark and call[0] not in _TRACELESS:
             (lineage.get() or self._root).unstored.append(mark)
         return Branch(prefix, self._branch, None)
@@ -291,9 +291,9 @@ class Hosted:
 
     # --------------------------------------------- which of equal ones is meant
 
-    def label(self, kind: str, content: Any, proposed: str) -> str:
+    def label(self, kind: str, subject: Subject, proposed: str) -> str:
         """The label that something had in earlier passes, such as the id of an agent's run; else `proposed`."""
-        label, mark = self._claim(f"label {kind}", subject_of(content), proposed)
+        label, mark = self._claim(f"label {kind}", subject, proposed)
         if mark:
             (lineage.get() or self._root).unstored.append(mark)
         return label
@@ -331,18 +331,18 @@ class Hosted:
         is_passed = not digests and replay.has_passed(f"{branch}{dot}{int(number) + 1}")
         return is_passed or any(MARK not in digest for digest in digests)
 
-    def _content(self, name: str, arguments: Any) -> Any:
+    def _subject(self, name: str, arguments: Any) -> Subject:
         """What an operation is about. For hosted code without a key, that is the data in its arguments."""
-        content = content_of_next.get()
-        if content is None and name == "ctx.host" and arguments[1] is None:
-            return self._root.arguments_of(arguments[0])
-        return content
+        subject = subject_of_next.get()
+        if subject is None and name == "ctx.host" and arguments[1] is None:
+            return subject_of(self._root.arguments_of(arguments[0]))
+        return subject or Subject()
 
-    def _prefix(self, name: str, arguments: Any, content: Any) -> tuple[str, Callable[[], str] | None]:
+    def _prefix(self, name: str, arguments: Any, subject: Subject) -> tuple[str, Callable[[], str] | None]:
         """Where an operation stands, and its mark."""
         told, replay = Arguments(_telling(name, arguments), {}), self.attempt.replay
         asked = f"{name} {told.digest}"
-        label, mark = self._claim(asked, subject_of(content))
+        label, mark = self._claim(asked, subject)
         prefix = self._numbered(asked, label)
         is_settled = not (replay.recorded or replay.offers or replay.undone) or replay.knows_branch(prefix)
         if not is_settled and told.old_digests[0] != told.digest:  # 62416b8 may have given it another number

@@ -20,6 +20,8 @@ from osprotocol.workflow import Workflow
 _PARTS, _FEW_PARTS, _PARTS_PER_PASS = 50_000, 2_000, 200_000
 """Parts of objects and closures that are read for one call; fewer once a pass has read many, as a loop would."""
 _DEPTH = 16
+TOPIC = "__osp_topic__"
+"""An attribute of the function of an adapter's step: what it is about, although its arguments do not say so."""
 _SERVICES = ("asyncio", "concurrent", "logging", "multiprocessing", "osprotocol", "queue", "threading", "unittest")
 """Libraries whose objects have state and no content."""
 
@@ -28,7 +30,7 @@ class Surroundings:
     """What can be seen of a step's function and of the live objects that it gets, by what a difference would prove.
 
     Attributes:
-        text: what a lambda says. It has no name, so another text is another step.
+        text: what a lambda says, or an adapter's step is about. Another text is another step.
         kinds: the names of functions, and the types of data. A deploy may have renamed them.
         names: of the variables outside the run that hold an object. Another process may have other variables.
         held: the data in a closure, or in a record whose method it is.
@@ -175,6 +177,8 @@ class Surroundings:
             (self.text if path is None else into).append((path, _text_of(code)))
             self.state.append((path, code.co_code))
         if not is_users(code.co_filename):  # a wrapper of `@step`, or a call that an adapter names
+            if topic := vars(function).get(TOPIC):
+                self.text.append((path, topic))
             if hasattr(function, "__wrapped__"):
                 self._value(function.__wrapped__, path, into, depth)
             return

@@ -7,6 +7,7 @@ import hashlib
 import re
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager, nullcontext
+from contextvars import ContextVar
 from datetime import timedelta
 from typing import Any, TypedDict
 
@@ -15,11 +16,13 @@ from osprotocol._json import decode, encode
 from osprotocol._lifecycle.schema import problems_of
 from osprotocol._runtime.calls import called
 from osprotocol._runtime.context import recorded_value
-from osprotocol._runtime.hosting import Hosted, content_of_next
+from osprotocol._runtime.hosting import Hosted, subject_of_next
+from osprotocol._runtime.marks import Subject, short_digest, subject_of
 from osprotocol._runtime.operations import hosting
 from osprotocol._runtime.running import executing_attempt
 from osprotocol._runtime.sharing_codec import SharingCodec
 from osprotocol._runtime.steps import NOT_BEFORE
+from osprotocol._runtime.surroundings import TOPIC
 from osprotocol.agents._retry_after import retry_after_us
 from osprotocol.agents.consent import Decision, ask
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
@@ -32,6 +35,8 @@ from osprotocol.workflow import OwnCode, running, step
 
 _NOT_IN_A_NAME = re.compile(r"^[.:-]|[^A-Za-z0-9_.:-]+")
 _DIGEST = 8
+_topic: ContextVar[str] = ContextVar("osprotocol_topic", default="")
+"""What the agent that runs here is about. A retry reuses the outcome of a step only for the same topic."""
 
 
 class StepSettings(TypedDict, total=False):
@@ -100,11 +105,13 @@ def warn(text: str) -> None:
 @contextmanager
 def about(content: Any) -> Iterator[None]:
     """Say what the operation that is awaited in this block is about; see `as_step`."""
-    token = content_of_next.set(content)
+    subject = subject_of(content)
+    tokens = subject_of_next.set(subject), _topic.set(_with(subject))
     try:
         yield
     finally:
-        content_of_next.reset(token)
+        subject_of_next.reset(tokens[0])
+        _topic.reset(tokens[1])
 
 
 @contextmanager
@@ -133,13 +140,21 @@ async def wait_for_exposed() -> None:
         await hosted.wait_for_exposed()
 
 
+def _with(subject: Subject) -> str:
+    return short_digest(f"{_topic.get()} {subject.timeless}".encode())
+
+
 def label_of(kind: str, content: Any, proposed: str) -> str:
     """The label that the same thing had in earlier passes, such as the id of an agent's run; else `proposed`.
 
     It is stored with the next step of this task, and must have no ``,`` and no ``@``.
     """
     hosted = _hosted()
-    return proposed if hosted is None else hosted.label(kind, content, proposed)
+    if hosted is None:
+        return proposed
+    subject = subject_of(content)
+    _topic.set(_with(subject))
+    return hosted.label(kind, subject, proposed)
 
 
 def remembered(name: str, call: object, make: Callable[[], Any]) -> Any:
@@ -226,8 +241,9 @@ async def as_step(
                 vars(error)[NOT_BEFORE] = delay
             raise
 
-    marked = step(name=name, codec=sharing or codec, raises=raises, **(settings or {}))(run)
     with nullcontext() if content is None else about(content):
+        vars(run)[TOPIC] = _topic.get()
+        marked = step(name=name, codec=sharing or codec, raises=raises, **(settings or {}))(run)
         if sharing is None:
             return await current_context().step(marked, call)
         return await sharing.around(lambda: current_context().step(marked, call))
