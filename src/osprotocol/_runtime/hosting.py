@@ -11,12 +11,12 @@ import asyncio
 import contextvars
 import hashlib
 from collections.abc import Callable, Coroutine
-from functools import cached_property, partial
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._clock import monotonic_s
 from osprotocol._lifecycle.positions import HOSTED, host_of
-from osprotocol._runtime.arguments import MARK, Arguments
+from osprotocol._runtime.arguments import Arguments
 from osprotocol._runtime.branches import Branch, Withdrawn
 from osprotocol._runtime.calls import Call, place_of
 from osprotocol._runtime.driver import Wait
@@ -317,19 +317,16 @@ class Hosted:
         replay = self.attempt.replay
         return not replay.is_over or any(position.startswith(f"{self._position}.") for position in replay.unfinished)
 
-    @cached_property
+    @property
     def has_old_steps(self) -> bool:
         """Whether a release up to 62416b8 has recorded steps of this code, or of the hosted code around it.
 
         Also if that code has ended without any step: calls that are steps today were none then.
         """
-        outermost = host_of(self._position) or self._position
-        replay = self.attempt.replay
-        steps = (one for one in (*replay.recorded.values(), *replay.offers, *replay.undone) if one.kind == "step")
-        digests = [one.digest or "" for one in steps if one.position.startswith(f"{outermost}.")]
+        outermost, replay = host_of(self._position) or self._position, self.attempt.replay
         branch, dot, number = outermost.rpartition(".")
-        is_passed = not digests and replay.has_passed(f"{branch}{dot}{int(number) + 1}")
-        return is_passed or any(MARK not in digest for digest in digests)
+        is_old = replay.old_hosts.get(outermost)
+        return replay.has_passed(f"{branch}{dot}{int(number) + 1}") if is_old is None else is_old
 
     def _subject(self, name: str, arguments: Any) -> Subject:
         """What an operation is about. For hosted code without a key, that is the data in its arguments."""
