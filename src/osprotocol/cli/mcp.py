@@ -6,6 +6,7 @@ import asyncio
 import os
 import threading
 from collections.abc import AsyncIterator
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._extras import require_extra
@@ -39,6 +40,7 @@ async def mcp(session: Session, targets: Targets = None, concurrency: Concurrenc
         say("waiting for an MCP client, which should start this command itself; press Ctrl-C to stop")
     reading, writing = _take_wire()
     selected = load_selection(targets or [])
+    import_module("osprotocol.server.agents.mcp")  # before the worker starts, whose runs would stand still meanwhile
     show_warnings()
     with Interrupts() as interrupts:
         async with session.connect(

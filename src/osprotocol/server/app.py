@@ -94,6 +94,7 @@ def api() -> FastAPI:
 
 @asynccontextmanager
 async def _lifespan(app: FastAPI) -> AsyncIterator[None]:
+    app.state.mcp.preload()
     yield
     await app.state.serving.hub.close()
     await app.state.mcp.close()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import json
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any, Literal
@@ -9,6 +11,7 @@ from typing import Any, Literal
 from pydantic import BaseModel
 
 from osprotocol import ApprovalConfig, Context, TerminalError, workflow
+from tests.patience import PATIENCE_S
 from tests.server.security.world import World, world
 
 TASKS: dict[str, Any] = {"extensions": {"io.modelcontextprotocol/tasks": {}}}
@@ -97,3 +100,57 @@ async def a2a(made: World, person: str | None, method: str, path: str = "/a2a", 
         answer = await http.post(path, json={"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
     told = answer.json()
     return told.get("result", told.get("error", told))
+
+
+class Posted:
+    """The response to a JSON-RPC request of the clerk, as it comes. An HTTP client would wait for its end."""
+
+    def __init__(self, made: World, path: str, method: str, params: Any, headers: dict[str, str] | None = None) -> None:
+        body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).encode()
+        sent = {
+            "host": "127.0.0.1:8321",
+            "authorization": f"Bearer {made.secrets['clerk']}",
+            "accept": "application/json, text/event-stream",
+            "content-type": "application/json",
+            **(headers or {}),
+        }
+        scope = {
+            "type": "http",
+            "method": "POST",
+            "scheme": "http",
+            "path": path,
+            "raw_path": path.encode(),
+            "query_string": b"",
+            "headers": [(name.lower().encode(), value.encode()) for name, value in sent.items()],
+            "client": ("127.0.0.1", 40_001),
+            "server": ("127.0.0.1", 8321),
+        }
+        self.received = b""
+        self._news = asyncio.Event()
+        self._inbox = asyncio.Queue[Any]()
+        self._inbox.put_nowait({"type": "http.request", "body": body})
+        self._task = asyncio.create_task(made.app(scope, self._inbox.get, self._send))
+
+    async def _send(self, message: Any) -> None:
+        self.received += message.get("body", b"")
+        self._news.set()
+
+    async def until(self, wanted: bytes, times: int = 1) -> None:
+        """Wait until something was received so often."""
+        async with asyncio.timeout(PATIENCE_S):
+            while self.received.count(wanted) < times:
+                self._news.clear()
+                await self._news.wait()
+
+    def events(self) -> list[Any]:
+        """The JSON-RPC messages of a stream so far."""
+        return [json.loads(line[6:]) for line in self.received.splitlines() if line.startswith(b"data: ")]
+
+    async def end(self) -> None:
+        """Wait for the end of the response."""
+        await asyncio.wait_for(self._task, PATIENCE_S)
+
+    async def leave(self) -> None:
+        """Close the connection."""
+        self._inbox.put_nowait({"type": "http.disconnect"})
+        await self.end()

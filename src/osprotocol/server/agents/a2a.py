@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Annotated, Any
 
 from fastapi import APIRouter, Request
 from pydantic_core import to_json
-from starlette.responses import Response, StreamingResponse
-from starlette.types import Receive, Scope, Send
+from starlette.responses import Response
 
 from osprotocol import _limits
 from osprotocol import errors as e
@@ -22,25 +22,14 @@ from osprotocol.protocol.events import WorkflowInfo
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.server.access import Permission, Principal, allow
 from osprotocol.server.agents.a2a_messages import UnsupportedPartError, answer, check_message, value_in
-from osprotocol.server.agents.a2a_tasks import (
-    CONTEXT,
-    MESSAGE,
-    STATES,
-    artifact_of,
-    card_of,
-    context_of,
-    status_of,
-    task_of,
-)
+from osprotocol.server.agents.a2a_responses import KeptAlive, TaskStream
+from osprotocol.server.agents.a2a_tasks import CONTEXT, MESSAGE, STATES, card_of, context_of, task_of
 from osprotocol.server.agents.desk import ServedDesk, find, wait_until
 from osprotocol.server.agents.tools import PATIENCE_S, is_at_rest
-from osprotocol.server.frames import HEARTBEAT, MEDIA_TYPE
 from osprotocol.server.guard import BODY_BYTES
-from osprotocol.server.identity import gate_of
 from osprotocol.server.replies import JSON
 from osprotocol.server.routes.workflows import find_workflow
 from osprotocol.server.serving import Here, ServingFor
-from osprotocol.server.subscription import Subscription
 
 router = APIRouter(include_in_schema=False)
 Reader = Annotated[Principal, allow(Permission.READ)]
@@ -55,6 +44,8 @@ _CODES = {
     "VERSION_NOT_SUPPORTED": -32009,
 }
 _NOT_JSON, _NO_REQUEST, _NO_METHOD, _INVALID, _INTERNAL = -32700, -32600, -32601, -32602, -32603
+_CLEANUP_S = 10.0
+"""How long a cancel waits for the cleanup of its run."""
 _PAGE = 50
 _COUNTED = 10
 """Pages that are read to say how many tasks there are."""
@@ -74,6 +65,10 @@ class A2AError(Exception):
             return told
         info = {"@type": "type.googleapis.com/google.rpc.ErrorInfo", "reason": self.kind, "domain": "a2a-protocol.org"}
         return {**told, "data": [info]}
+
+
+_TOLD = (A2AError, UnsupportedPartError, e.OSProtocolError)
+"""The errors that go out as errors of JSON-RPC."""
 
 
 def _error_of(error: Exception) -> A2AError:
@@ -146,14 +141,21 @@ async def _answer(request: Request, here: ServingFor, workflow: str | None) -> R
             is_new = call["method"] == "SendStreamingMessage"
             update = await (methods.take_message(params) if is_new else methods.find_unfinished(params))
             subscription = await here.hub.subscribe(here.who, update.run_id)
-            return _TaskStream(request, here, methods.desk, subscription, call.get("id"), to_question=is_new)
+            return TaskStream(request, here, methods.desk, subscription, call.get("id"), to_question=is_new)
+        return KeptAlive(partial(_result, methods, call, params), here.hub.pace)
+    except _TOLD as error:
+        return Response(_reply(call, error=_error_of(error).shown()), media_type=JSON)
+
+
+async def _result(methods: _Methods, call: dict[str, Any], params: dict[str, Any]) -> bytes:
+    try:
         return _reply(call, result=await methods.call(call["method"], params))
-    except (A2AError, UnsupportedPartError, e.OSProtocolError) as error:
+    except _TOLD as error:
         return _reply(call, error=_error_of(error).shown())
 
 
-def _reply(call: dict[str, Any], **told: Any) -> Response:
-    return Response(to_json({"jsonrpc": "2.0", "id": call.get("id"), **told}), media_type=JSON)
+def _reply(call: dict[str, Any], **told: Any) -> bytes:
+    return to_json({"jsonrpc": "2.0", "id": call.get("id"), **told})
 
 
 # ----------------------------------------------------------------------------------------------------------- methods
@@ -259,8 +261,12 @@ class _Methods:
         update = await self._find(params.get("id"))
         if update.status.is_final:
             raise A2AError("TASK_NOT_CANCELABLE", f"task {update.run_id} is already {update.status.value}")
-        await self.desk.cancel(update.run_id, None)
-        return await task_of(self.desk, await self.desk.engine.get(update.run_id))
+        try:
+            await self.desk.cancel(update.run_id, None)
+        except (e.InvalidTransitionError, e.CancelVetoedError) as error:
+            raise A2AError("TASK_NOT_CANCELABLE", str(error)) from None
+        update = await wait_until(self.desk.engine, update.run_id, lambda now: now.status.is_final, _CLEANUP_S)
+        return await task_of(self.desk, update)
 
     async def _list(self, params: dict[str, Any]) -> Any:
         size, state, context = params.get("pageSize", _PAGE), params.get("status"), params.get("contextId")
@@ -299,69 +305,3 @@ class _Methods:
 
 def _digest(person: str, message: dict[str, Any]) -> str:
     return hashlib.sha256(canonical([person, message])).hexdigest()
-
-
-# ------------------------------------------------------------------------------------------------------------ stream
-
-
-class _TaskStream(StreamingResponse):
-    """The updates of one task until it has ended. It takes a place among the live streams.
-
-    Args:
-        request, here, desk: who asks.
-        subscription: tells when something happened to the run.
-        call_id: of the JSON-RPC request.
-        to_question: whether it ends when the task asks something, too.
-    """
-
-    def __init__(
-        self,
-        request: Request,
-        here: ServingFor,
-        desk: ServedDesk,
-        subscription: Subscription,
-        call_id: Any,
-        *,
-        to_question: bool,
-    ) -> None:
-        self._request = request
-        self._here = here
-        self._desk = desk
-        self._subscription = subscription
-        self._call_id = call_id
-        self._to_question = to_question
-        super().__init__(self._frames(subscription.run_id or ""), media_type=MEDIA_TYPE)
-
-    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Send until one of both sides is done."""
-        try:
-            await super().__call__(scope, receive, send)
-        finally:
-            self._here.hub.leave(self._subscription)
-
-    async def _frames(self, run_id: str) -> AsyncIterator[bytes]:
-        """Server-sent events, each a JSON-RPC response."""
-        self._subscription.go_live()
-        before: Any = None
-        while not self._subscription.over.is_set():
-            update = await self._desk.engine.get(run_id)
-            status = await status_of(self._desk, update)
-            told = status["state"], status.get("message", {}).get("parts")
-            named = {"taskId": run_id, "contextId": context_of(update)}
-            if before is None:
-                yield self._frame({"task": await task_of(self._desk, update)})
-            elif told != before:
-                if update.status is RunStatus.COMPLETED:
-                    made = await artifact_of(self._desk, update)
-                    yield self._frame({"artifactUpdate": {**named, "artifact": made, "lastChunk": True}})
-                yield self._frame({"statusUpdate": {**named, "status": status}})
-            before = told
-            if update.status.is_final or (self._to_question and status["state"] == "TASK_STATE_INPUT_REQUIRED"):
-                return
-            if await self._subscription.next(self._here.hub.pace.heartbeat_s) is None:
-                yield HEARTBEAT
-            if await gate_of(self._request).still(self._request) != self._here.who:
-                return
-
-    def _frame(self, result: dict[str, Any]) -> bytes:
-        return b"data: %b\n\n" % to_json({"jsonrpc": "2.0", "id": self._call_id, "result": result})

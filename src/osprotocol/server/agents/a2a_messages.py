@@ -56,7 +56,7 @@ async def answer(desk: Desk, run_id: str, requests: Sequence[Request], parts: Se
     """Give a message to the question that it answers.
 
     With several open questions, a data part names one: ``{"request": ID, "value": …}``. For an approval, it may
-    have the ``seen`` of what the person was shown.
+    have the ``seen`` of what the person was shown, and beside the ``decision`` a changed payload as ``value``.
 
     Raises:
         InvalidValueError: it names none of several.
@@ -69,16 +69,16 @@ async def answer(desk: Desk, run_id: str, requests: Sequence[Request], parts: Se
         names = ", ".join(one.id for one in requests)
         problem = f"name one of the open requests in a data part, as 'request': {names}"
         raise InvalidValueError(f"message to task {run_id}", (("$.message.parts", problem),))
-    request, value = found[0], named.get("value", value)
+    request = found[0]
+    if not (request.kind == "approval" and "decision" in named):
+        value = named.get("value", value)
     if request.kind == "approval":
         given = value if isinstance(value, dict) else {"decision": value}
         decision, reason = str(given.get("decision", "")).strip().lower().rstrip(".!"), given.get("reason")
         if decision not in (*_YES, *_NO):
             raise InvalidAnswerError(run_id, request.id, (("$", "must be approve or reject"),))
-        seen = named.get("seen")
-        await desk.vote(
-            request, decision in _YES, None if reason is None else str(reason), None if seen is None else str(seen)
-        )
+        reason, seen = (None if one is None else str(one) for one in (reason, named.get("seen", given.get("seen"))))
+        await desk.vote(request, decision in _YES, reason, seen, given.get("value"))
     else:
         await desk.respond(request, _typed(value, request.schema_ or {}))
 

@@ -6,13 +6,11 @@ from collections.abc import Iterable
 from typing import Any
 
 from osprotocol import __version__
-from osprotocol._attending import open_requests
 from osprotocol.engine import Update
 from osprotocol.protocol.events import WorkflowInfo
-from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.server.agents.desk import Desk
-from osprotocol.server.agents.telling import message_of, outcome_of, result_of
+from osprotocol.server.agents.telling import failure_of, message_of, result_of, state_of
 
 CONTEXT, MESSAGE = "a2a-context", "a2a-message"
 """Labels of a run: the conversation that it belongs to, and the message that started it."""
@@ -24,6 +22,7 @@ STATES = {
     RunStatus.FAILED: "TASK_STATE_FAILED",
     RunStatus.CANCELLED: "TASK_STATE_CANCELED",
 }
+_FACTS = ("waitingOn", "spending", "timeoutAt")
 
 
 def card_of(infos: Iterable[WorkflowInfo], name: str, url: str) -> dict[str, Any]:
@@ -74,21 +73,18 @@ async def status_of(desk: Desk, update: Update) -> dict[str, Any]:
     if update.status is RunStatus.COMPLETED:
         return {**shown, "state": STATES[update.status]}
     if update.status.is_final:
-        text, _ = await outcome_of(desk, update)
-        return {**shown, "state": STATES[update.status], "message": _said(update, [{"text": text}])}
-    asked = [one for one in await open_requests(desk.engine, update) if one.kind != "attention"]
-    is_waiting = update.status is RunStatus.AWAITING
-    state = "TASK_STATE_INPUT_REQUIRED" if asked and is_waiting else STATES.get(update.status, "TASK_STATE_WORKING")
-    text = await message_of(desk, update)
+        said = _said(update, [{"text": failure_of(update.read())}])
+        return {**shown, "state": STATES[update.status], "message": said}
+    told = await state_of(desk, update)
+    # What an agent can answer comes first; attention is for operators.
+    asked = sorted(told.get("requests", ()), key=lambda one: one["kind"] == "attention")
+    needs_input = update.status is RunStatus.AWAITING and any(one["kind"] != "attention" for one in asked)
+    state = "TASK_STATE_INPUT_REQUIRED" if needs_input else STATES.get(update.status, "TASK_STATE_WORKING")
+    text = message_of(told)
     parts: list[dict[str, Any]] = [{"text": text}] if text else []
-    if asked:
-        parts.append({"data": {"requests": [_question(one) for one in asked]}})
+    if asked or "waitingOn" in told:
+        parts.append({"data": {"requests": asked, **{name: told[name] for name in _FACTS if name in told}}})
     return {**shown, "state": state, **({"message": _said(update, parts)} if parts else {})}
-
-
-def _question(request: Request) -> dict[str, Any]:
-    asked = {"request": request.id, "kind": request.kind, "prompt": request.prompt, "payload": request.payload}
-    return {name: value for name, value in {**asked, "schema": request.schema_}.items() if value is not None}
 
 
 def _said(update: Update, parts: list[dict[str, Any]]) -> dict[str, Any]:
@@ -102,5 +98,10 @@ async def artifact_of(desk: Desk, update: Update) -> dict[str, Any]:
     if isinstance(value, dict) and set(value) == {"parts"} and isinstance(value["parts"], list):
         parts = value["parts"]
     else:
-        parts = [{"text": value} if isinstance(value, str) else {"data": value}]
+        parts = [part_of(value)]
     return {"artifactId": f"{update.run_id}-result", "parts": parts}
+
+
+def part_of(value: Any) -> dict[str, Any]:
+    """A JSON value as a part of an artifact."""
+    return {"text": value} if isinstance(value, str) else {"data": value}

@@ -8,13 +8,12 @@ from contextlib import suppress
 from typing import Any
 from urllib.parse import quote
 
-from osprotocol._lifecycle import commands as c
-from osprotocol._responder import check_text, execute
+from osprotocol._responder import Responder
 from osprotocol.client import Client
 from osprotocol.engine import Engine, Update, is_for
 from osprotocol.errors import RunNotFoundError, UnknownWorkflowError
 from osprotocol.protocol.approval import Channel
-from osprotocol.protocol.http import RespondBody, VoteBody
+from osprotocol.protocol.http import ApproveBody, RespondBody
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunOptions
 from osprotocol.server.access import Permission, right_to_answer
@@ -70,6 +69,12 @@ class Desk:
         """Where a person answers in a browser; None without a console."""
         return None if self._address is None else f"{self._address}/requests/{quote(request.id, safe='')}"
 
+    def url_of_file(self, request: Request, sha256: str) -> str | None:
+        """Where the HTTP API has a file of a request; None without a server."""
+        if self._address is None:
+            return None
+        return f"{self._address}/api/v1/requests/{quote(request.id, safe='')}/files/{sha256}"
+
     def takes(self, request: Request) -> bool:
         """Whether an answer through this channel counts. A program may give it, so approvals have to allow it."""
         return request.kind == "input" or (request.kind == "approval" and self.channel in request.channels)
@@ -102,15 +107,19 @@ class Desk:
     async def _start(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions | None) -> Update:
         return await self.engine.start(workflow, data, options)
 
-    async def vote(self, request: Request, approved: bool, reason: str | None, seen: str | None = None) -> None:
+    async def vote(
+        self, request: Request, approved: bool, reason: str | None, seen: str | None = None, value: Any = None
+    ) -> None:
         """Approve or reject a request as the person has `seen` it. Default: as the run asked it.
+
+        With a `value`, that is approved instead of the payload.
 
         Raises:
             ChannelNotAllowedError: it allows no votes from here. StaleRequestError: somebody has changed it.
+            InvalidAnswerError: the value is not valid, or the payload cannot be changed.
         """
-        reason = check_text(reason, "reason")
-        command = c.Vote(self.person, approved, request.id, reason, seen, self.channel)
-        await execute(self.engine, request.run_id, command)
+        responder = Responder(self.engine, request.run_id)
+        await responder.vote(approved, reason, request.id, self.person, seen, self.channel, value if approved else None)
 
     async def respond(self, request: Request, value: Any) -> None:
         """Answer an input or attention request as it was read."""
@@ -154,10 +163,12 @@ class ServedDesk(Desk):
         with acting_as(self._who):
             return await self.engine.start(workflow, data, options)
 
-    async def vote(self, request: Request, approved: bool, reason: str | None, seen: str | None = None) -> None:
+    async def vote(
+        self, request: Request, approved: bool, reason: str | None, seen: str | None = None, value: Any = None
+    ) -> None:
         """As the HTTP API takes a vote."""
         self._who.check(Permission.ANSWER)
-        body = VoteBody(reason=reason, seen=seen, channel=self.channel)
+        body = ApproveBody(reason=reason, seen=seen, channel=self.channel, value=value if approved else None)
         with acting_as(self._who):
             await vote(self._here, request, approved, body)
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from osprotocol._json import encode
+from osprotocol._attachments import attachments_in, described
 from osprotocol.protocol.request import Request
+from osprotocol.server.agents.telling import text_of
 
 _SHOWN_CHARACTERS = 2_000
 """Of what a decision is about. More is read in the console, where nothing is cut off."""
@@ -36,25 +37,34 @@ def key_of(request: Request) -> str:
     return f"{request.id}/{request.seen}"
 
 
-def asked_with(request: Request) -> str:
-    """The question with everything that it is about."""
-    shown = "" if request.payload is None else f"\n\n{_lines(request.payload)}"
-    again = f"\n\nThe last answer was rejected: {request.message}" if request.message else ""
-    return f"{request.workflow}: {request.prompt}{shown}{again}"
+def asked_with(request: Request, page: str | None) -> str:
+    """The question with everything that it is about, and the `page` in the console for what a form cannot do."""
+    parts = [f"{request.workflow}: {request.prompt}"]
+    if request.payload is not None:
+        parts.append(_lines(request.payload))
+    if request.original is not None:
+        parts.append(f"Before approvers changed it:\n{_lines(request.original)}")
+    if request.message:
+        parts.append(f"The last answer was rejected: {request.message}")
+    if request.expires_at is not None:
+        then = " Then it counts as approved." if request.auto_approve_on_timeout else ""
+        parts.append(f"Expires at {request.to_wire()['expiresAt']}.{then}")
+    if page is not None and attachments_in(request.payload):
+        parts.append(f"To open the files: {page}")
+    if page is not None and request.kind == "approval" and request.schema_ is not None:
+        parts.append(f"To approve it with changes: {page}")
+    return "\n\n".join(parts)
 
 
 def _lines(payload: Any) -> str:
-    parts = payload.items() if isinstance(payload, dict) else [("", payload)]
-    return "\n".join(f"{name}: {_text(value)}" if name else _text(value) for name, value in parts)
+    shown = described(payload)
+    parts = shown.items() if isinstance(shown, dict) else [("", shown)]
+    return "\n".join(f"{name}: {text_of(value)}" if name else text_of(value) for name, value in parts)
 
 
-def _text(value: Any) -> str:
-    return value if isinstance(value, str) else encode(value)
-
-
-def form_of(request: Request) -> dict[str, Any] | None:
+def form_of(request: Request, page: str | None = None) -> dict[str, Any] | None:
     """Parameters of an elicitation with a form; None if a form cannot ask it or cannot show all of it."""
-    message = asked_with(request)
+    message = asked_with(request, page)
     schema = _APPROVAL if request.kind == "approval" else _flat(request.schema_ or {})
     if schema is None or len(message) > _SHOWN_CHARACTERS:
         return None

@@ -6,7 +6,7 @@ front of it; else a text that says where people answer.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
 
@@ -21,7 +21,7 @@ from mcp_types.version import MODERN_PROTOCOL_VERSIONS
 from osprotocol import __version__
 from osprotocol._attending import open_requests
 from osprotocol._json import encode
-from osprotocol._redaction import redact_text
+from osprotocol._redaction import redact, redact_text
 from osprotocol.engine import Update
 from osprotocol.errors import (
     CancelVetoedError,
@@ -35,7 +35,8 @@ from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.server.agents.desk import Desk, find, wait_until
 from osprotocol.server.agents.elicitation import form_of, key_of, link_to, value_of
-from osprotocol.server.agents.telling import message_of, outcome_of, state_of
+from osprotocol.server.agents.mcp_back_channel import back_channel_of
+from osprotocol.server.agents.telling import message_of, state_of, text_of
 from osprotocol.server.agents.tools import MOMENT_S, PATIENCE_S, RUN_TOOLS, is_at_rest, tools_of, workflows_by_tool
 
 TASKS = "io.modelcontextprotocol/tasks"
@@ -78,7 +79,10 @@ def declared(ctx: Context) -> Declared:
     capabilities = ctx.session.client_capabilities
     is_modern = ctx.protocol_version in MODERN_PROTOCOL_VERSIONS
     asks = capabilities.elicitation if capabilities is not None else None
-    if asks is None or not (is_modern or ctx.session.can_send_request):
+    channel = back_channel_of(ctx.request)
+    if channel is not None and not is_modern:
+        form, url = "form" in channel.modes, "url" in channel.modes
+    elif asks is None or not (is_modern or ctx.session.can_send_request):
         form = url = False
     else:
         url = asks.url is not None
@@ -116,9 +120,21 @@ def mcp_server(desk_of: DeskOf, keys: Sequence[str] | None = None, patience_s: f
     return server
 
 
-def content(text: str, is_error: bool = False) -> dict[str, Any]:
-    """The result of a tool, without what has the shape of a secret."""
-    return {"resultType": "complete", "content": [{"type": "text", "text": redact_text(text)}], "isError": is_error}
+def content(data: dict[str, Any], text: str | None = None, *, is_error: bool = False) -> dict[str, Any]:
+    """The result of a tool as data and as text, by default its JSON, without what has the shape of a secret."""
+    return {
+        "resultType": "complete",
+        "content": [{"type": "text", "text": redact_text(encode(data) if text is None else text)}],
+        "structuredContent": redact(data, fully=False),
+        "isError": is_error,
+    }
+
+
+async def _outcome(desk: Desk, update: Update) -> dict[str, Any]:
+    """The result of a workflow's tool for a final run. Its text is the run's result or error alone."""
+    state = await state_of(desk, update)
+    is_error = "error" in state
+    return content(state, text_of(state["error" if is_error else "result"]), is_error=is_error)
 
 
 def _for_tasks(handle: Callable[[Context, Any], Awaitable[dict[str, Any]]]) -> Callable[..., Any]:
@@ -164,7 +180,7 @@ class _Handlers:
             responses = {key: one.model_dump(by_alias=True) for key, one in (params.input_responses or {}).items()}
             return await self._follow(ctx, desk, run_id, responses)
         except OSProtocolError as error:
-            return content(str(error), is_error=True)
+            return content({"error": str(error)}, str(error), is_error=True)
 
     async def _follow(self, ctx: Context, desk: Desk, run_id: str, responses: dict[str, Any]) -> dict[str, Any]:
         """Wait for a run and put its questions to the client, each once; else say where the run stands."""
@@ -179,17 +195,17 @@ class _Handlers:
 
             update = await wait_until(desk.engine, run_id, is_enough, MOMENT_S if can.tasks else self._patience_s)
             if update.status.is_final:
-                return content(*await outcome_of(desk, update))
+                return await _outcome(desk, update)
             asks = {key: ask for key, ask in (await asks_of(desk, can, update)).items() if key not in heard}
             if not asks:
                 break
             if can.is_modern:
                 return {"resultType": "input_required", "inputRequests": asks, "requestState": run_id}
-            responses = {key: await _ask_back(ctx, key, ask["params"]) for key, ask in asks.items()}
+            responses = {key: await _ask_back(ctx, desk, run_id, key, ask["params"]) for key, ask in asks.items()}
         if can.tasks:
             return {"resultType": "task", **_task(update), "status": "working"}
         advice = "tell the user what the run waits for; it continues by itself, and get_run shows its result"
-        return content(encode({**await state_of(desk, update), "next": advice}))
+        return content({**await state_of(desk, update), "next": advice})
 
     async def get_task(self, ctx: Context, params: TaskParams) -> dict[str, Any]:
         desk = self._desk_of(ctx)
@@ -197,10 +213,10 @@ class _Handlers:
         if update.status is RunStatus.CANCELLED:
             return {**_task(update), "status": "cancelled"}
         if update.status.is_final:
-            return {**_task(update), "status": "completed", "result": content(*await outcome_of(desk, update))}
+            return {**_task(update), "status": "completed", "result": await _outcome(desk, update)}
         asks = await asks_of(desk, declared(ctx), update)
         told: dict[str, Any] = {"status": "input_required", "inputRequests": asks} if asks else {"status": "working"}
-        message = await message_of(desk, update)
+        message = message_of(await state_of(desk, update))
         return {**_task(update), **told, **({"statusMessage": redact_text(message)} if message else {})}
 
     async def update_task(self, ctx: Context, params: TaskUpdateParams) -> dict[str, Any]:
@@ -236,8 +252,8 @@ async def _ask_of(desk: Desk, can: Declared, request: Request) -> dict[str, Any]
     """A form, if its answer counts; else a link to the console. None if this person or client cannot help."""
     if request.kind not in ("approval", "input") or not await desk.can_answer(request):
         return None
-    form = form_of(request) if can.form and desk.takes(request) else None
     page = desk.page_of(request)
+    form = form_of(request, page) if can.form and desk.takes(request) else None
     return form or (link_to(request, page) if can.url and page is not None else None)
 
 
@@ -271,6 +287,12 @@ async def take_answers(desk: Desk, can: Declared, run_id: str, responses: Mappin
     return opened
 
 
+async def take_late_answer(desk: Desk, modes: Collection[str], run_id: str, key: str, response: Any) -> None:
+    """Give to a run what a client of 2025 answers to a call that does not wait in this process."""
+    can = Declared(tasks=False, form="form" in modes, url="url" in modes, is_modern=False)
+    await take_answers(desk, can, run_id, {key: response})
+
+
 def _is_approved(request: Request, is_accepted: bool, entered: Mapping[str, Any]) -> bool:
     """Whether a person said yes. Who declines the form says no; sending it without a decision is neither.
 
@@ -283,8 +305,15 @@ def _is_approved(request: Request, is_accepted: bool, entered: Mapping[str, Any]
     return bool(decision == "approve")
 
 
-async def _ask_back(ctx: Context, key: str, ask: Mapping[str, Any]) -> dict[str, Any]:
+async def _ask_back(ctx: Context, desk: Desk, run_id: str, key: str, ask: Mapping[str, Any]) -> Any:
     """Ask over a connection of the time before clients brought answers back themselves."""
+    channel = back_channel_of(ctx.request)
+    if channel is not None:
+
+        async def is_asked() -> bool:
+            return key in await asks_of(desk, declared(ctx), await desk.engine.get(run_id))
+
+        return await channel.ask(run_id, key, ask, is_asked)
     session, related = ctx.session, ctx.request_id
     try:
         if ask["mode"] == "url":

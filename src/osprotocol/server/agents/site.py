@@ -1,9 +1,10 @@
-"""`McpSite`: the MCP server behind ``/mcp``, made when its first client comes."""
+"""`McpSite`: the MCP server behind ``/mcp``, whose SDK is loaded in the background after the start."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
+from contextlib import suppress
 from importlib import import_module
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -11,10 +12,11 @@ from fastapi import APIRouter, Request
 from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
-from osprotocol._extras import require_extra
+from osprotocol._extras import has_extra, require_extra
 from osprotocol._tasks import cancel_all
 from osprotocol.server.access import Permission, Principal, allow
 from osprotocol.server.agents.desk import ServedDesk
+from osprotocol.server.agents.mcp_back_channel import BackChannels
 from osprotocol.server.serving import ServingFor
 
 if TYPE_CHECKING:
@@ -22,9 +24,12 @@ if TYPE_CHECKING:
 
 router = APIRouter(include_in_schema=False)
 
+_PRELOAD_AFTER_S = 0.25
+"""An import competes with the start of the server even from a thread, so it lets the start go first."""
+
 
 class McpSite:
-    """Answers MCP clients, each request by itself: nothing of a client is kept between two.
+    """Answers MCP clients, each request by itself, so that any server of the same runs can take the next one.
 
     Args:
         key: gives what seals the state that clients bring back.
@@ -34,9 +39,19 @@ class McpSite:
         self._key = key
         self._manager: asyncio.Future[StreamableHTTPSessionManager] | None = None
         self._serving: asyncio.Task[None] | None = None
+        self._preloading: asyncio.Task[None] | None = None
+        self._back_channels = BackChannels(self._pass_on, _take_late_answer)
+
+    def preload(self) -> None:
+        """Import the SDK soon, if it is installed, so that the first client does not wait for that."""
+        if has_extra("mcp"):
+            self._preloading = asyncio.create_task(_preload())
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer a request of a client, whose person is known."""
+        await self._back_channels(scope, receive, send)
+
+    async def _pass_on(self, scope: Scope, receive: Receive, send: Send) -> None:
         if self._manager is None or (self._manager.done() and self._manager.exception() is not None):
             self._manager = asyncio.get_running_loop().create_future()
             self._serving = asyncio.create_task(self._serve(self._manager))
@@ -57,13 +72,28 @@ class McpSite:
 
     async def close(self) -> None:
         """End what is under way."""
-        if self._serving is not None:
-            await cancel_all(self._serving)
+        await cancel_all(self._preloading, self._serving)
+
+
+async def _preload() -> None:
+    await asyncio.sleep(_PRELOAD_AFTER_S)
+    with suppress(Exception):  # the first client tries again, and is told what is wrong
+        await asyncio.to_thread(_load)
+
+
+def _load() -> Any:
+    """Import the module of the MCP server, and with it the SDK. Call it in a thread."""
+    require_extra("mcp", "the MCP server")
+    return import_module("osprotocol.server.agents.mcp")
+
+
+async def _take_late_answer(here: ServingFor, modes: Collection[str], run_id: str, key: str, response: Any) -> None:
+    mcp = await asyncio.to_thread(_load)
+    await mcp.take_late_answer(ServedDesk(here, "mcp"), modes, run_id, key, response)
 
 
 def _make(keys: list[str]) -> StreamableHTTPSessionManager:
-    require_extra("mcp", "the MCP server")
-    mcp: Any = import_module("osprotocol.server.agents.mcp")
+    mcp = _load()
     manager: Any = import_module("mcp.server.streamable_http_manager").StreamableHTTPSessionManager
 
     def desk_of(ctx: Any) -> ServedDesk:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
+from osprotocol._attachments import attachments_in
 from osprotocol._attending import open_requests
 from osprotocol._json import decode, encode
 from osprotocol.engine import Update
@@ -14,6 +16,31 @@ from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 from osprotocol.server.agents.desk import Desk
+
+_TEXT, _OBJECTS = {"type": "string"}, {"type": "array", "items": {"type": "object"}}
+STATE_SCHEMA = {
+    "type": "object",
+    "properties": {
+        "run": {**_TEXT, "description": "Id of the run."},
+        "workflow": _TEXT,
+        "status": {**_TEXT, "enum": [status.value for status in RunStatus]},
+        "result": {"description": "What the workflow returned, if the run has completed."},
+        "error": {**_TEXT, "description": "Why the run or the call failed."},
+        "progress": _TEXT,
+        "requests": {**_OBJECTS, "description": "What the run asks people."},
+        "waitsFor": {"type": "array", "items": _TEXT, "description": "What else the run waits for."},
+    },
+}
+"""Fits whatever `state_of` returns. A workflow's own schema would not: a result may be redacted, or of older code."""
+_RUN_FACTS = {"cancelling", "spending", "start_at", "timeout_at"}
+_LABEL_BY_DETAIL = {
+    "payload": "About",
+    "original": "Before approvers changed it",
+    "files": "Files",
+    "schema": "JSON Schema",
+    "message": "The last answer was rejected",
+    "expiresAt": "Expires at",
+}
 
 
 async def result_of(desk: Desk, update: Update) -> Any:
@@ -25,25 +52,24 @@ async def result_of(desk: Desk, update: Update) -> Any:
     return shown
 
 
-async def outcome_of(desk: Desk, update: Update) -> tuple[str, bool]:
-    """What came of a final run, and whether that is an error."""
-    run = update.read()
+def text_of(value: Any) -> str:
+    """A text as it is, and any other value as JSON."""
+    return value if isinstance(value, str) else encode(value)
+
+
+def failure_of(run: RunSnapshot) -> str | None:
+    """Why a final run has no result; None if it has one."""
     if run.damaged is not None:
-        return f"run {run.id}: {run.damaged}", True
+        return f"run {run.id}: {run.damaged}"
     match run.status:
         case RunStatus.COMPLETED:
-            value = await result_of(desk, update)
-            return value if isinstance(value, str) else encode(value), False
+            return None
         case RunStatus.CANCELLED:
             reason = f": {run.cancel_reason}" if run.cancel_reason else ""
-            return f"run {run.id} was cancelled{reason}", True
+            return f"run {run.id} was cancelled{reason}"
         case _:
-            return f"run {run.id} failed: {error_of(run)}", True
-
-
-def error_of(run: RunSnapshot) -> str:
-    """The error of a failed run in a line."""
-    return "" if run.error is None else f"{run.error.type}: {run.error.message}"
+            error = "" if run.error is None else f"{run.error.type}: {run.error.message}"
+            return f"run {run.id} failed: {error}"
 
 
 async def state_of(desk: Desk, update: Update) -> dict[str, Any]:
@@ -51,33 +77,48 @@ async def state_of(desk: Desk, update: Update) -> dict[str, Any]:
     run = update.read()
     told: dict[str, Any] = {"run": run.id, "workflow": run.workflow, "status": run.status.value}
     if run.status.is_final:
-        text, is_error = await outcome_of(desk, update)
-        return {**told, "error": text} if is_error else {**told, "result": await result_of(desk, update)}
+        error = failure_of(run)
+        return {**told, "result": await result_of(desk, update)} if error is None else {**told, "error": error}
     if run.progress.message:
         told["progress"] = run.progress.message
     asked = await open_requests(desk.engine, update)
     if asked:
         told["requests"] = [await _question(desk, one) for one in asked]
-    others = [_wait_in_words(one) for one in run.waiting_on if one.request_id is None or one.kind == "message"]
+    others = [one for one in run.waiting_on if one.request_id is None or one.kind == "message"]
     if others or run.stuck:
-        told["waitsFor"] = [*others, *([run.stuck] if run.stuck else [])]
-    return told
+        told["waitsFor"] = [*map(_wait_in_words, others), *([run.stuck] if run.stuck else [])]
+    if others:
+        told["waitingOn"] = [one.model_dump(mode="json", by_alias=True, exclude_defaults=True) for one in others]
+    return told | run.model_dump(mode="json", by_alias=True, exclude_defaults=True, include=_RUN_FACTS)
 
 
 async def _question(desk: Desk, request: Request) -> dict[str, Any]:
-    """A request, with everything that a vote would be about if one counts here."""
+    """A request with every field of the HTTP API that is set, and how to answer it."""
     told: dict[str, Any] = {"request": request.id, "kind": request.kind, "prompt": request.prompt}
-    if request.kind == "approval" and desk.takes(request):
-        told |= {"payload": request.payload, "seen": request.seen}
-    return {**told, "toAnswer": await desk.way_to_answer(request)}
+    if request.kind == "approval":
+        told["payload"] = request.payload
+    told |= request.model_dump(mode="json", by_alias=True, exclude_defaults=True, exclude={"id", "status", "digest"})
+    files = attachments_in([request.payload, request.original])
+    if files:
+        told["files"] = [{**one._asdict(), "url": desk.url_of_file(request, one.sha256)} for one in files]
+    return {**told, "seen": request.seen, "toAnswer": await desk.way_to_answer(request)}
 
 
-async def message_of(desk: Desk, update: Update) -> str:
-    """Where an unfinished run stands in a line: how far it is, what it asks, and what else it waits for."""
-    state = await state_of(desk, update)
+def message_of(state: Mapping[str, Any]) -> str:
+    """What `state_of` tells of an unfinished run, in words: how far it is, what it asks, and what else it waits for."""
+    asked = state.get("requests", ())
     parts = [state["progress"]] if "progress" in state else []
-    parts += [f"{one['prompt']} ({one['toAnswer']})" for one in state.get("requests", ())]
-    return "; ".join([*parts, *(f"waits for {one}" for one in state.get("waitsFor", ()))])
+    parts += ["is being cancelled"] if state.get("cancelling") else []
+    parts += [f"{one['prompt']} ({one['toAnswer']})" for one in asked]
+    parts += [f"waits for {one}" for one in state.get("waitsFor", ())]
+    return "\n\n".join(filter(None, ["; ".join(parts), *map(_details_of, asked)]))
+
+
+def _details_of(question: Mapping[str, Any]) -> str:
+    """What somebody who reads only text needs to answer a request."""
+    found = [(label, question[name]) for name, label in _LABEL_BY_DETAIL.items() if question.get(name) is not None]
+    lines = [f"{label}: {text_of(value)}" for label, value in found]
+    return "\n".join([f"Request {question['request']} ({question['kind']}, seen {question['seen']})", *lines])
 
 
 def _wait_in_words(wait: Waiting) -> str:

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
-from osprotocol._json import encode
 from osprotocol._lifecycle.schema import problems_in
 from osprotocol.engine import Filter, Update
 from osprotocol.errors import InvalidValueError
@@ -15,7 +14,7 @@ from osprotocol.protocol.events import WorkflowInfo
 from osprotocol.protocol.run import RunStatus
 from osprotocol.server.access import Permission
 from osprotocol.server.agents.desk import Desk, wait_until
-from osprotocol.server.agents.telling import state_of
+from osprotocol.server.agents.telling import STATE_SCHEMA, state_of
 
 PATIENCE_S = 20.0
 """How long a call waits for a run. Clients end a call after a minute, the server after half of one."""
@@ -26,6 +25,14 @@ _NAME_CHARACTERS = 64
 _NOTHING = {"type": "object", "properties": {}}
 _RUN = {"type": "string", "description": "Id of the run."}
 _SECONDS = {"type": "integer", "minimum": 0, "maximum": int(PATIENCE_S), "description": "How long to wait for news."}
+_RUNS_SCHEMA = {
+    "type": "object",
+    "properties": {
+        "runs": {"type": "array", "items": {"type": "object"}},
+        "more": {"type": "boolean", "description": "Whether there are older runs."},
+        "error": {"type": "string", "description": "Why the call failed."},
+    },
+}
 
 Arguments = Mapping[str, Any]
 
@@ -38,6 +45,7 @@ class RunTool:
         needs: what a person has to be allowed to, to be offered it. Acting asks again, for what it does.
         required: the arguments that cannot be left out.
         only_reads: whether it changes nothing.
+        output: JSON Schema of what it returns.
     """
 
     name: str
@@ -47,6 +55,7 @@ class RunTool:
     act: Callable[[Desk, Arguments], Awaitable[Any]]
     required: tuple[str, ...] = ()
     only_reads: bool = False
+    output: dict[str, Any] = field(default_factory=lambda: STATE_SCHEMA)
 
     @property
     def schema(self) -> dict[str, Any]:
@@ -57,10 +66,11 @@ class RunTool:
     def shown(self) -> dict[str, Any]:
         """As clients list it."""
         hints = {"readOnlyHint": self.only_reads, "destructiveHint": self.name == "cancel_run"}
-        return {"name": self.name, "description": self.description, "inputSchema": self.schema, "annotations": hints}
+        schemas = {"inputSchema": self.schema, "outputSchema": self.output}
+        return {"name": self.name, "description": self.description, **schemas, "annotations": hints}
 
-    async def call(self, desk: Desk, given: Arguments) -> str:
-        """Do it; gives JSON.
+    async def call(self, desk: Desk, given: Arguments) -> Any:
+        """Do it; gives JSON data.
 
         Raises:
             InvalidValueError: an argument is missing, unknown or of another type.
@@ -68,7 +78,7 @@ class RunTool:
         problems = problems_in(dict(given), self.schema)
         if problems:
             raise InvalidValueError(f"input of tool {self.name!r}", problems)
-        return encode(await self.act(desk, given))
+        return await self.act(desk, given)
 
 
 async def _list_runs(desk: Desk, given: Arguments) -> Any:
@@ -115,7 +125,8 @@ async def _answer(desk: Desk, given: Arguments) -> Any:
     if request.kind == "approval":
         if "decision" not in given:
             raise InvalidValueError("input of tool 'answer'", (("$.decision", "is missing; this is an approval"),))
-        await desk.vote(request, given["decision"] == "approve", given.get("reason"), given.get("seen"))
+        is_approved = given["decision"] == "approve"
+        await desk.vote(request, is_approved, given.get("reason"), given.get("seen"), given.get("value"))
     elif "value" not in given:
         raise InvalidValueError("input of tool 'answer'", (("$.value", f"is missing; this is an {request.kind}"),))
     else:
@@ -143,6 +154,7 @@ RUN_TOOLS = {
             },
             _list_runs,
             only_reads=True,
+            output=_RUNS_SCHEMA,
         ),
         RunTool(
             "get_run",
@@ -160,7 +172,10 @@ RUN_TOOLS = {
             {
                 "request": {"type": "string", "description": "Id of the request."},
                 "decision": {"type": "string", "enum": ["approve", "reject"], "description": "For an approval."},
-                "value": {"description": "For an input: the answer, as its schema wants it."},
+                "value": {
+                    "description": "For an input: the answer, as its schema wants it. For an approval that has a "
+                    "schema: the payload with the user's changes, if there are any."
+                },
                 "reason": {"type": "string", "description": "Recorded with a decision."},
                 "seen": {"type": "string", "description": "For an approval: its 'seen', from what the user was shown."},
             },
@@ -200,6 +215,7 @@ def tools_of(desk: Desk) -> list[dict[str, Any]]:
             "name": name,
             "description": info.description or f"Start the workflow {info.name}.",
             "inputSchema": info.input_schema or _NOTHING,
+            "outputSchema": STATE_SCHEMA,
         }
         for name, info in infos.items()
     ]
