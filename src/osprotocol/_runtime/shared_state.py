@@ -7,6 +7,7 @@ includes the work of a step that is still running, the record also says how to t
 
 from __future__ import annotations
 
+import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Collection, Generator
 from contextlib import suppress
@@ -52,12 +53,18 @@ class SharedState:
         self._doubts: dict[str, list[tuple[Any, Any]]] = {}
         self._repeated: dict[str, Snapshot] = {}
         self.waiting: deque[Callable[[], None]] = deque()
+        self.undelivered: dict[asyncio.Event, None] = {}
         self.users = 0
 
     @property
     def is_needed(self) -> bool:
         """Whether it knows something that a step needs."""
         return bool(self.users or self._undo or self._doubts)
+
+    @property
+    def is_contended(self) -> bool:
+        """Whether steps run side by side, and the next record will have changes."""
+        return self._has_overlap and bool(self._seen)
 
     def _is_data(self, instance: Any) -> bool:
         """The user's own classes are, except for services that all runs use. So are the collections of libraries.

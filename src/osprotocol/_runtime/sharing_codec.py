@@ -40,6 +40,7 @@ class SharingCodec(StepCodec[Any]):
         self._position: str | None = None
         self._told: dict[str, Any] = {}
         self._replayed: list[tuple[SharedState, Callable[[], None], bool]] = []
+        self._delivered = asyncio.Event()
 
     async def watched(self, body: Callable[[], Awaitable[Any]]) -> Any:
         """One try of the step."""
@@ -48,7 +49,28 @@ class SharingCodec(StepCodec[Any]):
         self._position = step.position
         for state in dict.fromkeys(self._states.values()):
             body = partial(state.watch, step.position, body)
-        return await body()
+        result = await body()
+        await self._await_turn()
+        return result
+
+    async def _await_turn(self) -> None:
+        """Let the code react to the steps that have ended, before changes are recorded.
+
+        A replay hands those outcomes out first, so a record without the work of their hooks would undo it.
+        """
+        hosted, states = hosting.get(), self._states.values()
+        is_settled = False
+        while hosted is not None and any(state.is_contended for state in states):
+            if earlier := [one for state in states for one in state.undelivered if one is not self._delivered]:
+                await earlier[-1].wait()
+                is_settled = False
+            elif is_settled:
+                break
+            else:
+                await hosted.settle()
+                is_settled = True
+        for state in states:
+            state.undelivered[self._delivered] = None
 
     async def around(self, call: Callable[[], Awaitable[Any]]) -> Any:
         """The outcome of the step, when the data is as it was at that outcome."""
@@ -59,6 +81,9 @@ class SharingCodec(StepCodec[Any]):
         try:
             return await call()
         finally:
+            self._delivered.set()
+            for state in self._states.values():
+                state.undelivered.pop(self._delivered, None)
             try:
                 await self._catch_up()
             finally:
