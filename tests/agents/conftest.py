@@ -15,6 +15,7 @@ _FRAMEWORKS = {
     "test_openai*.py": "agents",
     "test_pydantic_ai*.py": "pydantic_ai",
     "test_research*.py": "pydantic_ai",
+    "test_suite.py": "deepagents",
     "test_surface.py": "deepagents",
 }
 _ARE_REQUIRED = os.environ.get("OSP_REQUIRE_AGENTS") == "1"

@@ -180,6 +180,40 @@ async def test_parallel_steps_and_their_hooks_lose_nothing_and_do_nothing_twice(
     assert (deps["count"], Counter(deps["log"])) == (4, Counter(expected))
 
 
+async def test_a_number_that_parallel_steps_and_their_hooks_add_to_is_the_same_after_a_pause_and_a_replay():
+    async def with_hook(deps, number):
+        async def change(deps):
+            deps.total += 1
+            await has_begun.wait()
+            await may_end.wait()
+
+        await tool(deps, change, f"tool{number}")
+        deps.total += 10
+
+    @workflow(name="shared.paused")
+    async def flow(ctx):
+        async def code():
+            await asyncio.gather(*(with_hook(deps, number) for number in range(3)))
+
+        deps = Deps()
+        await ctx.host(code())
+        await ctx.sleep(60)
+        return deps.total
+
+    has_begun, may_end = asyncio.Barrier(4), asyncio.Barrier(4)
+    async with testing.connect(always_park=True):
+        execution = await flow.start()
+        await has_begun.wait()
+        pausing = asyncio.create_task(execution.pause())
+        async for event in execution.events():
+            if event.type == "run.paused":
+                break
+        await may_end.wait()
+        await pausing
+        await execution.resume()
+        assert await execution.result == 133
+
+
 async def test_a_step_outside_of_hosted_code_keeps_its_changes_too():
     @workflow(name="shared.unhosted")
     async def flow(ctx):

@@ -49,8 +49,14 @@ class SharingCodec(StepCodec[Any]):
         self._position = step.position
         for state in dict.fromkeys(self._states.values()):
             body = partial(state.watch, step.position, body)
-        result = await body()
+        try:
+            result = await body()
+        except Exception:
+            await self._await_turn()
+            raise
         await self._await_turn()
+        for state in self._states.values():
+            state.undelivered[self._delivered] = None
         return result
 
     async def _await_turn(self) -> None:
@@ -69,8 +75,6 @@ class SharingCodec(StepCodec[Any]):
             else:
                 await hosted.settle()
                 is_settled = True
-        for state in states:
-            state.undelivered[self._delivered] = None
 
     async def around(self, call: Callable[[], Awaitable[Any]]) -> Any:
         """The outcome of the step, when the data is as it was at that outcome."""

@@ -22,7 +22,7 @@ Each framework has a module of programs, ``NAME_programs.py``::
         await run.wait()
         return result.final_output  # compared by its repr
 
-and a test file, ``tests/agents/test_NAME_suite.py``, which is the same for all: see ``test_openai_suite.py``.
+``tests/agents/test_suite.py`` runs them.
 
 - Make clients inside programs. The environment points those of OpenAI and Anthropic to the mock provider.
 - The first program of a module also warms the process up, from which all lives are forked. Make it a typical one.
