@@ -6,6 +6,7 @@ from typing import Annotated, TypedDict
 
 import pytest
 from langchain_core.messages import AIMessage
+from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.types import RetryPolicy, interrupt
 
@@ -14,7 +15,7 @@ from osprotocol.agents.langgraph import run_graph
 from osprotocol.errors import RunFailedError
 from tests.agents.langchain_model import Scripted
 from tests.agents.pages import blocks_in, check_block
-from tests.agents.suite.langgraph_programs import Log, chain
+from tests.agents.suite.langgraph_programs import THREAD, Log, chain
 
 pytestmark = pytest.mark.agents
 
@@ -44,7 +45,7 @@ async def test_steps_are_named_after_nodes_edges_and_subgraphs():
     async with testing.connect():
         execution = await flow_of(graph).start()
         await execution.result
-        assert await names_of(execution) == ["first", "first.choose", "inner.deep"]
+        assert await names_of(execution) == ["first", "first.route", "inner.deep"]
 
 
 async def test_the_graph_stays_as_it_is():
@@ -74,9 +75,12 @@ async def test_a_budget_in_dollars_stops_the_graph_between_nodes():
         return {"messages": Scripted(script=answer).invoke(state["messages"])}
 
     graph = StateGraph(MessagesState).add_node(think).add_edge(START, "think").add_edge("think", "think").compile()
-    async with testing.connect() as client:
+    async with testing.connect():
         execution = await flow_of(graph, {"messages": "Go."}, Budget(usd=0.4)).start()
-        await client.clock.settle()
+        async for event in execution.events():
+            if event.type == "request.opened":
+                break
+        await execution.refresh()
         assert (execution.status, asked) == (RunStatus.AWAITING, [0, 1])
         assert "$0.50" in execution.requests[0].prompt
 
@@ -112,7 +116,8 @@ async def test_what_cannot_have_its_effect_is_rejected(graph, options, problem):
             await (await flow_of(graph, **options).start()).result
 
 
-async def test_a_retry_of_the_run_continues_at_the_node_that_failed():
+@pytest.mark.parametrize("has_checkpointer", [False, True])
+async def test_a_retry_of_the_run_continues_at_the_node_that_failed(has_checkpointer):
     calls = []
 
     def node(name):
@@ -125,12 +130,14 @@ async def test_a_retry_of_the_run_continues_at_the_node_that_failed():
         return name, run
 
     graph = chain(Log, node("a"), ("ask", lambda _: {"log": [interrupt("Sure?")]}), node("b"))
+    graph.checkpointer = InMemorySaver() if has_checkpointer else None
     async with testing.connect():
-        execution = await flow_of(graph).start()
+        execution = await flow_of(graph, config=THREAD).start()
         await execution.attend(lambda request: request.respond("yes", by="ann"))
         assert execution.status is RunStatus.FAILED
         assert await (await execution.retry()).result == "{'log': ['a', 'yes', 'b']}"
     assert calls == ["a", "b", "b"]
+    assert not has_checkpointer or graph.get_state(THREAD).values == {"log": ["a", "yes", "b"]}
 
 
 async def test_the_delays_of_a_retry_policy_are_sleeps_of_the_run():

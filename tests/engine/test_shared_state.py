@@ -19,7 +19,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from pydantic import BaseModel, PrivateAttr
 
-from osprotocol import Retry, RunStatus, current_context, testing, workflow
+from osprotocol import Retry, current_context, testing, workflow
 from osprotocol._values.patches import PatchReader, PatchWriter
 from osprotocol._values.snapshots import Snapshot
 from osprotocol.agents._hosted import as_step
@@ -382,12 +382,10 @@ async def test_data_that_has_another_shape_after_a_deploy_stops_the_run():
         await ctx.host(tool(copy.deepcopy(shapes.pop(0)), does("deps['cart'].append(1)")))
         await current_context().sleep(60)
 
-    async with testing.connect(always_park=True) as client:
+    async with testing.connect(always_park=True):
         execution = await flow.start()
-        await client.clock.settle()
-        await client.clock.advance(60)
-        await client.clock.settle()
-        assert execution.status is RunStatus.AWAITING
+        with pytest.raises(AssertionError, match="needs attention"):
+            await execution.result
         assert "change by step tool" in execution.requests[0].prompt
 
 

@@ -7,10 +7,10 @@ from itertools import count
 
 import pytest
 
-from osprotocol import RunStatus, current_context, testing, workflow
+from osprotocol import current_context, testing, workflow
 from osprotocol._runtime.marks import subject_of
-from osprotocol.agents._hosted import about, as_step, label_of
-from osprotocol.errors import RunFailedError
+from osprotocol.agents._hosted import about, as_step, decide, label_of
+from osprotocol.errors import RunFailedError, StepFailedError
 
 ITEMS = ["a", "b", "c"]
 
@@ -262,6 +262,84 @@ async def test_a_retry_reuses_an_answer_only_for_its_own_prompt(has_own_host):
     assert passes.asked.count("b") == 1
 
 
+async def test_a_retry_continues_hosted_code_that_went_on_after_the_failure():
+    passes = Passes()
+
+    async def code():
+        queue, found = list("abcd"), {}
+
+        async def ask(item):
+            if item == "a" and passes.number == 1:
+                raise ConnectionError
+            passes.asked.append(item)
+            return item
+
+        async def work():
+            while queue:
+                item = queue.pop(0)
+                try:
+                    found[item] = await as_step("model", None, partial(ask, item), content=item)
+                except StepFailedError as error:
+                    found[item] = error
+
+        await asyncio.gather(work(), work())
+        return found
+
+    @workflow(name="twins.went-on")
+    async def flow(ctx):
+        passes.number += 1
+        found = await ctx.host(code())
+        if isinstance(found["a"], Exception):
+            raise found["a"]
+        return found
+
+    async with testing.connect():
+        execution = await flow.start()
+        with pytest.raises(RunFailedError):
+            await execution.result
+        assert await (await execution.retry()).result == {item: item for item in "abcd"}
+    assert sorted(passes.asked) == list("abcd")
+
+
+@pytest.mark.parametrize(("second_prompt", "payments"), [("pay", 1), ("pay now", 2)])
+async def test_an_agent_that_runs_again_in_a_retry_needs_its_approvals_again(second_prompt, payments):
+    passes, paid, asked = Passes(), [], []
+
+    async def notify():
+        assert passes.number > 1
+
+    async def pay():
+        paid.append(1)
+
+    async def agent():
+        await passes.model("anything")
+        for call in ("first", "second"):
+            await decide({}, "pay", {}, call, None)
+            await as_step("pay", call, pay)
+
+    @workflow(name="twins.approved")
+    async def flow(ctx):
+        (failure,) = await ctx.gather(as_step("notify", None, notify), return_exceptions=True)
+        with about("pay" if failure else second_prompt):
+            await ctx.host(agent())
+        if failure:
+            raise failure
+
+    async def approve(request):
+        asked.append(1)
+        await client.clock.settle()
+        await request.approve(by="ann")
+
+    async with testing.connect(always_park=True) as client:
+        execution = await flow.start()
+        await execution.attend(approve)
+        passes.number = 2
+        execution = await execution.retry()
+        await execution.attend(approve)
+        await execution.result
+    assert len(paid) == len(asked) == 2 * payments
+
+
 async def test_a_task_keeps_its_uuid():
     passes = Passes()
 
@@ -343,12 +421,10 @@ async def test_a_mix_up_that_shows_later_stops_the_run():
         await ctx.host(code())
         await ctx.sleep(60)
 
-    async with testing.connect(always_park=True) as client:
+    async with testing.connect(always_park=True):
         execution = await flow.start()
-        await client.clock.settle()
-        await client.clock.advance(60)
-        await client.clock.settle()
-        assert execution.status is RunStatus.AWAITING
+        with pytest.raises(AssertionError, match="needs attention"):
+            await execution.result
         assert "cannot be told apart" in execution.requests[0].prompt
 
 

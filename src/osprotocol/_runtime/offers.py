@@ -10,6 +10,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.positions import host_of
 from osprotocol._runtime.arguments import MARK, WHOLE
 from osprotocol._runtime.large import fetched_event
 
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
     from osprotocol._runtime.attempt import Attempt
     from osprotocol._runtime.branches import Branch
     from osprotocol._runtime.mismatch import Asked
-    from osprotocol._runtime.replay import Recorded
+    from osprotocol._runtime.replay import Recorded, Replay
 
 _MOVING = ("step", "child")
 """What counts wherever it is asked for again. An answer, an instant and a sleep only count in their place."""
@@ -125,10 +126,18 @@ async def take_offered(attempt: Attempt, branch: Branch, position: str, asked: A
     if not attempt.replay.offers:
         return None
     await attempt.pass_boundary(branch, durable=False)
+    if asked.kind == "request" and host_of(position) in attempt.replay.diverged:
+        return None  # the step that it allowed would be executed a second time
     found = attempt.replay.offers.take(position, asked.kind, asked.name, asked.digest, asked.takes)
     if found is not None:
         await record_anew(attempt, branch, position, found)
     return found
+
+
+def note_divergence(replay: Replay, position: str) -> None:
+    """A step of hosted code stands, or is about to be executed, where the outcome of another is still offered."""
+    if (host := host_of(position)) and any(one.failure is None for one in replay.offers.at(position)):
+        replay.diverged.add(host)
 
 
 async def record_anew(attempt: Attempt, branch: Branch, position: str, taken: Recorded) -> None:

@@ -27,7 +27,7 @@ from osprotocol._runtime.interruption import is_ending, leave_to_next
 from osprotocol._runtime.large import fetched_event
 from osprotocol._runtime.losses import report_losses
 from osprotocol._runtime.mismatch import check_recorded, load
-from osprotocol._runtime.offers import record_anew
+from osprotocol._runtime.offers import note_divergence, record_anew
 from osprotocol._runtime.replay import KEY, Recorded
 from osprotocol._runtime.requests import ACCEPT, ask_attention
 from osprotocol._runtime.reuse import Match, find_offer, question_about
@@ -69,6 +69,8 @@ async def execute_step(
         call = StepCall(attempt, branch, step_definition(fn), args, kwargs)
     arguments, definition, replay = call.arguments, call.definition, attempt.replay
     recorded = check_recorded(attempt, call.position, call) if replay.recorded else None
+    if recorded is not None and replay.offers:
+        note_divergence(replay, call.position)
     if recorded is not None and recorded.completed is not None:
         event = recorded.completed
         if event.value is not None and event.value[:1] == " ":
@@ -93,6 +95,8 @@ async def execute_step(
             await record_anew(attempt, branch, call.position, recorded)
             if recorded.completed is not None:
                 return _replayed(call, recorded.completed)
+        elif doubt is None:
+            note_divergence(replay, call.position)
     if recorded is not None or replay.undone or replay.displaced:
         call.find_key(recorded)
     if definition.title is not None:

@@ -99,9 +99,9 @@ class _Call:
             )
         return None
 
-    async def save(self) -> str | None:
+    async def save(self, *, has_failed: bool = False) -> str | None:
         """Write the thread. Returns the id of its last checkpoint."""
-        return None if self.thread is None else await self.thread.save()
+        return None if self.thread is None else await self.thread.save(has_failed=has_failed)
 
 
 _IS_COPY = "_osprotocol_copy"
@@ -157,7 +157,7 @@ def _invoking(invoke: Callable[..., Any]) -> Callable[..., Any]:
             try:
                 result = await invoke(call.graph, given, **call.options(options))
             except Exception:
-                await call.save()
+                await call.save(has_failed=True)
                 raise
             if (given := await call.ended()) is None:
                 return result
@@ -187,7 +187,7 @@ def _streaming(stream: Callable[..., Any]) -> Callable[..., Any]:
                     await thread.write_unfinished()
                 raise
             except Exception:
-                await call.save()
+                await call.save(has_failed=True)
                 raise
             if (given := await call.ended()) is None:
                 return

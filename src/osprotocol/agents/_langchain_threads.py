@@ -178,11 +178,14 @@ class Thread(BaseCheckpointSaver[Any]):
     def _place(self) -> str:
         return f"{self._token} {self._configurable.get('thread_id')}"
 
-    async def save(self) -> str | None:
-        """Write the checkpoints of the call, unless an earlier pass did. Returns the id of the last one."""
+    async def save(self, *, has_failed: bool = False) -> str | None:
+        """Write the checkpoints of the call, unless an earlier pass did. Returns the id of the last one.
+
+        What a call that `has_failed` writes does not stand for what its retry has to write.
+        """
         if not self._log.entries:
             return None
-        known = self._journaled
+        known, call = self._journaled, [self.id, "failed"] if has_failed else self.id
         interrupts = [one for _, several in sorted(self.interrupts.items()) for one in several]
 
         async def record() -> dict[str, Any]:
@@ -192,12 +195,12 @@ class Thread(BaseCheckpointSaver[Any]):
             await self._write(log)
             return self._place
 
-        found = await as_step("thread.checkpoints", self.id, record)
+        found = await as_step("thread.checkpoints", call, record)
         log = CheckpointLog(self.serde, found["log"]["entries"], known | found["log"]["values"])
         for interrupt, id in zip(interrupts, found["interrupts"], strict=False):
             self._pass.first_ids[interrupt.id], interrupt.id = id, id
         last = log.last_id(self._namespace)
-        if await as_step("thread.write", self.id, write, raises=(Exception,)) != self._place and last is not None:
+        if await as_step("thread.write", call, write, raises=(Exception,)) != self._place and last is not None:
             head = await self._head()
             if head is None or head < last or (head == last and self._place in self._pass.restored):
                 self._pass.restored.add(self._place)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import copy
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from functools import partial, wraps
+from itertools import count
 from typing import Any, TypeAlias
 
 from langchain_core.runnables import Runnable, RunnableConfig
@@ -63,9 +64,8 @@ class Rewriter:
 
     def _node(self, graph: Graph, name: str, prefix: str, keys: frozenset[str]) -> Any:
         node, whole = graph.nodes[name], prefix + name
-        changes: dict[str, Any] = {
-            "writers": [self._edge(one, whole.removesuffix(START), keys) for one in node.writers]
-        }
+        numbers = count(1)
+        changes: dict[str, Any] = {"writers": [self._edge(one, whole, numbers, keys) for one in node.writers]}
         invoke: Invoke
         if name == START:
             return node.copy(changes)
@@ -83,7 +83,7 @@ class Rewriter:
             invoke = partial(self._step, whole, node.bound.ainvoke, keys, policies)
         return node.copy({**changes, "bound": _Async(invoke)})
 
-    def _edge(self, writer: Any, source: str, keys: frozenset[str]) -> Any:
+    def _edge(self, writer: Any, source: str, numbers: Iterator[int], keys: frozenset[str]) -> Any:
         """A writer of a node. That of a conditional edge calls a method of a tuple that has the user's function."""
         route = getattr(writer, "afunc", None)
         branch = getattr(route, "__self__", None)
@@ -91,8 +91,9 @@ class Rewriter:
             return writer
         if not isinstance(branch, tuple) or not isinstance(path := getattr(branch, "path", None), Runnable):
             problem = "has an edge of an unknown kind; upgrade osprotocol, or install an earlier langgraph"
-            raise WorkflowDefinitionError(source or START, problem)
-        name = f"{source.rstrip('.')}.{path.name or 'condition'}".lstrip(".")
+            raise WorkflowDefinitionError(source, problem)
+        number = next(numbers)  # not the name of its function, which a deploy may change
+        name = f"{source}.route{number if number > 1 else ''}".replace(f"{START}.", "")
         self.names.add(name)
         in_step = _Async(partial(self._step, name, path.ainvoke, keys, None))
         made = copy.copy(writer)

@@ -100,7 +100,8 @@ class SessionInSteps(Proxy):
             return await body()
 
         shared = None if wrapper is None else {"context": wrapper.context}
-        return await as_step(name, None, run, raises=(Exception,), shared=shared)
+        content = to_jsonable_python(call.args, fallback=str)
+        return await as_step(name, None, run, raises=(Exception,), shared=shared, content=content)
 
     async def _has_gained(self, items: list[Any], options: dict[str, Any]) -> bool:
         """Whether the history has come to end in these items: a step added them, and its process died."""

@@ -20,6 +20,7 @@ from agents import (
     ComputerTool,
     CustomTool,
     FunctionTool,
+    Handoff,
     LocalShellTool,
     ModelBehaviorError,
     RunContextWrapper,
@@ -41,7 +42,7 @@ from agents.tool_context import ToolContext
 from pydantic_core import to_jsonable_python
 
 from osprotocol._values.tagged import UnstorableError, dump_tagged, load_tagged
-from osprotocol.agents._hosted import as_step, is_hosted_recorded, is_recorded, settings_of, warn
+from osprotocol.agents._hosted import as_step, is_hosted_recorded, is_old_journal, is_recorded, settings_of, warn
 from osprotocol.agents._openai_models import dump_usage, load_usage
 from osprotocol.agents._openai_proxies import Proxy, awaited, substitute
 from osprotocol.agents._openai_scope import Scope, ToolCall, scope
@@ -64,6 +65,7 @@ def install() -> None:
     substitute(ShellTool, executor=_ShellInSteps.of)
     substitute(LocalShellTool, executor=_ShellInSteps.of)
     substitute(ApplyPatchTool, editor=_EditorInSteps.of)
+    substitute(Handoff, on_invoke_handoff=_HandoffInSteps.of)
 
 
 def _timeout(scope: Scope, tool: FunctionTool, seconds: float | None) -> float | None:
@@ -283,6 +285,28 @@ async def _past_the_schema(tool: FunctionTool, context: ToolContext[Any], output
         error = asyncio.CancelledError()
         await maybe_invoke_function_tool_failure_error_function(function_tool=default, context=context, error=error)
     return output
+
+
+class _HandoffInSteps(Proxy):
+    """The `on_handoff` of a handoff is a step. A replay needs the agent without it, which only the closure tells."""
+
+    async def __call__(self, context: RunContextWrapper[Any], text: str) -> Any:
+        functions = (one for one in getattr(self._target, "args", (self._target,)) if inspect.isfunction(one))
+        given = {
+            name: one for function in functions for name, one in inspect.getclosurevars(function).nonlocals.items()
+        }
+        if given.get("on_handoff") is None or not isinstance(given.get("agent"), Agent) or is_old_journal():
+            return await self._target(context, text)
+
+        async def hand_off() -> None:
+            await self._target(context, text)
+
+        name = self._owner.tool_name
+        settings, shared = settings_of(self._scope.options.tools, name), {"context": context.context}
+        await as_step(
+            f"{self._scope.agent}.{name}", text, hand_off, settings=settings, raises=(Exception,), shared=shared
+        )
+        return given["agent"]
 
 
 class _LocalInSteps(Proxy):

@@ -78,7 +78,7 @@ async def run_graph(
         try:
             output = await finish(durable.copy({"checkpointer": thread}), thread.resuming(given), options)
         except Exception:
-            await thread.save()
+            await thread.save(has_failed=True)
             raise
         await thread.save()
         return output

@@ -609,7 +609,7 @@ class Reason(BaseModel):
 )
 async def handoffs(run):
     def note(context, reason):
-        context.context.notes.append(reason.text)
+        context.context.notes.append(effect(reason.text))
 
     inner, cart = expert(pay), Cart()
     way = agents.handoff(inner, on_handoff=note, input_type=Reason, input_filter=remove_all_tools)
