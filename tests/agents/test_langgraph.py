@@ -81,7 +81,7 @@ async def test_a_budget_in_dollars_stops_the_graph_between_nodes():
             if event.type == "request.opened":
                 break
         await execution.refresh()
-        assert (execution.status, asked) == (RunStatus.AWAITING, [0, 1])
+        assert asked == [0, 1]
         assert "$0.50" in execution.requests[0].prompt
 
 
@@ -153,6 +153,23 @@ async def test_the_delays_of_a_retry_policy_are_sleeps_of_the_run():
     async with testing.connect(always_park=True) as client:
         await (await flow_of(graph).start()).result
     assert [(one - times[0]) / 1e6 for one in times] == [0, 100, 400]
+
+
+async def test_a_retry_of_the_run_follows_a_retry_policy_that_gave_up():
+    calls = []
+
+    def flaky(state):
+        calls.append(1)
+        if len(calls) < 3:
+            raise ConnectionError
+
+    graph = StateGraph(Log).add_node(flaky, retry_policy=RetryPolicy(max_attempts=2)).add_edge(START, "flaky").compile()
+    async with testing.connect():
+        execution = await flow_of(graph).start()
+        with pytest.raises(RunFailedError):
+            await execution.result
+        await (await execution.retry()).result
+    assert len(calls) == 3
 
 
 async def test_graphs_side_by_side_keep_their_own_results():

@@ -22,7 +22,7 @@ from pydantic import BaseModel, PrivateAttr
 from osprotocol import Retry, current_context, testing, workflow
 from osprotocol._values.patches import PatchReader, PatchWriter
 from osprotocol._values.snapshots import Snapshot
-from osprotocol.agents._hosted import as_step
+from osprotocol.agents._hosted import about, as_first_seen, as_step
 from osprotocol.errors import RunFailedError
 
 
@@ -356,6 +356,37 @@ async def test_a_retry_of_the_run_has_the_changes_of_the_steps_that_it_keeps():
         with pytest.raises(RunFailedError):
             await execution.result
         assert await (await execution.retry()).result == ["first", "second"]
+
+
+async def test_a_retry_that_reuses_a_step_whose_data_has_changed_says_so():
+    tries = []
+
+    def flaky(deps):
+        tries.append(1)
+        assert len(tries) > 1
+        deps.total += 1
+
+    async def adding(deps):
+        with about([as_first_seen(deps), "second"]):
+            await current_context().host(tool(deps, does("deps.total += 10; deps.current.append(1)"), "add"))
+
+    @workflow(name="shared.reused")
+    async def flow(ctx):
+        deps = Deps(current=[])
+        as_first_seen(deps)
+        (failure,) = await ctx.gather(tool(deps, flaky), return_exceptions=True)
+        await adding(deps)
+        if failure:
+            raise failure
+        return deps.current
+
+    async with testing.connect():
+        execution = await flow.start()
+        with pytest.raises(RunFailedError):
+            await execution.result
+        execution = await execution.retry()
+        assert await execution.result == [1]
+        assert any("a step that changed deps was not run again" in one.message for one in await execution.read_logs())
 
 
 async def test_a_strict_workflow_rejects_that_too():

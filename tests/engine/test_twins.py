@@ -372,10 +372,11 @@ async def test_a_label_is_that_of_the_first_pass():
 
 
 @pytest.mark.parametrize("prompt", [None, "same", "report for 2026-01-0{}"])
-async def test_a_task_that_had_no_answer_yet_takes_none_of_another(prompt):
+@pytest.mark.parametrize("has_time", [False, True])
+async def test_a_task_that_had_no_answer_yet_takes_none_of_another(prompt, has_time):
     passes = Passes()
 
-    async def handle(item, day):
+    async def handle(item, day, time):
         async def ask():
             if item == "a" and passes.number == 1:
                 await asyncio.Event().wait()
@@ -386,7 +387,9 @@ async def test_a_task_that_had_no_answer_yet_takes_none_of_another(prompt):
         return await as_step("model", None, ask, content=prompt and prompt.format(day))
 
     async def code():
-        return await asyncio.gather(handle("a", 1), handle("b", 2))
+        return await asyncio.gather(
+            handle("a", 1, has_time and stamp(passes)), handle("b", 2, has_time and stamp(passes))
+        )
 
     @workflow(name="twins.unanswered")
     async def flow(ctx):

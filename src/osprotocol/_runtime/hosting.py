@@ -198,6 +198,11 @@ class Hosted:
                 if one in asking.unstored:
                     asking.unstored.remove(one)
             return value
+        except asyncio.CancelledError:
+            if attempt.unwinding and (task := asyncio.current_task()) is not None and not task.cancelling():
+                task.cancel()  # else a framework takes it for an error of the code that it has called
+                await asyncio.sleep(0)
+            raise
         finally:
             self._unclaimed.discard(outcome)
             if branch in self._open:
@@ -362,13 +367,23 @@ class Hosted:
             raise asyncio.CancelledError("the run no longer runs here") from None
         if not (subject.exact or self._root.born):
             return label, None  # nothing runs beside it
-        mark = Mark(self._kind_of(asked), label, asking.task, asking.birth, str(turn), subject.exact, subject.timeless)
+        mark = Mark(
+            self._kind_of(asked),
+            label,
+            asking.task,
+            asking.kin,
+            asking.birth,
+            str(turn),
+            subject.exact,
+            subject.timeless,
+        )
         return label, partial(self._twins_of(asked).text_of, mark)
 
     def _twins_of(self, asked: str) -> Twins:
-        twins, marks = self._twins.get(asked), self.attempt.replay.marks
+        twins, replay = self._twins.get(asked), self.attempt.replay
         if twins is None:
-            twins = self._twins[asked] = Twins(marks.get(self._kind_of(asked), {}).values() if marks else ())
+            marks = replay.marks.get(self._kind_of(asked), {}) if replay.marks else {}
+            twins = self._twins[asked] = Twins(marks.values(), replay.keeps)
         return twins
 
     def _kind_of(self, asked: str) -> str:

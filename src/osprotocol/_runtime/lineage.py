@@ -10,17 +10,17 @@ from __future__ import annotations
 import asyncio
 import inspect
 import sys
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from types import FrameType
 from typing import Any
 
-from osprotocol._runtime.marks import short_digest
+from osprotocol._runtime.marks import short_digest, subject_of
 from osprotocol._runtime.operations import ContextOperation, hosting
 from osprotocol._runtime.watchers import on_library_task
-from osprotocol._values.content import Content, as_json
+from osprotocol._values.content import Content
 from osprotocol._values.kinds import LIVE, SCALARS, attributes_of, kind_of
 from osprotocol.workflow import OwnCode, running
 
@@ -35,34 +35,36 @@ class Lineage:
 
     Args:
         is_library: whether a module is not the user's.
-        born: shared by all tasks of one `ctx.host`: the `task` and the `birth` of each so far.
+        born: shared by all tasks of one `ctx.host`: the `task` and the `kin` of each so far.
 
     Attributes:
         task: digest of its arguments and of those of its ancestors; empty for the task that `ctx.host` has made.
+        kin: the same without dates and times.
         birth: digest of its place among its siblings, and of the places of its ancestors; likewise.
         asked: how often it has asked for each operation.
         unstored: the marks of its newest operations that have no record. Its next step carries them.
     """
 
-    __slots__ = ("_children", "_count", "asked", "birth", "born", "is_library", "task", "unstored")
+    __slots__ = ("_children", "_count", "asked", "birth", "born", "is_library", "kin", "task", "unstored")
 
     def __init__(self, is_library: Callable[[str], bool], born: set[str]) -> None:
         self.is_library, self.born = is_library, born
-        self.task = self.birth = ""
+        self.task = self.kin = self.birth = ""
         self.asked: dict[str, int] = {}
         self.unstored: deque[Callable[[], str]] = deque(maxlen=_UNSTORED)
-        self._children: dict[str, int] = {}
+        self._children: Counter[str] = Counter()
         self._count = 0
 
     def child(self, coroutine: Any) -> Lineage:
         """The task that it creates next."""
-        child, given = Lineage(self.is_library, self.born), short_digest(as_json(self.arguments_of(coroutine)))
+        child, given = Lineage(self.is_library, self.born), subject_of(self.arguments_of(coroutine))
         self._count += 1
-        self._children[given] = alike = self._children.get(given, 0) + 1
-        child.task = short_digest(f"{self.task} {given} {alike}".encode())
+        self._children.update((given.exact, f"~{given.timeless}"))
+        child.task = short_digest(f"{self.task} {given.exact} {self._children[given.exact]}".encode())
+        child.kin = short_digest(f"{self.kin}~{given.timeless} {self._children[f'~{given.timeless}']}".encode())
         child.birth = short_digest(f"{self.birth}/{self._count}".encode())
         child.unstored += self.unstored
-        self.born.update((child.task, child.birth))
+        self.born.update((child.task, child.kin))
         return child
 
     def arguments_of(self, coroutine: Any, depth: int = 0) -> list[Any]:

@@ -63,6 +63,7 @@ class Mark(NamedTuple):
         kind: digest of what they have in common.
         label: what tells it from the others in positions and keys.
         task: of the `Lineage` that asked for it.
+        kin: likewise.
         birth: likewise.
         turn: the how-manieth of this kind it was in that lineage, from 1.
         exact: see `Subject`.
@@ -73,6 +74,7 @@ class Mark(NamedTuple):
     kind: str
     label: str
     task: str
+    kin: str
     birth: str
     turn: str
     exact: str

@@ -224,7 +224,13 @@ class SharedState:
         Raises:
             LookupError: the data has no such place, or a class is not loaded.
         """
-        PatchReader(self._root).apply(told["changes"], self._scope.reaches)
+        overwritten = PatchReader(self._root).apply(told["changes"], self._scope.reaches)
+        if overwritten and self._attempt.replay.displaced and "settles" not in told:
+            place = "".join(one if isinstance(one, str) else repr(one) for one in overwritten[0])
+            problem = "has overwritten it with the value from before the retry, although it has changed since"
+            self._attempt.worker.warn_once(
+                self._attempt, f"a step that changed {place} was not run again, and {problem}"
+            )
         for step, undos in told.get("undo", {}).items():
             self._undo.setdefault(step, []).extend(action_of(undo, self._root) for undo in undos)
         for step, places in told.get("doubts", {}).items():

@@ -6,8 +6,8 @@ pass to pass: a prompt may have the time in it, and another task of a pool may t
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from itertools import chain, count
+from collections.abc import Callable, Iterable, Iterator
+from itertools import count
 
 from osprotocol._runtime.lineage import Lineage
 from osprotocol._runtime.marks import Mark, Subject
@@ -22,13 +22,16 @@ class Twins:
 
     Args:
         recorded: the marks that the journal has of them. Those without one are labelled in the order of arrival.
+        is_kept: whether the code has to ask for one again. A retry is only offered the others.
     """
 
-    def __init__(self, recorded: Iterable[Mark]) -> None:
+    def __init__(self, recorded: Iterable[Mark], is_kept: Callable[[Mark], bool]) -> None:
+        self._is_kept = is_kept
         self._free = {mark.label: mark for mark in recorded}
         self._taken = set(self._free)
         self._numbers = count(1)
         self._by_place = {(mark.task, mark.turn): mark for mark in self._free.values()}
+        self._by_kin = {(mark.kin, mark.turn): mark for mark in self._free.values()}
         self._by_birth = {(mark.birth, mark.turn): mark for mark in self._free.values()}
         self._by_subject: dict[str, dict[str, Mark]] = {}
         for mark in self._free.values():
@@ -94,22 +97,23 @@ class Twins:
             """Those about the same that their own task will not ask for."""
             for mark in self._by_subject.get(digest, {}).values():
                 is_left = is_replaced or (mark.task, mark.turn) in self._visited
-                may_move = mark.task != asking.task and (not is_expected or turn > 1 or mark.task not in asking.born)
+                may_move = mark.task != asking.task and (
+                    not is_expected or turn > 1 or asking.born.isdisjoint((mark.task, mark.kin))
+                )
                 if is_left or (is_telling and may_move):
                     yield mark
 
         found = next(moved(subject.exact, True), None)
         if found is None and not is_alike:
             found = next(moved(f"~{subject.timeless}", subject.has_clock), None)
-        return found or own
+        return found or (own if own is not None and (is_alike or self._is_kept(own)) else None)
 
     def _inherited(self, asking: Lineage, turn: str) -> Mark | None:
-        """The record of a task that has other arguments now, for example after a deploy."""
-        if not asking.task:
+        """The record of a task that has other arguments now: another time, or anything else after a deploy."""
+        mark = self._by_kin.get((asking.kin, turn))
+        if mark is None and (mark := self._by_birth.get((asking.birth, turn))) is not None and mark.kin in asking.born:
             return None
-        born, eldest = asking.born, self._by_birth.get((asking.birth, turn))
-        marks = chain(() if eldest is None else (eldest,), self._free.values())
-        return next((one for one in marks if one.turn == turn and one.task not in born and one.birth in born), None)
+        return None if mark is None or mark.task in asking.born else mark
 
     def _check(self, task: str, subject: Subject, found: Mark | None) -> None:
         """A record is guessed to be its task's if none has the caller's subject. A later caller may disprove that."""

@@ -143,20 +143,24 @@ class PatchReader(ObjectReader):
     def _tagged(self, name: str, data: dict[str, Any]) -> Any:
         return self.find(data["value"]) if name == _AT else super()._tagged(name, data)
 
-    def apply(self, changes: list[Change], is_shared: Callable[[Any], bool]) -> None:
+    def apply(self, changes: list[Change], is_shared: Callable[[Any], bool]) -> list[list[Any]]:
         """Make changes. What `is_shared` with other runs may have gone on since, and is changed only if it has not.
+
+        Returns the paths at which something else was overwritten than when the change was stored.
 
         Raises:
             LookupError: a path leads nowhere, or a class is not loaded.
         """
-        actions = []
+        actions, overwritten = [], []
         for change in changes:  # all paths are those before the first change
             holder = self.find(change[_AT])
             action, is_as_before = self._action(holder, change)
             if is_as_before or not is_shared(holder):
                 actions.append(action)
+                overwritten += [] if is_as_before or change.get("from", -1) == change.get("length") else [change[_AT]]
         for action in actions:
             action()
+        return overwritten
 
     def _action(self, holder: Any, change: Change) -> tuple[Callable[[], None], bool]:
         now: Any = attributes_of(holder) if "attributes" in change else items_of(holder)

@@ -23,6 +23,7 @@ from osprotocol._runtime.running import executing_attempt
 from osprotocol._runtime.sharing_codec import SharingCodec
 from osprotocol._runtime.steps import NOT_BEFORE
 from osprotocol._runtime.surroundings import TOPIC
+from osprotocol._values.kinds import attributes_of, kind_of
 from osprotocol.agents._retry_after import retry_after_us
 from osprotocol.agents.consent import Decision, ask
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
@@ -138,6 +139,17 @@ async def wait_for_exposed() -> None:
     """Wait for those steps, before a stream that the code has left is closed and cancels them."""
     if (hosted := _hosted()) is not None:
         await hosted.wait_for_exposed()
+
+
+def as_first_seen(shared: Any) -> Any:
+    """A `context` or `deps` as part of what a call is about: without what tools have changed in it since."""
+    attempt = executing_attempt.get()
+    if attempt is None or kind_of(shared) == "atom":
+        return shared
+    seen = attempt.replay.first_seen
+    if id(shared) not in seen:
+        seen[id(shared)] = shared, subject_of(attributes_of(shared) if kind_of(shared) == "object" else shared).timeless
+    return seen[id(shared)][1]
 
 
 def _with(subject: Subject) -> str:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import copy
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from functools import partial, wraps
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import aclosing
+from contextvars import ContextVar
+from functools import cache, partial, wraps
 from itertools import count
 from typing import Any, TypeAlias
 
@@ -15,10 +17,11 @@ from langgraph.config import get_config
 from langgraph.constants import END, START
 from langgraph.pregel import Pregel
 
-from osprotocol.agents._hosted import as_step, is_hosted, is_replaying
+from osprotocol.agents._hosted import as_step, is_hosted, is_replaying, warn
 from osprotocol.agents._langchain_store import StepStore
 from osprotocol.agents._langchain_values import GraphValues
 from osprotocol.agents._langgraph_retries import without_delays
+from osprotocol.agents._langgraph_savers import is_on
 from osprotocol.agents._langgraph_state import message_keys, with_input_ids
 from osprotocol.agents._langgraph_steps import CALL, GraphRun, NodeStep, above, as_async, place_of, using
 from osprotocol.errors import WorkflowDefinitionError
@@ -59,8 +62,8 @@ class Rewriter:
         self.has_breakpoints |= bool(graph.interrupt_before_nodes or graph.interrupt_after_nodes)
         keys = outer_keys | message_keys(graph)
         nodes = {name: self._node(graph, name, prefix, keys) for name in graph.nodes}
-        store, cache = graph.store and StepStore(graph.store), graph.cache and _StepCache(graph.cache)
-        return graph.copy({"nodes": nodes, "store": store, "cache": cache})
+        store, cached = graph.store and StepStore(graph.store), graph.cache and _StepCache(graph.cache)
+        return graph.copy({"nodes": nodes, "store": store, "cache": cached})
 
     def _node(self, graph: Graph, name: str, prefix: str, keys: frozenset[str]) -> Any:
         node, whole = graph.nodes[name], prefix + name
@@ -124,8 +127,53 @@ class Rewriter:
 
             return schedule(task, arguments, retry_policy=without_delays(policies) or retry_policy, **options)
 
-        with using(config, {CALL: call}) as own:
-            return await bound.ainvoke(given, own)
+        _intercept_calls()
+        loop = asyncio.get_running_loop()
+        tokens = above.set(place_of(config)), _entered.set((loop, lambda graph: self.graph(graph, prefix)))
+        try:
+            with using(config, {CALL: call}) as own:
+                return await bound.ainvoke(given, own)
+        finally:
+            above.reset(tokens[0])
+            _entered.reset(tokens[1])
+
+
+_entered: ContextVar[tuple[asyncio.AbstractEventLoop, Callable[[Graph], Graph]] | None] = ContextVar(
+    "osprotocol_langgraph_entrypoint", default=None
+)
+"""In the own code of an entrypoint: its loop, and what copies a graph that it calls."""
+
+
+@cache
+def _intercept_calls() -> None:
+    """Let a graph that the own code of an entrypoint calls run as its copy. LangGraph has no hook for that."""
+    astream, invoke, stream = Pregel.astream, Pregel.invoke, Pregel.stream
+
+    def copy_of(graph: Graph) -> Graph | None:
+        entered = _entered.get()
+        is_copy = any(isinstance(node.bound, _Async) for node in graph.nodes.values())
+        return None if entered is None or is_copy or not is_hosted() else entered[1](graph)
+
+    @wraps(astream)
+    async def durable_astream(self: Graph, *args: Any, **options: Any) -> AsyncIterator[Any]:
+        async with aclosing(astream(copy_of(self) or self, *args, **options)) as chunks:
+            async for chunk in chunks:
+                yield chunk
+
+    @wraps(invoke)
+    def durable_invoke(self: Graph, *args: Any, **options: Any) -> Any:
+        entered = _entered.get()
+        if entered is None or is_on(entered[0]) or (copied := copy_of(self)) is None:
+            return invoke(self, *args, **options)
+        return asyncio.run_coroutine_threadsafe(copied.ainvoke(*args, **options), entered[0]).result()
+
+    @wraps(stream)
+    def warning_stream(self: Graph, *args: Any, **options: Any) -> Any:
+        if _entered.get() is not None:
+            warn("an entrypoint calls a graph in a way that is not durable; use ainvoke or astream, or a task")
+        return stream(self, *args, **options)
+
+    Pregel.astream, Pregel.invoke, Pregel.stream = durable_astream, durable_invoke, warning_stream
 
 
 async def _nested(graph: Graph, state: Any, config: RunnableConfig) -> Any:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from zlib import crc32
 
 from langgraph.types import RetryPolicy
 
@@ -19,10 +18,9 @@ async def wait_for_try(policies: Sequence[RetryPolicy], error: BaseException | N
     """Wait as long as the policies say before a try, which is not the first."""
     ctx, policy = current_context(), next((one for one in policies if _covers(one, error)), policies[0])
     seconds = min(policy.max_interval, policy.initial_interval * policy.backoff_factor ** (number - 2))
-    jitter = crc32(f"{ctx.id} {place} {number}".encode()) / 2**32 if policy.jitter else 0
 
     async def sleep() -> None:
-        await ctx.sleep(seconds + jitter)
+        await ctx.sleep(seconds + (ctx.random() if policy.jitter else 0))
 
     await ctx.host(sleep(), key=f"{place} {number}")
 

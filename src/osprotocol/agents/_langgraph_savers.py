@@ -91,7 +91,7 @@ class NodeSaver(BaseCheckpointSaver[Any]):
         await self._saver.aput_writes(config, writes, task_id, task_path)
 
     def get_tuple(self, config: Any) -> Any:
-        if _is_on(self._loop):
+        if is_on(self._loop):
             return self._now(self.aget_tuple(config))
         return asyncio.run_coroutine_threadsafe(self.aget_tuple(config), self._loop).result()
 
@@ -114,7 +114,8 @@ class NodeSaver(BaseCheckpointSaver[Any]):
         raise WorkflowDefinitionError("graph.invoke", "blocks the async node that calls it; write await graph.ainvoke")
 
 
-def _is_on(loop: asyncio.AbstractEventLoop) -> bool:
+def is_on(loop: asyncio.AbstractEventLoop) -> bool:
+    """Whether this thread is that of the loop."""
     try:
         return asyncio.get_running_loop() is loop
     except RuntimeError:

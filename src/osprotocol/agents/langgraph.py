@@ -14,7 +14,7 @@ from langgraph.checkpoint.base import BaseCheckpointSaver
 from langgraph.pregel import Pregel
 from langgraph.types import Command, GraphOutput, Interrupt
 
-from osprotocol.agents._hosted import about
+from osprotocol.agents._hosted import about, as_first_seen
 from osprotocol.agents._langchain_graphs import content_of_input, deltas_of
 from osprotocol.agents._langchain_interrupts import answers_to
 from osprotocol.agents._langchain_threads import Thread
@@ -98,7 +98,9 @@ async def run_graph(
             else:
                 return output
 
-    with about([graph.name, content_of_input(input), options.get("context"), (config or {}).get("configurable")]):
+    with about(
+        [graph.name, content_of_input(input), as_first_seen(options.get("context")), (config or {}).get("configurable")]
+    ):
         return await ctx.host(drive())
 
 

@@ -13,7 +13,7 @@ require_extra("openai-agents", "osprotocol.agents.openai")
 from agents import Agent, RunConfig, Runner, RunResult, TResponseInputItem, UserError, gen_trace_id
 
 from osprotocol.agents import _openai_models, _openai_runner, _openai_tools
-from osprotocol.agents._hosted import StepSettings, about, label_of
+from osprotocol.agents._hosted import StepSettings, about, as_first_seen, label_of
 from osprotocol.agents._openai_scope import Options, Scope, scope
 from osprotocol.agents._openai_sessions import problem_of
 from osprotocol.agents.policy import Policy
@@ -69,7 +69,7 @@ async def run_agent(
     current = Scope(
         Options(agent.name, policy or {}, model or {}, tools or {}, stream, config.model_provider), agent.name
     )
-    content = [agent.name, input, options.get("context")]
+    content = [agent.name, input, as_first_seen(options.get("context"))]
 
     async def run() -> RunResult:
         traced = replace(config, trace_id=config.trace_id or label_of("trace", agent.name, gen_trace_id()))

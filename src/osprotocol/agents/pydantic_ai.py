@@ -35,6 +35,7 @@ from pydantic_ai.toolsets import AbstractToolset, ExternalToolset
 from osprotocol._clock import SystemClock, to_datetime
 from osprotocol.agents._hosted import (
     StepSettings,
+    as_first_seen,
     as_step,
     is_hosted,
     is_old_journal,
@@ -211,4 +212,4 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
 def _content_of(ctx: RunContext[Any]) -> list[Any]:
     """What tells a run of an agent from others beside it."""
     history = [getattr(part, "content", None) for message in ctx.messages for part in message.parts]
-    return [ctx.prompt, history, ctx.deps, ctx.metadata]
+    return [ctx.prompt, history, as_first_seen(ctx.deps), ctx.metadata]

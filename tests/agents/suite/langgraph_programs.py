@@ -450,6 +450,21 @@ async def functional(run):
     return await attend(run, essay, ["a", "b"]), await attend(run, counter, "two", THREAD)
 
 
+@suite.program("Graphs and entrypoints that an entrypoint calls", answer=answers)
+async def nested_entrypoints(run):
+    reserve, ask = task(name="reserve")(lambda seat: effect(seat)), task(name="ask")(lambda text: interrupt(text))
+
+    @entrypoint()
+    def booking(seat):
+        return [ask(reserve(seat).result()).result(), asking_subgraph().invoke({})]
+
+    @entrypoint()
+    async def trip(seats):
+        return [await booking.ainvoke(seat) for seat in seats]
+
+    return await attend(run, trip, ["1a", "2b"])
+
+
 @suite.program("Tasks in a node", answer=answers)
 async def tasks_in_a_node(run):
     @task
