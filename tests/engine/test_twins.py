@@ -302,7 +302,8 @@ async def test_a_retry_continues_hosted_code_that_went_on_after_the_failure():
 
 
 @pytest.mark.parametrize(("second_prompt", "payments"), [("pay", 1), ("pay now", 2)])
-async def test_an_agent_that_runs_again_in_a_retry_needs_its_approvals_again(second_prompt, payments):
+@pytest.mark.parametrize("has_own_host", [False, True])
+async def test_an_agent_that_runs_again_in_a_retry_needs_its_approvals_again(second_prompt, payments, has_own_host):
     passes, paid, asked = Passes(), [], []
 
     async def notify():
@@ -311,17 +312,18 @@ async def test_an_agent_that_runs_again_in_a_retry_needs_its_approvals_again(sec
     async def pay():
         paid.append(1)
 
-    async def agent():
-        await passes.model("anything")
+    async def agent(content):
+        await passes.model("anything", content)
         for call in ("first", "second"):
             await decide({}, "pay", {}, call, None)
-            await as_step("pay", call, pay)
+            await as_step("pay", call, pay, content=content)
 
     @workflow(name="twins.approved")
     async def flow(ctx):
         (failure,) = await ctx.gather(as_step("notify", None, notify), return_exceptions=True)
-        with about("pay" if failure else second_prompt):
-            await ctx.host(agent())
+        prompt = "pay" if failure else second_prompt
+        with about(prompt if has_own_host else None):
+            await ctx.host(agent(None if has_own_host else prompt))
         if failure:
             raise failure
 

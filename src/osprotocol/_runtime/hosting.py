@@ -365,6 +365,8 @@ class Hosted:
             )
             self.attempt.differs(Difference(self._position, "equal operations", "them in another order", text, {}))
             raise asyncio.CancelledError("the run no longer runs here") from None
+        if self.attempt.replay.offers and self._twins_of(asked).has_replaced(asking, turn, subject, label):
+            self.attempt.replay.diverged.add(host_of(self._position) or self._position)
         if not (subject.exact or self._root.born):
             return label, None  # nothing runs beside it
         mark = Mark(

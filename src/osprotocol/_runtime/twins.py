@@ -28,13 +28,14 @@ class Twins:
     def __init__(self, recorded: Iterable[Mark], is_kept: Callable[[Mark], bool]) -> None:
         self._is_kept = is_kept
         self._free = {mark.label: mark for mark in recorded}
-        self._taken = set(self._free)
+        self._recorded, self._taken = dict(self._free), set(self._free)
         self._numbers = count(1)
         self._by_place = {(mark.task, mark.turn): mark for mark in self._free.values()}
         self._by_kin = {(mark.kin, mark.turn): mark for mark in self._free.values()}
-        self._by_birth = {(mark.birth, mark.turn): mark for mark in self._free.values()}
+        self._at_birth: dict[tuple[str, str], list[Mark]] = {}
         self._by_subject: dict[str, dict[str, Mark]] = {}
         for mark in self._free.values():
+            self._at_birth.setdefault((mark.birth, mark.turn), []).append(mark)
             for digest in (mark.exact, f"~{mark.timeless}") if mark.exact else ():
                 self._by_subject.setdefault(digest, {})[mark.label] = mark
         self._visited: set[tuple[str, str]] = set()
@@ -44,6 +45,12 @@ class Twins:
         self._recorded_count = max((int(mark.count_so_far) for mark in self._free.values()), default=0)
         self._vacancies = self._recorded_count - len(self._free)  # asked for earlier, and left without a record
         self._count = 0
+
+    def has_replaced(self, asking: Lineage, turn: int, subject: Subject, label: str) -> bool:
+        """Whether an operation is about something else than one that a retry is offered from its place."""
+        marks = self._at_birth.get((asking.birth, str(turn)), ())
+        is_new = label not in self._recorded or self._is_kept(self._recorded[label])
+        return is_new and any(one.timeless != subject.timeless and not self._is_kept(one) for one in marks)
 
     def text_of(self, mark: Mark) -> str:
         """A mark as it is stored now."""
@@ -111,8 +118,8 @@ class Twins:
     def _inherited(self, asking: Lineage, turn: str) -> Mark | None:
         """The record of a task that has other arguments now: another time, or anything else after a deploy."""
         mark = self._by_kin.get((asking.kin, turn))
-        if mark is None and (mark := self._by_birth.get((asking.birth, turn))) is not None and mark.kin in asking.born:
-            return None
+        if mark is None and (marks := self._at_birth.get((asking.birth, turn))) and marks[-1].kin not in asking.born:
+            mark = marks[-1]
         return None if mark is None or mark.task in asking.born else mark
 
     def _check(self, task: str, subject: Subject, found: Mark | None) -> None:
