@@ -407,8 +407,8 @@ async def a_crash_before_the_change_repeats_nothing(h: Harness) -> None:
 
     execution = await h.start(flow, 1)
     await latch.reached.wait()
-    latch.opened.set()
     await h.restart()
+    latch.opened.set()
     assert await h.result(await h.again(execution)) == 2
     assert h.ledger == ["1", "cleanup", "2"]
 
