@@ -1,42 +1,35 @@
 """`ctx.host`: code such as an agent framework, which runs in tasks of its own and uses the context in them.
 
 Such code executes when it likes, so its operations have no order that a replay could follow. Each is known by what it
-asks for instead: it is a branch of its own, whose number is made from the call. Equal calls are told apart by
-`twins.py`.
+asks for instead: it is a branch of its own, whose number `numbering.py` makes from the call.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextvars
-import hashlib
 from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._clock import monotonic_s
-from osprotocol._lifecycle.positions import HOSTED, host_of
-from osprotocol._runtime.arguments import Arguments
 from osprotocol._runtime.branches import Branch, Withdrawn
 from osprotocol._runtime.calls import Call, place_of
 from osprotocol._runtime.driver import Wait
 from osprotocol._runtime.groups import Group, stop
-from osprotocol._runtime.lineage import Lineage, lineage, tracing_tasks
-from osprotocol._runtime.marks import Mark, Subject, short_digest, subject_of
-from osprotocol._runtime.mismatch import Difference, unasked
-from osprotocol._runtime.operations import ContextOperation, discard, hosting
+from osprotocol._runtime.lineage import lineage, tracing_tasks
+from osprotocol._runtime.mismatch import unasked
+from osprotocol._runtime.numbering import Numbering, subject_of_next
+from osprotocol._runtime.operations import discard, hosting
 from osprotocol._runtime.running import RunningStep
-from osprotocol._runtime.scope import Scope
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
-from osprotocol._runtime.twins import MixedUpError, Twins
 from osprotocol._runtime.watchers import load_watchers
 from osprotocol.errors import ChildFailedError, StepFailedError, WrongTaskError
-from osprotocol.workflow import Workflow, running, step_definition
+from osprotocol.workflow import running
 
 if TYPE_CHECKING:
     from osprotocol._runtime.attempt import Attempt
 
-_NUMBER_BYTES = 5
 _QUIET_S = 0.01
 _QUIET_ROUNDS = 25
 """Tasks tell each other of an outcome within a few rounds of the loop, however busy the machine is."""
@@ -46,17 +39,6 @@ _GRACE_S = 5.0
 _SIGNALS = 3
 _REFUSALS = 64
 _PAUSE_S = 0.1
-_TELLING = {
-    "ctx.wait_for_approval": (0, 2),
-    "ctx.wait_for_input": (0,),
-    "ctx.wait_for_message": (0, 2),
-    "ctx.host": (1,),
-}
-"""Which arguments tell an operation from others; for those that are not here, all of them."""
-_TRACELESS = frozenset(("ctx.log", "ctx.report_progress"))
-
-subject_of_next: contextvars.ContextVar[Subject | None] = contextvars.ContextVar("osprotocol_subject", default=None)
-"""What the operation that is awaited here is about."""
 
 
 class Hosted:
@@ -64,6 +46,7 @@ class Hosted:
 
     Attributes:
         attempt: whose code called `ctx.host`.
+        numbering: gives its operations their positions.
     """
 
     def __init__(self, attempt: Attempt, branch: Branch) -> None:
@@ -72,8 +55,7 @@ class Hosted:
         self._position = branch.next_position()
         self._task: asyncio.Task[Any] | None = None
         self._wait: Wait | None = None
-        self._twins: dict[str, Twins] = {}
-        self._root = Lineage((attempt.replay.scope or Scope(attempt.workflow.function)).is_library, set())
+        self.numbering = Numbering(attempt, self._position)
         self._open: dict[Branch, Group] = {}
         self._unclaimed: set[asyncio.Future[Any]] = set()
         self._is_over = False
@@ -92,7 +74,7 @@ class Hosted:
         load_watchers(partial(self.attempt.worker.warn_once, self.attempt))
         context = contextvars.copy_context()
         context.run(hosting.set, self)
-        context.run(lineage.set, self._root)
+        context.run(lineage.set, self.numbering.root)
         context.run(subject_of_next.set, None)
         self._task = task = self.attempt.loop.create_task(coroutine, context=context)
         task.add_done_callback(self._went_on)
@@ -177,7 +159,7 @@ class Hosted:
             if self._exposed and subject_of_next.get() is None and not isinstance(running.get(), RunningStep):
                 await self.wait_for_exposed()  # not the framework asks, but the code that reads its stream
             self._check_place(call)
-            prefix, mark = self._prefix(call[0], arguments, self._subject(call[0], arguments))
+            prefix, mark = self.numbering.prefix_of(call[0], arguments)
         except BaseException:
             discard(arguments)
             raise
@@ -185,7 +167,7 @@ class Hosted:
         group = Group(1, stops=True, is_race=True)
         # In a task that begins here, so that a step sees the context variables of its caller.
         branch = attempt.spawn(self._do(call, body, arguments, outcome), prefix, self._branch, group)
-        asking = lineage.get() or self._root
+        asking = self.numbering.asking
         carried = tuple(asking.unstored)
         branch.marks += carried if mark is None else (*carried, mark)
         self._open[branch] = group
@@ -281,10 +263,7 @@ class Hosted:
     def place(self, call: Call, *arguments: Any) -> Branch:
         """Where an operation that gives its result at once stands in the code."""
         self._check_place(call)
-        prefix, mark = self._prefix(call[0], arguments, Subject())
-        if mark and call[0] not in _TRACELESS:
-            (lineage.get() or self._root).unstored.append(mark)
-        return Branch(prefix, self._branch, None)
+        return Branch(self.numbering.prefix_of_value(call[0], arguments), self._branch, None)
 
     def _check_place(self, call: Call) -> None:
         here = running.get()
@@ -293,107 +272,6 @@ class Hosted:
         if self._is_over or self.attempt.unwinding or self._branch.is_stopped:
             self._refusals += 1
             raise asyncio.CancelledError("the run no longer runs here")
-
-    # --------------------------------------------- which of equal ones is meant
-
-    def label(self, kind: str, subject: Subject, proposed: str) -> str:
-        """The label that something had in earlier passes, such as the id of an agent's run; else `proposed`."""
-        label, mark = self._claim(f"label {kind}", subject, proposed)
-        if mark:
-            (lineage.get() or self._root).unstored.append(mark)
-        return label
-
-    def knows(self, name: str, arguments: Any, content: Any = None) -> bool:
-        """Whether the journal has something of the operation that this task would get if it asked now."""
-        asking, replay = lineage.get() or self._root, self.attempt.replay
-        if not (replay.recorded or replay.offers or replay.undone):
-            return False
-        told, subject = Arguments(_telling(name, arguments), {}), subject_of(content)
-        for asked in {f"{name} {digest}" for digest in (told.digest, told.old_digests[0])}:
-            label = self._twins_of(asked).peek(asking, asking.asked.get(asked, 0) + 1, subject)
-            prefix = self._numbered(asked, label)
-            if replay.knows_branch(prefix) and not replay.undone.at(f"{prefix}1"):
-                return True
-        return False
-
-    @property
-    def is_replaying(self) -> bool:
-        """Whether the journal has outcomes that were not handed out, or something here that was not asked for again."""
-        replay = self.attempt.replay
-        return not replay.is_over or any(position.startswith(f"{self._position}.") for position in replay.unfinished)
-
-    @property
-    def has_old_steps(self) -> bool:
-        """Whether a release up to 62416b8 has recorded steps of this code, or of the hosted code around it.
-
-        Also if that code has ended without any step: calls that are steps today were none then.
-        """
-        outermost, replay = host_of(self._position) or self._position, self.attempt.replay
-        branch, dot, number = outermost.rpartition(".")
-        is_old = replay.old_hosts.get(outermost)
-        return replay.has_passed(f"{branch}{dot}{int(number) + 1}") if is_old is None else is_old
-
-    def _subject(self, name: str, arguments: Any) -> Subject:
-        """What an operation is about. For hosted code without a key, that is the data in its arguments."""
-        subject = subject_of_next.get()
-        if subject is None and name == "ctx.host" and arguments[1] is None:
-            return subject_of(self._root.arguments_of(arguments[0]))
-        return subject or Subject()
-
-    def _prefix(self, name: str, arguments: Any, subject: Subject) -> tuple[str, Callable[[], str] | None]:
-        """Where an operation stands, and its mark."""
-        told, replay = Arguments(_telling(name, arguments), {}), self.attempt.replay
-        asked = f"{name} {told.digest}"
-        label, mark = self._claim(asked, subject)
-        prefix = self._numbered(asked, label)
-        is_settled = not (replay.recorded or replay.offers or replay.undone) or replay.knows_branch(prefix)
-        if not is_settled and told.old_digests[0] != told.digest:  # 62416b8 may have given it another number
-            asked = f"{name} {told.old_digests[0]}"
-            old = self._numbered(asked, self._claim(asked, Subject())[0])
-            return (old, None) if replay.knows_branch(old) else (prefix, mark)
-        return prefix, mark
-
-    def _claim(self, asked: str, subject: Subject, proposed: str | None = None) -> tuple[str, Callable[[], str] | None]:
-        asking = lineage.get() or self._root
-        asking.asked[asked] = turn = asking.asked.get(asked, 0) + 1
-        try:
-            label = self._twins_of(asked).claim(asking, turn, subject, proposed)
-        except MixedUpError:
-            text = (
-                "Tasks in ctx.host ask for equal operations in another order than before, and cannot be told apart; "
-                "run each in a ctx.host(..., key=...) of its own"
-            )
-            self.attempt.differs(Difference(self._position, "equal operations", "them in another order", text, {}))
-            raise asyncio.CancelledError("the run no longer runs here") from None
-        if self.attempt.replay.offers and self._twins_of(asked).has_replaced(asking, turn, subject, label):
-            self.attempt.replay.diverged.add(host_of(self._position) or self._position)
-        if not (subject.exact or self._root.born):
-            return label, None  # nothing runs beside it
-        mark = Mark(
-            self._kind_of(asked),
-            label,
-            asking.task,
-            asking.kin,
-            asking.birth,
-            str(turn),
-            subject.exact,
-            subject.timeless,
-        )
-        return label, partial(self._twins_of(asked).text_of, mark)
-
-    def _twins_of(self, asked: str) -> Twins:
-        twins, replay = self._twins.get(asked), self.attempt.replay
-        if twins is None:
-            marks = replay.marks.get(self._kind_of(asked), {}) if replay.marks else {}
-            twins = self._twins[asked] = Twins(marks.values(), replay.keeps)
-        return twins
-
-    def _kind_of(self, asked: str) -> str:
-        return short_digest(f"{self._position} {asked}".encode())
-
-    def _numbered(self, asked: str, label: str) -> str:
-        digest = hashlib.sha256(f"{asked} {label}".encode()).digest()
-        return f"{self._position}.{HOSTED + int.from_bytes(digest[:_NUMBER_BYTES])}."
 
     # ------------------------------------------------- whether it only waits now
 
@@ -458,27 +336,6 @@ class Hosted:
         if position.startswith(f"{self._position}."):
             how = f"in {_PATIENCE_S:g} seconds, it did not ask for it, or it asked with other arguments"
             self.attempt.differs(unasked(position, replay.recorded[position], how))
-
-
-def _telling(name: str, arguments: Any) -> tuple[Any, ...]:
-    """What tells an operation from others."""
-    return tuple(map(_told, [arguments[at] for at in _TELLING[name]] if name in _TELLING else arguments))
-
-
-def _told(value: Any) -> Any:
-    """What of an argument tells a call from others, whichever code passes it."""
-    if isinstance(value, partial):
-        return [_told(value.func), value.args, value.keywords]
-    if isinstance(value, Workflow):
-        return value.name
-    if isinstance(value, ContextOperation):
-        name, arguments = value.asked
-        return [name, *_telling(name, arguments)]
-    if isinstance(value, Coroutine):
-        return getattr(value, "__qualname__", type(value).__name__)
-    if callable(value) and not isinstance(value, type):
-        return step_definition(value).options.name
-    return value
 
 
 async def host(attempt: Attempt, branch: Branch, coroutine: Coroutine[Any, Any, Any], key: str | None) -> Any:

@@ -16,8 +16,9 @@ from osprotocol._json import decode, encode
 from osprotocol._lifecycle.schema import problems_of
 from osprotocol._runtime.calls import called
 from osprotocol._runtime.context import recorded_value
-from osprotocol._runtime.hosting import Hosted, subject_of_next
+from osprotocol._runtime.hosting import Hosted
 from osprotocol._runtime.marks import Subject, short_digest, subject_of
+from osprotocol._runtime.numbering import subject_of_next
 from osprotocol._runtime.operations import hosting
 from osprotocol._runtime.running import executing_attempt
 from osprotocol._runtime.sharing_codec import SharingCodec
@@ -166,7 +167,7 @@ def label_of(kind: str, content: Any, proposed: str) -> str:
         return proposed
     subject = subject_of(content)
     _topic.set(_with(subject))
-    return hosted.label(kind, subject, proposed)
+    return hosted.numbering.label(kind, subject, proposed)
 
 
 def remembered(name: str, call: object, make: Callable[[], Any]) -> Any:
@@ -180,25 +181,25 @@ def remembered(name: str, call: object, make: Callable[[], Any]) -> Any:
 def is_replaying() -> bool:
     """Whether the journal has operations that the code has yet to ask for, or to get the outcome of."""
     hosted = _hosted()
-    return hosted is not None and hosted.is_replaying
+    return hosted is not None and hosted.numbering.is_replaying
 
 
 def is_old_journal() -> bool:
     """Whether a release up to 62416b8 began the outermost `ctx.host` here. The answer is the same in every pass."""
     hosted = _hosted()
-    return hosted is not None and hosted.has_old_steps
+    return hosted is not None and hosted.numbering.has_old_steps
 
 
 def is_recorded(name: str, call: object, content: Any = None) -> bool:
     """Whether the journal has the step that `as_step` would make now."""
-    hosted = _hosted()
-    return hosted is not None and hosted.knows("ctx.step", (step(name=step_name(name))(_unused), (call,), {}), content)
+    hosted, arguments = _hosted(), (step(name=step_name(name))(_unused), (call,), {})
+    return hosted is not None and hosted.numbering.knows("ctx.step", arguments, content)
 
 
 def is_hosted_recorded(key: str | None, content: Any = None) -> bool:
     """Whether the journal has something of the `ctx.host` with this key that would begin now."""
     hosted = _hosted()
-    return hosted is not None and hosted.knows("ctx.host", (None, key), content)
+    return hosted is not None and hosted.numbering.knows("ctx.host", (None, key), content)
 
 
 def _unused(call: object) -> None:
@@ -302,6 +303,6 @@ async def decide(
 def _is_lenient(question: str, payload: dict[str, Any]) -> bool:
     """62416b8 denied a call whose arguments did not fit, without a record. What followed from that is replayed."""
     hosted = _hosted()
-    if hosted is None or not (hosted.has_old_steps and hosted.is_replaying):
+    if hosted is None or not (hosted.numbering.has_old_steps and hosted.numbering.is_replaying):
         return True
-    return hosted.knows("ctx.wait_for_approval", (question, None, payload))
+    return hosted.numbering.knows("ctx.wait_for_approval", (question, None, payload))
