@@ -7,6 +7,7 @@ import re
 import sys
 import tomllib
 from pathlib import Path
+from types import ModuleType
 
 import pytest
 
@@ -41,7 +42,9 @@ def test_an_extra_is_what_the_project_says(extra: str) -> None:
 @pytest.mark.parametrize("extra", MODULES_BY_EXTRA)
 def test_a_missing_extra_is_named_with_what_installs_it(extra: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Whichever of its modules is not there."""
-    module = MODULES_BY_EXTRA[extra][-1]
+    *others, module = MODULES_BY_EXTRA[extra]
+    for other in set(others) - sys.modules.keys():  # the agent frameworks may not be installed
+        monkeypatch.setitem(sys.modules, other, ModuleType(other))
     monkeypatch.setitem(sys.modules, module, None)
     with pytest.raises(MissingExtraError, match=rf"{module}, .* pip install '\.\[{extra}\]'"):
         require_extra(extra, "this")

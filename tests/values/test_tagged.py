@@ -132,8 +132,12 @@ def test_a_field_that_a_class_has_gained_gets_its_default():
     assert (line.notes, order.anything) == ([], None)
 
 
+class DefinedInAScript:
+    pass
+
+
 def test_a_class_of_a_script_is_found_where_the_file_is_imported():
-    assert load_tagged({"$type": "__main__.Cart", "fields": {"items": []}}).items == []
+    assert type(load_tagged({"$type": "__main__.DefinedInAScript", "fields": {}})) is DefinedInAScript
 
 
 @pytest.mark.parametrize(
