@@ -192,8 +192,8 @@ def is_old_journal() -> bool:
 
 def is_recorded(name: str, call: object, content: Any = None) -> bool:
     """Whether the journal has the step that `as_step` would make now."""
-    hosted, arguments = _hosted(), (step(name=step_name(name))(_unused), (call,), {})
-    return hosted is not None and hosted.numbering.knows("ctx.step", arguments, content)
+    hosted, named = _hosted(), step(name=step_name(name))(_unused)
+    return hosted is not None and hosted.numbering.knows("ctx.step", (named, (call,), {}), content)
 
 
 def is_hosted_recorded(key: str | None, content: Any = None) -> bool:
