@@ -41,7 +41,8 @@ def scripted(h: Harness, *turns: Turn) -> FunctionModel:
     """A model that calls tools, and then tells what the last of them gave. Each request is noted in the ledger."""
     left = {turn: one for turn, one in enumerate(turns) if isinstance(one, Exception)}
 
-    def answer(messages: list[ModelMessage], info: AgentInfo) -> ModelResponse:
+    # A sync function would run in a thread, which `h.settle` does not wait for.
+    async def answer(messages: list[ModelMessage], info: AgentInfo) -> ModelResponse:
         turn = sum(isinstance(message, ModelResponse) for message in messages)
         h.ledger.append(f"model {turn}")
         if turn in left:

@@ -133,7 +133,7 @@ async def test_an_output_function_may_still_use_the_context_of_its_workflow():
 async def test_an_output_function_may_still_return_a_live_object():
     async with EmbeddedHarness(always_park=True) as h:
 
-        def adder(amount: int):
+        async def adder(amount: int):
             return lambda more: amount + more
 
         agent = Agent(

@@ -27,6 +27,10 @@ async def test_it_writes_its_report_after_an_approval(folder: Path) -> None:
     async with EmbeddedHarness() as h:
         with example("research_agent.py") as module:
             execution = await h.start(module.research, str(folder), "What is here?")
+            async for event in execution.events():  # its sync functions run in threads, which `start` does not wait for
+                if event.type == "request.opened":
+                    break
+            await execution.refresh()
             assert execution.requests[0].payload["arguments"]["name"] == "REPORT.md"
             assert not (folder / "REPORT.md").exists()
             (folder / "two.txt").unlink()
