@@ -342,6 +342,35 @@ async def test_an_agent_that_runs_again_in_a_retry_needs_its_approvals_again(sec
     assert len(paid) == len(asked) == 2 * payments
 
 
+async def test_a_retry_asks_before_it_moves_an_answer_to_a_prompt_with_another_date():
+    passes = Passes()
+
+    async def agent(ctx, day):
+        async def ask():
+            assert day > 1 or passes.number > 1
+            return day
+
+        with about(f"report for 2026-01-0{day}"):
+            return await ctx.host(as_step("model", None, ask))
+
+    @workflow(name="twins.days")
+    async def flow(ctx):
+        passes.number += 1
+        (first,) = await ctx.gather(agent(ctx, 1), return_exceptions=True)
+        second = await agent(ctx, 2)
+        if isinstance(first, Exception):
+            raise first
+        return [first, second]
+
+    async with testing.connect():
+        execution = await flow.start()
+        with pytest.raises(RunFailedError):
+            await execution.result
+        execution = await execution.retry()
+        await execution.attend(lambda request: request.respond("retry"))
+        assert await execution.result == [1, 2]
+
+
 async def test_a_task_keeps_its_uuid():
     passes = Passes()
 

@@ -22,6 +22,8 @@ _PARTS, _FEW_PARTS, _PARTS_PER_PASS = 50_000, 2_000, 200_000
 _DEPTH = 16
 TOPIC = "__osp_topic__"
 """An attribute of the function of an adapter's step: what it is about, although its arguments do not say so."""
+BLURRED = "?"
+"""Begins a topic that leaves out dates and times, so that a step at another position may be about something else."""
 _SERVICES = ("asyncio", "concurrent", "logging", "multiprocessing", "osprotocol", "queue", "threading", "unittest")
 """Libraries whose objects have state and no content."""
 
@@ -179,6 +181,7 @@ class Surroundings:
         if not is_users(code.co_filename):  # a wrapper of `@step`, or a call that an adapter names
             if topic := vars(function).get(TOPIC):
                 self.text.append((path, topic))
+                self.is_opaque |= topic.startswith(BLURRED)
             if hasattr(function, "__wrapped__"):
                 self._value(function.__wrapped__, path, into, depth)
             return

@@ -23,7 +23,7 @@ from osprotocol._runtime.operations import hosting
 from osprotocol._runtime.running import executing_attempt
 from osprotocol._runtime.sharing_codec import SharingCodec
 from osprotocol._runtime.steps import NOT_BEFORE
-from osprotocol._runtime.surroundings import TOPIC
+from osprotocol._runtime.surroundings import BLURRED, TOPIC
 from osprotocol._values.kinds import attributes_of, kind_of
 from osprotocol.agents._retry_after import retry_after_us
 from osprotocol.agents.consent import Decision, ask
@@ -154,7 +154,8 @@ def as_first_seen(shared: Any) -> Any:
 
 
 def _with(subject: Subject) -> str:
-    return short_digest(f"{_topic.get()} {subject.timeless}".encode())
+    has_times = subject.exact != subject.timeless or _topic.get().startswith(BLURRED)
+    return BLURRED * has_times + short_digest(f"{_topic.get()} {subject.timeless}".encode())
 
 
 def label_of(kind: str, content: Any, proposed: str) -> str:
