@@ -15,16 +15,17 @@ from osprotocol._postgres.connection import Connection, translated
 from osprotocol._postgres.queries import Queries
 from osprotocol.errors import EngineError, SchemaTooNewError, StoreError
 
-SCHEMA_VERSION = 5
+SCHEMA_VERSION = 6
 MIGRATIONS = {
     1: read_sql("_postgres", "version_1.sql") + read_sql("_postgres", "views.sql"),
     2: read_sql("_postgres", "version_2.sql"),
     3: read_sql("_postgres", "version_3.sql"),
     4: read_sql("_postgres", "version_4.sql"),
     5: read_sql("_postgres", "version_5.sql"),
+    6: read_sql("_postgres", "version_6.sql"),
 }
 """SQL that takes a schema from the version before to the version that is the key."""
-OLDEST = {1: 1, 2: 2, 3: 2, 4: 2, 5: 2}
+OLDEST = {1: 1, 2: 2, 3: 2, 4: 2, 5: 2, 6: 2}
 """The oldest version whose code can work with each: while machines are upgraded one by one, both kinds do.
 
 Code of version 1 would replay all chapters of a run as one."""

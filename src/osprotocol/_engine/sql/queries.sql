@@ -62,7 +62,7 @@ SELECT ready_at, key FROM runs WHERE ready_at IS NOT NULL AND workflow = ? AND d
 SELECT ready_at, key FROM runs WHERE ready_at IS NOT NULL AND workflow = ? AND deaths > 1 ORDER BY ready_at LIMIT ?;
 
 -- name: next_ready_workflow
-SELECT workflow, id, ready_at FROM runs WHERE ready_at IS NOT NULL AND workflow > ? ORDER BY workflow, ready_at LIMIT 1;
+SELECT workflow, id, ready_at FROM runs WHERE ready_at IS NOT NULL AND workflow > ? ORDER BY workflow, deaths, ready_at LIMIT 1;
 
 -- name: count_ready
 SELECT count(*) FROM runs WHERE ready_at IS NOT NULL AND workflow = ?;

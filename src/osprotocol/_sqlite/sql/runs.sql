@@ -115,8 +115,8 @@ CREATE TABLE runs (
   CHECK (ended_at IS NULL OR (owner IS NULL AND executing = 0 AND open_requests = 0)),
   CHECK (executing = 0 OR owner IS NOT NULL)
 ) STRICT;
-CREATE INDEX runs_ready ON runs (workflow, ready_at) WHERE ready_at IS NOT NULL;
-CREATE INDEX runs_ready_children ON runs (workflow, ready_at) WHERE ready_at IS NOT NULL AND parent IS NOT NULL;
+CREATE INDEX runs_ready ON runs (workflow, deaths, ready_at) WHERE ready_at IS NOT NULL;
+CREATE INDEX runs_ready_children ON runs (workflow, deaths, ready_at) WHERE ready_at IS NOT NULL AND parent IS NOT NULL;
 CREATE INDEX runs_due ON runs (due_at) WHERE due_at IS NOT NULL;
 CREATE INDEX runs_owner ON runs (owner) WHERE owner IS NOT NULL;
 CREATE INDEX runs_parent ON runs (parent) WHERE parent IS NOT NULL;
