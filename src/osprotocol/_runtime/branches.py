@@ -151,5 +151,5 @@ def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:
 
 def stands_before(state: RunState) -> bool:
     """Whether a pause or a request holds the run; a cancel goes past both."""
-    held = state.pause_at is not None or any(request.holds for request in state.requests)
+    held = state.pause_at is not None or (state.open_requests > 0 and any(one.holds for one in state.requests))
     return held and state.cancel != "cancelling"

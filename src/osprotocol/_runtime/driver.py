@@ -57,7 +57,7 @@ class Drive:
             except StopIteration as stop:
                 return stop.value
             finally:
-                stall.branch = None
+                stall.branch = error = None  # its traceback has this frame
             if isinstance(awaited, Abandoned):
                 attempt.worker.abandon(attempt, coroutine)
                 raise Unwind

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import weakref
 from collections import deque
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
@@ -27,14 +28,16 @@ class Sent(Operation):
         number: of the commit that an effect may have to wait for.
     """
 
-    __slots__ = ("command", "done", "number", "outbox")
+    __slots__ = ("attempt", "command", "done", "number", "outbox")
 
     def __init__(self, outbox: Outbox, command: Any, done: Callable[[Operation], None] | None = None) -> None:
         self.outbox, self.command, self.done = outbox, command, done
+        self.attempt = outbox.attempt()  # it lives until it has heard what became of this
         self.number = 0
 
     def run(self, transaction: Transaction) -> Any:
-        self.outbox.check_whole()
+        if self.outbox.is_broken:
+            raise FencedError(self.attempt.id)
         return self.apply(transaction)
 
     def apply(self, transaction: Transaction) -> Any:
@@ -78,23 +81,21 @@ class Outbox:
 
     Attributes:
         seen: number of the newest commit that the code stands on: no effect begins before that is durable.
+        durable: number of the newest commit that is over.
+        is_broken: a commit failed, so whatever stands on it is refused.
+        attempt: gives the attempt. A strong reference would be a cycle, which only the garbage collector frees.
     """
 
     def __init__(self, attempt: Attempt) -> None:
-        self._attempt = attempt
+        self.attempt: Callable[[], Attempt] = weakref.ref(attempt)  # type: ignore[assignment]
         self.key, self.epoch = attempt.key, attempt.epoch
         self._writer = attempt.worker.writer
-        self._sent = self._durable = self.seen = 0
+        self._sent = self.durable = self.seen = 0
         self._waits: deque[tuple[int, Wait]] | None = None
         self._recorded: Recorded | None = None
         self._round = -1
         self._critical = True
-        self._is_broken = False
-
-    @property
-    def is_synced(self) -> bool:
-        """Everything that the code has seen is durable."""
-        return self._durable >= self.seen
+        self.is_broken = False
 
     def when_synced(self, wait: Wait) -> None:
         """Resolve the wait once everything that the code has seen by now is durable."""
@@ -104,7 +105,7 @@ class Outbox:
 
     def record_delivery(self, entry: c.Entry) -> None:
         """Add that an outcome from outside is handed out. Effects wait for it only where its order is a question."""
-        self.record(entry, critical=len(self._attempt.branches) > 1)
+        self.record(entry, critical=len(self.attempt().branches) > 1)
 
     def record(self, entry: c.Entry, *, critical: bool = True, is_seen: bool = True) -> int:
         """Add to the journal; what is added in one round of the loop goes in one command.
@@ -114,7 +115,7 @@ class Outbox:
         Returns:
             The number of the commit; `seen` has to become that once the code sees what is recorded.
         """
-        attempt = self._attempt
+        attempt = self.attempt()
         if attempt.unwinding:
             raise Unwind
         check_length(attempt)
@@ -153,21 +154,12 @@ class Outbox:
         self._recorded = None  # what is recorded from here on comes after this
         self._writer.put(operation, lazy=not critical)
 
-    def check_whole(self) -> None:
-        """Refuse what stands on something that was not committed.
-
-        Raises:
-            FencedError: an earlier commit of this attempt failed.
-        """
-        if self._is_broken:
-            raise FencedError(self._attempt.id)
-
     def sent(self, operation: Sent) -> None:
         """It was committed or refused."""
-        attempt, error = self._attempt, operation.error
-        self._durable = operation.number
+        attempt, error = operation.attempt, operation.error
+        self.durable = operation.number
         if error is not None:
-            self._is_broken = self._is_broken or isinstance(error, StoreError)
+            self.is_broken = self.is_broken or isinstance(error, StoreError)
         elif isinstance(getattr(operation.result, "error", None), FencedError):
             attempt.fence()
         if operation.done is not None:
@@ -180,7 +172,7 @@ class Outbox:
     def late(self, entry: c.Entry) -> None:
         """A step ended after nobody waited for it any more: the journal tells it, the run does not use it."""
         # A note, never a record: this attempt may still own the run, and a record would become the step's outcome.
-        attempt = self._attempt
+        attempt = self.attempt()
         note = c.Note(LATE, told_late(entry, attempt.epoch), None, entry.name)
         key = attempt.key
         attempt.worker.put_quietly(lambda transaction: transaction.apply(key, note))
