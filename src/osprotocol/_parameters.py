@@ -243,7 +243,7 @@ class Parameters:
 
     def _arguments(self, values: dict[str, Any]) -> Arguments:
         values = {**self._defaults, **values} if self._positional else values
-        return tuple(values.pop(name) for name in self._positional), values
+        return tuple(map(values.pop, self._positional)), values
 
 
 def _optional(kind: Any, default: Any) -> Any:

@@ -46,8 +46,8 @@ async def execute(engine: Engine, run_id: str, command: c.Command) -> Update:
     Raises:
         InvalidValueError: a text in it is none.
     """
-    for name, value in command._asdict().items():
-        problem = find_problem(value) if isinstance(value, str) else None
+    for name, value in zip(command._fields, command, strict=True):
+        problem = find_problem(value) if isinstance(value, str) and not value.isascii() else None
         if problem is not None:
             raise InvalidValueError(name, (problem,))
     return await engine.execute(run_id, command)

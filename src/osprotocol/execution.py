@@ -55,13 +55,15 @@ from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.events import Event, LogLine, Part, StepRecord
 from osprotocol.protocol.large import LargeValue
 from osprotocol.protocol.request import Approval, Request
-from osprotocol.protocol.run import RunStatus
+from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
 from osprotocol.protocol.snapshot import ExecutionProgress, RunSnapshot, Waiting
 from osprotocol.workflow import Workflow
 
 T = TypeVar("T")
 R_co = TypeVar("R_co", covariant=True)
 
+_NOT_YET: Any = None
+"""What a handle has heard of its run while `start` or `get` makes it."""
 _JUDGED_S = _limits.BEFORE_CANCEL_MS / 1_000 + 1
 _FINAL_EVENTS = ("run.cancelling", "run.cancelled", "run.cancel-vetoed", "run.completed", "run.failed")
 
@@ -91,7 +93,7 @@ class Execution(Generic[R_co]):
     def __init__(self, engine: Engine, workflow: Workflow[..., R_co] | None = None) -> None:
         self._engine = engine
         self._workflow = workflow
-        self._latest: Update | None = None
+        self._update: Update = _NOT_YET
         self._value: str | None = None
         self._waiting: tuple[asyncio.Future[None], ...] = ()
         self._is_gone = False
@@ -99,7 +101,7 @@ class Execution(Generic[R_co]):
         self._interested: tuple[asyncio.Queue[Update], ...] = ()
 
     def _begin(self, update: Update) -> None:
-        if self._latest is None:
+        if self._update is _NOT_YET:
             self._on_update(update)
 
     def _on_update(self, update: Update | None) -> None:
@@ -108,12 +110,12 @@ class Execution(Generic[R_co]):
             self._wake()
             return
         self._is_gone = False
-        if self._latest is not None and update.event < self._latest.event:
+        if self._update is not _NOT_YET and update.event < self._update.event:
             return  # it was on its way while a newer one came
-        self._latest = update
+        self._update = update
         if update.result is not None:
             self._value = update.result
-        if self._waiting and update.status.is_final:
+        if self._waiting and update.status in FINAL_STATUSES:
             self._wake()
         for queue in self._interested:
             queue.put_nowait(update)
@@ -145,11 +147,6 @@ class Execution(Generic[R_co]):
         for future in waiting:
             if not future.done():  # whoever waited may have been cancelled
                 future.set_result(None)
-
-    @property
-    def _update(self) -> Update:
-        assert self._latest is not None, "an Execution is made by start() or get()"
-        return self._latest
 
     # ------------------------------------------------------------------- reading
 
@@ -239,19 +236,19 @@ class Execution(Generic[R_co]):
     async def _finished(self, *, has_timeout: bool = False) -> None:
         if not self._is_committed:
             await self._check_committed()
-        while not self.status.is_final:
+        while self._update.status not in FINAL_STATUSES:
             if self._is_gone:
                 # This says why: it was deleted, or the client is closed. If it is there after all, it is watched again.
                 self._on_update(await self._engine.get(self.id, self._on_update))
                 continue
-            if not self._waiting and self.status is RunStatus.AWAITING:
+            if not self._waiting and self._update.status is RunStatus.AWAITING:
                 self._tell_attention(self._update)
             future = asyncio.get_running_loop().create_future()
             self._waiting = (*self._waiting, future)
             if self._engine.notices.on_wait is not None and not has_timeout:
                 self._engine.notices.on_wait(self, future)
             await future
-        await self._engine.settled(self.id)
+        await self._engine.settled(self._update.run_id)
 
     async def _check_committed(self) -> None:
         """Refuse to wait for what the caller's own transaction keeps from beginning."""
@@ -262,13 +259,13 @@ class Execution(Generic[R_co]):
         self._is_committed = True
 
     async def _result(self) -> R_co:
-        self._engine.notices.await_result(self.id)
+        self._engine.notices.await_result(self._update.run_id)
         try:
             await self._finished()
         except asyncio.CancelledError:
             self._engine.notices.give_up_result(self.id)
             raise
-        if self.status is RunStatus.COMPLETED:
+        if self._update.status is RunStatus.COMPLETED:
             if self._value is None:
                 await self.refresh()
             value = self._value

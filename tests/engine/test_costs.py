@@ -1,12 +1,13 @@
-"""What runs and maps cost, and how that grows: counted in calls of our own functions and in objects, not in time."""
+"""What runs and maps cost, and how that grows: counted in calls and in objects, not in time."""
 
 from __future__ import annotations
 
 import asyncio
 import gc
 import sys
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+import threading
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 from types import FrameType
 from typing import Any
@@ -20,8 +21,9 @@ from osprotocol.errors import StepFailedError
 _OURS = osprotocol.__file__.removesuffix("__init__.py")
 _TIMES_AS_MANY = 4
 _RUNS = 50
-_CALLS = 275
-"""Measured: 269."""
+_AT_ONCE = 100
+_CALLS_OF_A_RUN, _CALLS_OF_A_STEP, _CALLS_OF_A_VOTE = 310, 120, 745
+"""Of Python functions in all threads, those of asyncio and pydantic included."""
 _OBJECTS = 60
 """Measured: 53."""
 _OBJECTS_OF_A_CHILD = 22
@@ -108,16 +110,137 @@ async def test_a_map_costs_in_proportion_to_its_items(flow: Any) -> None:
     assert many < 1.5 * _TIMES_AS_MANY * few
 
 
-@pytest.mark.usefixtures("_whole_groups")
-async def test_a_run_of_one_step_costs_a_known_number_of_calls(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whoever adds to the path that every run takes sees it here."""
+@step
+async def record() -> dict[str, Any]:
+    return {"id": "x" * 32, "n": 1, "ok": True, "text": "y" * 40}
+
+
+@step
+def in_thread(numbers: list[int]) -> int:
+    return len(numbers)
+
+
+@workflow(name="costs.steps")
+async def in_a_row(ctx: Context, steps: int) -> dict[str, Any]:
+    for _ in range(steps):
+        result = await ctx.step(record)
+    return result
+
+
+@workflow(name="costs.threads")
+async def in_threads(ctx: Context, steps: int) -> int:
+    return sum([await ctx.step(in_thread, [number]) for number in range(steps)])
+
+
+@workflow(name="costs.asking")
+async def asking(ctx: Context, number: int) -> dict[str, Any]:
+    await ctx.wait_for_approval("Go on?")
+    return await ctx.step(record)
+
+
+class _Meter:
+    """Counts the calls of all threads that begin after it."""
+
+    def __init__(self) -> None:
+        self.engine: Any = None
+        self.count = 0
+
+    def called(self, frame: FrameType, event: str, _: Any) -> None:
+        self.count += event == "call"
+
+    async def calls_of(self, coroutines: list[Any]) -> float:
+        before = self.count
+        sys.setprofile(self.called)
+        try:
+            await asyncio.gather(*coroutines)
+        finally:
+            sys.setprofile(None)
+        return (self.count - before) / len(coroutines)
+
+    async def parked(self, runs: int) -> list[Any]:
+        executions = await asyncio.gather(*[asking.start(number) for number in range(runs)])
+        while self.engine.worker.attempts or any(one.status != "awaiting" for one in executions):
+            await self.engine.writer.drain()
+            await asyncio.sleep(0)
+        await self.engine.writer.drain()
+        return executions
+
+
+@pytest.fixture
+def metered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, _whole_groups: None) -> Any:
     # Each poll looks at all workflows of the process, which other tests have defined by the hundred.
-    monkeypatch.setattr(sys.modules["osprotocol.workflow"], "_workflows", {one.name: one})
-    async with connect(tmp_path / "runs.db", durability="off"):
-        await asyncio.gather(*[_finish(number) for number in range(_RUNS)])
-        with _counting() as counted:
-            await asyncio.gather(*[_finish(number) for number in range(_RUNS)])
-        assert counted() < _CALLS * _RUNS
+    flows = {flow.name: flow for flow in (in_a_row, in_threads, asking)}
+    monkeypatch.setattr(sys.modules["osprotocol.workflow"], "_workflows", flows)
+
+    @asynccontextmanager
+    async def connected() -> AsyncIterator[_Meter]:
+        meter = _Meter()
+        threading.setprofile(meter.called)
+        try:
+            async with connect(tmp_path / "runs.db", durability="off") as client:
+                meter.engine = client._engine
+                meter.engine.worker.linger_s = 0
+                yield meter
+        finally:
+            threading.setprofile(None)
+
+    return connected
+
+
+async def _run(flow: Any, steps: int) -> None:
+    await (await flow.start(steps)).result
+
+
+async def _vote(execution: Any) -> None:
+    await execution.approve(by="ann")
+    await execution.result
+
+
+async def _calls_of_runs(meter: _Meter, steps: int) -> float:
+    """The least of three rounds: the first fills caches, and background work may fall into any."""
+    return min([await meter.calls_of([_run(in_a_row, steps) for _ in range(_AT_ONCE)]) for _ in range(3)])
+
+
+async def test_a_run_of_one_step_costs_a_known_number_of_calls(metered: Any) -> None:
+    """Whoever adds to the path that every run takes sees it here."""
+    async with metered() as meter:
+        assert await _calls_of_runs(meter, 1) <= _CALLS_OF_A_RUN
+
+
+async def test_a_further_step_costs_a_known_number_of_calls(metered: Any) -> None:
+    async with metered() as meter:
+        few, many = await _calls_of_runs(meter, 1), await _calls_of_runs(meter, 10)
+    assert (many - few) / 9 <= _CALLS_OF_A_STEP
+
+
+async def test_a_vote_on_a_parked_run_costs_a_known_number_of_calls(metered: Any) -> None:
+    """From the vote to the result, with the step that follows."""
+    async with metered() as meter:
+        rounds = [await meter.calls_of(list(map(_vote, await meter.parked(_AT_ONCE)))) for _ in range(3)]
+    assert min(rounds) <= _CALLS_OF_A_VOTE
+
+
+@pytest.mark.parametrize("flow", [in_a_row, in_threads, asking], ids=lambda flow: flow.name)
+async def test_runs_leave_no_cyclic_garbage(flow: Any, metered: Any) -> None:
+    """All that they hold is freed by reference counting, also when they are parked."""
+
+    async def garbage() -> int:
+        gc.collect()
+        if flow is asking:
+            await asyncio.gather(*map(_vote, await meter.parked(_RUNS)))
+        else:
+            await asyncio.gather(*[_run(flow, 3) for _ in range(_RUNS)])
+        await meter.engine.writer.drain()
+        return gc.collect()
+
+    async with metered() as meter:
+        gc.freeze()  # or each collection would look through all that other tests have imported
+        gc.disable()
+        try:
+            assert min([await garbage() for _ in range(3)]) == 0
+        finally:
+            gc.enable()
+            gc.unfreeze()
 
 
 @pytest.mark.usefixtures("_whole_groups")
@@ -183,7 +306,3 @@ async def test_a_map_that_waits_for_child_runs_gives_the_collector_few_objects(t
             await (await waiting.start(items)).result
             counts += found
         assert counts[1] - counts[0] < _OBJECTS_OF_A_CHILD * _RUNS * (_TIMES_AS_MANY - 1)
-
-
-async def _finish(number: int) -> None:
-    await (await one.start(number)).result

@@ -18,12 +18,6 @@ class _Watching(weakref.ref[Any]):
     function: Callable[[Any, Update | None], None]
     key: int
 
-    def tell(self, update: Update | None) -> None:
-        """Tell it, if it is still there."""
-        watcher = self()
-        if watcher is not None:
-            self.function(watcher, update)
-
     def stop(self) -> None:
         """Tell it no more."""
         known = self.by_run.get(self.key, [])
@@ -61,18 +55,16 @@ class Listeners:
         self._by_run.setdefault(key, []).append(watching)
         return watching.stop
 
-    def tell(self, key: int, update: Update) -> None:
-        """Something happened to the run."""
+    def tell(self, key: int, update: Update | None) -> None:
+        """Something happened to the run; None is the last that is heard of it."""
         for watching in list(self._by_run.get(key, ())):
             try:
-                watching.tell(update)
+                if (watcher := watching()) is not None:
+                    watching.function(watcher, update)
             except Exception as error:  # noqa: BLE001 - the other listeners are told all the same
                 self._errors.report("cannot update the handle of a run", error)
 
     def end(self, key: int) -> None:
         """Nothing more will be heard of the run: it was deleted, or the engine is closed."""
-        for watching in self._by_run.pop(key, ()):
-            try:
-                watching.tell(None)
-            except Exception as error:  # noqa: BLE001 - the other listeners are told all the same
-                self._errors.report("cannot update the handle of a run", error)
+        self.tell(key, None)
+        self._by_run.pop(key, None)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from typing import Any
 
 from osprotocol._clock import to_datetime
@@ -17,6 +16,7 @@ from osprotocol.protocol.http import Away, UserInfo
 Ask = Callable[..., list[tuple[Any, ...]]]
 """Gives the rows of a named query, for its arguments."""
 _SHOWN = 40  # characters of a name that nobody has
+_NO_USERS = Standing()
 
 
 def user_of_row(row: tuple[Any, ...]) -> UserInfo:
@@ -115,6 +115,8 @@ def standing_of(
 
 def _standing_among(found: Mapping[str, UserInfo | None], workflow: str | None) -> Standing:
     users = {name_key(user.name): user for user in found.values() if user is not None}
+    if not users:
+        return _NO_USERS
     addresses = {name_key(user.account): name for name, user in users.items() if user.account}
     outside = {name for name, user in users.items() if workflow is not None and not user.sees(workflow)}
     barred = dict.fromkeys(outside, Bar.OTHER_WORKFLOW)
@@ -135,8 +137,10 @@ def _has_other_approver(ask: Ask, person: str, workflow: str | None) -> bool:
 def _readable_rules(requests: Iterable[RequestState]) -> Iterator[Rules]:
     """The rules of these requests; one that is damaged hides no other."""
     for request in requests:
-        with suppress(CorruptDatabaseError):
+        try:
             yield parse_rules(request.rules)
+        except CorruptDatabaseError:
+            continue
 
 
 def may_answer(request: RequestState, person: str, standing: Standing) -> bool:

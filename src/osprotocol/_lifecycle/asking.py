@@ -32,7 +32,7 @@ def check_config(config: ApprovalConfig, starters: Sequence[str] = ()) -> None:
         InvalidOptionError: it needs more approvals than there are approvers, or its escalation makes no sense.
     """
     for option in ("approvers", "escalate_to"):
-        if any(identity(name) in ("", GROUP) for name in getattr(config, option)):
+        if not {"", GROUP}.isdisjoint(map(identity, getattr(config, option))):
             raise InvalidOptionError(f"ApprovalConfig.{option}", "has an empty name")
     if any(map(is_group, config.not_by)):
         raise InvalidOptionError("ApprovalConfig.not_by", "must be names of people, not of groups")
@@ -62,6 +62,8 @@ def payload_text(payload: Any, what: str, *, is_read: bool = False) -> str | Non
 
 def approval_text(payload: Any, what: str, *, is_read: bool) -> str | None:
     """As `payload_text`, for an approval: the contents of its files are beside the JSON, not in it."""
+    if payload is None:
+        return None
     contents: dict[str, bytes] = {}
     with contents_in(contents):
         text = payload_text(payload, what, is_read=is_read)

@@ -64,7 +64,7 @@ def check_person(by: str) -> str:
         InvalidNameError: the name is empty, too long or not printable.
     """
     person = identity(by)
-    if not name_key(by) or len(by) > _limits.NAME_CHARACTERS or any(ord(character) < 32 for character in by):
+    if not name_key(by) or len(by) > _limits.NAME_CHARACTERS or min(by) < " ":
         raise InvalidNameError("name of the person", by[:40], "it is empty, too long or not printable")
     return person
 

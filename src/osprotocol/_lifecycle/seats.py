@@ -6,10 +6,11 @@ One person has one answer, and each approver's counts once, whoever gives it.
 from __future__ import annotations
 
 import unicodedata
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import Enum
 from typing import Any, NamedTuple
 
+from osprotocol import _limits
 from osprotocol._invisible import strip_invisible
 from osprotocol._json import decode, encode, reads_stored
 from osprotocol._lifecycle.rules import parse_rules
@@ -18,19 +19,31 @@ from osprotocol.errors import InvalidOptionError
 
 GROUP = "@"
 """What the name of a group begins with where people are named."""
+_NAMES_KEPT = 1_024
 
 
-def identity(name: str) -> str:
-    """The form in which a name is stored and signed in with, and in which recorded votes are checked.
+class _Forms(dict[str, str]):
+    """A form of the names that were used last. One vote compares the same few names some thirty times."""
 
-    Stored data depends on it, so it must not change. To decide about a new answer, compare with `Standing.key`.
-    """
-    return unicodedata.normalize("NFKC", name).strip().casefold()
+    def __init__(self, make: Callable[[str], str]) -> None:
+        self._make = make
+
+    def __missing__(self, name: str) -> str:
+        form = self._make(name)
+        if len(self) >= _NAMES_KEPT:
+            self.clear()
+        if len(name) <= _limits.NAME_CHARACTERS:  # whoever tries to sign in may send any text
+            self[name] = form
+        return form
 
 
-def name_key(name: str) -> str:
-    """The form in which spellings are compared: the `identity` without invisible characters."""
-    return identity(strip_invisible(name))
+identity: Callable[[str], str] = _Forms(lambda name: unicodedata.normalize("NFKC", name).strip().casefold()).__getitem__
+"""The form in which a name is stored and signed in with, and in which recorded votes are checked.
+
+Stored data depends on it, so it must not change. To decide about a new answer, compare with `Standing.key`.
+"""
+name_key: Callable[[str], str] = _Forms(lambda name: identity(strip_invisible(name))).__getitem__
+"""The form in which spellings are compared: the `identity` without invisible characters."""
 
 
 class Bar(Enum):
@@ -73,7 +86,10 @@ class Standing(NamedTuple):
     def key(self, name: str) -> str:
         """What all names of one person have in common."""
         spelled = name_key(name)
-        return next((user for address, user in self.aliases if address == spelled), spelled)
+        for address, user in self.aliases:
+            if address == spelled:
+                return user
+        return spelled
 
 
 class Seat(NamedTuple):
@@ -141,6 +157,8 @@ class _Seating:
 
     def _is_taken(self, name: str, is_reassigned: bool) -> bool:
         """A person who is named twice has one answer; only an admin can give the second name to somebody else."""
+        if not self.answers:
+            return False
         owner = self._key(name)
         used = {identity(one) for one in map(owner_of, self.answers) if self._key(one) == owner}
         if len(self.named.get(owner, ())) < 2:

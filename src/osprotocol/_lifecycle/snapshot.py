@@ -9,7 +9,7 @@ from osprotocol._clock import to_datetime
 from osprotocol._json import decode, reads_stored
 from osprotocol._lifecycle.change import timeout_at, timeout_left
 from osprotocol._lifecycle.edits import is_changed, payload_of
-from osprotocol._lifecycle.rules import escalates_at, parse_rules
+from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.schema import as_shown
 from osprotocol._lifecycle.seats import required_of
 from osprotocol._lifecycle.spending import account_of, is_for_budget
@@ -177,26 +177,26 @@ def damaged_request(state: RequestState, run_id: str, workflow: str) -> Request:
 def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
     """The request as it looks from outside."""
     answer, large = preview(state.answer)
-    rules = parse_rules(state.rules)
+    rules, is_edited = parse_rules(state.rules), is_changed(state)
     request = Request(
         id=state.id,
         run_id=run_id,
         workflow=workflow,
-        kind=cast(Any, state.kind),
-        status=cast(Any, state.status),
+        kind=state.kind,  # type: ignore[arg-type]
+        status=state.status,  # type: ignore[arg-type]
         prompt=state.prompt,
-        payload=decode(payload_of(state)),
-        original=decode(state.payload) if is_changed(state) else None,
+        payload=decode(state.answer if is_edited else state.payload),
+        original=decode(state.payload) if is_edited else None,
         digest=state.digest,
         revision=state.revision,
-        schema=as_shown(decode(state.schema)),
+        schema=None if state.schema is None else as_shown(decode(state.schema)),
         approvers=tuple(decode(state.approvers)),
         not_by=rules.not_by,
         four_eyes=rules.four_eyes,
         started_by=rules.starters,
         escalate_to=() if rules.escalated else rules.escalate_to,
-        escalates_at=_moment(escalates_at(state.rules)),
-        delegations=tuple(Delegation(**one._asdict()) for one in rules.handed),
+        escalates_at=None if rules.escalated else _moment(rules.escalate_at),
+        delegations=tuple(Delegation(**one._asdict()) for one in rules.handed) if rules.handed else (),
         required_approvals=required_of(state),
         reject_threshold=state.threshold,
         auto_approve_on_timeout=bool(state.auto_approve),
@@ -205,7 +205,7 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
         expires_at=_moment(state.expires_at),
         closed_at=_moment(state.closed_at),
         responses=tuple(decode(state.responses)),
-        answer=None if is_changed(state) else answer,
+        answer=None if is_edited else answer,
         large=large,
         message=state.message,
         gate=state.position is None and state.kind != "attention" and not is_for_budget(state),

@@ -6,6 +6,7 @@ Money is counted in billionths of a US dollar, so that sums are exact.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
 from osprotocol._json import decode, reads_stored
@@ -20,6 +21,7 @@ SPENT: Final = "step.spent"
 CHILD_SPENT: Final = "child.spent"
 REASON: Final = "budget"
 """What the payload of the question for more says it is about."""
+_TYPE = attrgetter("type")
 
 
 class Account(NamedTuple):
@@ -94,8 +96,9 @@ def used_up(state: RunState) -> UsedUp | None:
 
 def count(state: RunState, events: Sequence[Event]) -> Sequence[Followup]:
     """Add what new events of a run say was spent to its total; gives what its parent is told."""
-    told = [event for event in events if event.type == SPENT]
-    return _add(state, [decode(event.value) for event in told]) if told else ()
+    if SPENT not in map(_TYPE, events):
+        return ()
+    return _add(state, [decode(event.value) for event in events if event.type == SPENT])
 
 
 def count_child(change: Change, command: ChildSpent) -> None:

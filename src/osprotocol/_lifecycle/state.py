@@ -180,7 +180,7 @@ class RunState:
         """Nothing of the run may start: it is paused, or a request stands in front of it."""
         if self.pause_settled_at is not None:
             return True
-        return bool(self.requests) and any(request.holds for request in self.requests)
+        return self.open_requests > 0 and any(request.holds for request in self.requests)
 
     def is_owned(self, epoch: int) -> bool:
         """Whether the attempt that claimed the run with that epoch still owns it."""
@@ -261,6 +261,8 @@ TITLE = ""
 OWN_LIMIT = "start"
 """The source of a limit that was given with the start of a run."""
 _new = object.__new__
+made_of = tuple.__new__
+"""Makes a named tuple of all its fields, three times as fast as its class does. For what each command makes."""
 _BARE_DIGEST_CHARACTERS = 64
 """Later releases put a prefix before the SHA-256 of the input."""
 _COPIED = 2
