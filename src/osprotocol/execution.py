@@ -101,7 +101,8 @@ class Execution(Generic[R_co]):
         self._interested: tuple[asyncio.Queue[Update], ...] = ()
 
     def _begin(self, update: Update) -> None:
-        if self._update is _NOT_YET:
+        # While the run was read, the handle may have been told of something newer, or of something older.
+        if self._update is _NOT_YET or update.event > self._update.event:
             self._on_update(update)
 
     def _on_update(self, update: Update | None) -> None:

@@ -60,7 +60,7 @@ def test_every_query_of_our_own_can_be_asked(store: Store) -> None:
     session = store._new_connection()
     queries = Queries(store.address.schema)
     refused = {}
-    for name in read_queries("_postgres", "queries.sql"):
+    for name in read_queries("_postgres", "queries.sql").keys() & QUERIES.keys():
         told = session.session.pgconn.prepare(b"", queries[name].encode()).error_message
         if told:
             refused[name] = told

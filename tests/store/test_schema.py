@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import subprocess
 import sys
@@ -16,6 +17,7 @@ import pytest
 from osprotocol._engine.pages import RequestPage, RunPage
 from osprotocol._engine.transaction import Transaction
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS, row_of
 from osprotocol._sqlite import database
 from osprotocol._sqlite.queries import QUERIES, WORDS
@@ -76,6 +78,7 @@ ALLOWED_SCANS = {
 ASKING = c.OpenRequest(None, 1, "approval", None, "go?", None, "")
 # Tables of a small size in a plan: constants, arguments and the recursive family or ancestors themselves.
 SMALL = {"CONSTANT", "a", "above", "f", "family", "json_each"}
+SMALL |= {"heads", "queues", "oldest", "chosen"}  # what a claim has found so far
 
 
 def schema_of(connection: apsw.Connection) -> list[Any]:
@@ -120,12 +123,28 @@ def test_a_query_finds_its_rows_by_an_index(name: str) -> None:
     assert bool(set(scanned) - SMALL) == (name in ALLOWED_SCANS), plan(QUERIES[name])
 
 
-@pytest.mark.parametrize(
-    "name", ["ready_runs", "due_runs", "events_since", "events_of_run", "open_requests", "newest_logs"]
-)
+@pytest.mark.parametrize("name", ["due_runs", "events_since", "events_of_run", "open_requests", "newest_logs"])
 def test_a_hot_query_sorts_nothing(name: str) -> None:
     """Its index has the order already."""
     assert not [line for line in plan(QUERIES[name]) if "TEMP B-TREE" in line]
+
+
+@pytest.mark.parametrize("name", ["ready_runs", "ready_children"])
+def test_a_claim_reads_as_much_of_a_long_backlog_as_of_a_short_one(name: str) -> None:
+    def instructions(waiting: int) -> int:
+        connection, counted = in_memory(), []
+        for key in range(1, waiting + 1):
+            start = c.Start(key, f"run{key}", f"flow{key % 3}", None, "{}", "", "{}", "{}")
+            if key > 1:
+                start = start._replace(parent=1, parent_id="run1", position=str(key), depth=1)
+            connection.execute(QUERIES["insert_run"], row_of(decide(None, start, key).state))
+        connection.set_progress_handler(lambda: bool(counted.append(1)), 1)
+        selected = ('["flow1"]',) if name == "ready_children" else ()
+        runs, has_more, _ = connection.execute(QUERIES[name], ('["flow0", "flow2"]', 0, 0, "[3]", 3, *selected)).get
+        assert ([key for _, key in json.loads(runs)], has_more) == ([2, 5, 6], 1)
+        return len(counted)
+
+    assert instructions(300) == instructions(30)
 
 
 def test_every_query_is_used() -> None:

@@ -174,7 +174,7 @@ class EmbeddedEngine:
 
     async def begin(self, *, worker: bool, log_level: int) -> None:
         """Start working (or only listening)."""
-        admit = self.worker.claim_touched if worker else admission.let_in
+        admit = self.worker.claims.claim_touched if worker else admission.let_in
         self.store.after = partial(self._before_commit, admit)
         if worker:
             self._unattend = self._machine.attend(self.worker, log_level)
@@ -205,6 +205,7 @@ class EmbeddedEngine:
     def _on_group(self, group: Group) -> None:
         for state in group.doubtful:
             self.worker.give_back(state)
+        self.worker.claims.committed(group)
         self._distribute(group.changed_elsewhere)
         self._distribute(group.changes)
         self._reporter.on_changes(group.changes)
@@ -238,9 +239,9 @@ class EmbeddedEngine:
             due_at, store.due_at = store.due_at, None
             if self.worker.accepts:
                 self.timers.note(due_at)
-        if store.has_ready:
-            store.has_ready = False
-            self.worker.look_for_work()
+        if store.ready:
+            ready, store.ready = store.ready, 0
+            self.worker.claims.look(ready)
 
     def _concerned(self, runs: set[int]) -> set[int]:
         """Those of which somebody here wants to know what other processes do to them. Called by any thread."""

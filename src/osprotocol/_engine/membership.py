@@ -97,8 +97,8 @@ class Membership:
         except BaseException:
             self._dismiss()  # whoever tries again is another
             raise
-        self._worker.accepts = self._worker.backlog = True
-        self._worker.claim_more()
+        self._worker.accepts = True
+        self._worker.claims.joined()
         self._worker.on_joined()
         reconsider(self._worker)
         self._next()
@@ -145,7 +145,7 @@ class Membership:
         if definitions != self._definitions:
             self._definitions = definitions
             self._write("describe_worker", *columns_for(definitions, self._worker.selected))
-            self._worker.look_for_work()
+            self._worker.claims.look()
             reconsider(self._worker)
 
     def _write(self, query: str, *values: int | str) -> None:
@@ -161,10 +161,10 @@ class Membership:
         if neighbours != self._neighbours:
             self._neighbours = neighbours
             self._is_rolling = any(self._has_other_versions(peer) for peer in peers)
-            self._worker.others_changed()
+            self._worker.claims.others_changed([peer for peer in peers if peer.takes_runs(now)])
         elif self._is_rolling:
             # A run that we skipped because another worker had locked it may have been left to us, without a commit.
-            self._worker.look_for_work()
+            self._worker.claims.look()
         if self._worker.key is not None and not self._stopped:
             await self._limits.update(self._worker.key, [(row[0], row[3]) for row in living])
 

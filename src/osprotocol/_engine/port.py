@@ -83,7 +83,7 @@ class Store(Protocol):
         after: called in each transaction, before it is committed.
         concerned: which of some runs anybody here wants to know of, whoever changes them.
         others_wrote: another process has committed since this was set to False.
-        has_ready: others have left runs that anybody may claim since this was set to False.
+        ready: about how many runs others have left for anybody to claim since this was set to 0.
         due_at: the earliest instant at which something is due in a run that others changed since this was set to None.
         news, deletions, commits: how often others committed, runs were deleted, and this process committed.
     """
@@ -95,7 +95,7 @@ class Store(Protocol):
     after: Callable[[Transaction], None]
     concerned: Callable[[set[int]], set[int]]
     others_wrote: bool
-    has_ready: bool
+    ready: int
     due_at: int | None
     news: int
     deletions: int

@@ -71,7 +71,7 @@ def accept(
         if admission.is_due(start, transaction.now):
             start = start._replace(start_at=None)
     begins_at_once = start.line is None and start.start_at is None
-    claim = worker.claim_of_new(transaction, start.workflow) if begins_at_once else None
+    claim = worker.claims.claim_of_new(transaction, start.workflow) if begins_at_once else None
     decision = transaction.apply(None, start if claim is None else start._replace(claim=claim), who=who)
     # Before the commit, which the first callback follows, and only for a run that is really new.
     worker.remember_options(start.id, options)

@@ -7,6 +7,8 @@ from collections.abc import Callable
 
 from osprotocol._lifecycle.state import RunState
 
+UNSUSPECTED, SUSPECTS, PRIME_SUSPECTS = range(1), range(1, 2), range(2, 2**31)
+"""How many workers have died with a run."""
 _PROBATION_S = 1.0
 
 
@@ -27,11 +29,11 @@ class Suspects:
         self._at_once = 1
         self._prime: int | None = None
 
-    def room_by_query(self) -> dict[str, int]:
+    def room_by_deaths(self) -> dict[range, int]:
         """How many runs of each of the two kinds may begin now; never both kinds side by side."""
         return {
-            "ready_suspects": self._at_once - len(self._on_probation) if self._prime is None else 0,
-            "ready_prime_suspects": 1 if self._prime is None and not self._on_probation else 0,
+            SUSPECTS: self._at_once - len(self._on_probation) if self._prime is None else 0,
+            PRIME_SUSPECTS: 1 if self._prime is None and not self._on_probation else 0,
         }
 
     def begins(self, state: RunState) -> None:

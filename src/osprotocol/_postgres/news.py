@@ -18,14 +18,14 @@ class News:
 
     Attributes:
         first_by_run: the runs that changed, with the number of the first event that is new.
-        has_ready: one of them waits for a worker.
+        ready: how many of them wait for a worker.
         due_at: the earliest instant at which something of them is due.
         has_deleted: runs were deleted.
         has_workers: workers came or went.
     """
 
     first_by_run: dict[int, int] = field(default_factory=dict)
-    has_ready: bool = False
+    ready: int = 0
     due_at: int | None = None
     has_deleted: bool = False
     has_workers: bool = False
@@ -33,7 +33,7 @@ class News:
     def note(self, state: RunState, first: int) -> None:
         """A run changed."""
         self.first_by_run[state.key] = min(first, self.first_by_run.get(state.key, first))
-        self.has_ready = self.has_ready or state.ready_at is not None
+        self.ready += state.ready_at is not None
         self._is_due(state.due_at)
 
     def _is_due(self, at: int | None) -> None:
@@ -44,23 +44,24 @@ class News:
         """Tell both at once."""
         for run, first in more.first_by_run.items():
             self.first_by_run[run] = min(first, self.first_by_run.get(run, first))
-        self.has_ready = self.has_ready or more.has_ready
+        self.ready += more.ready
         self._is_due(more.due_at)
         self.has_deleted = self.has_deleted or more.has_deleted
         self.has_workers = self.has_workers or more.has_workers
 
     def texts(self) -> Iterator[str]:
         """As notifications."""
-        facts = (self.has_ready, self.due_at, self.has_deleted, self.has_workers)
+        facts = (self.due_at, self.has_deleted, self.has_workers)
         runs = [*self.first_by_run.items()]
         for start in range(0, max(1, len(runs)), _RUNS_AT_ONCE):
-            yield encode([*facts, runs[start : start + _RUNS_AT_ONCE]])
+            yield encode([0 if start else self.ready, *facts, runs[start : start + _RUNS_AT_ONCE]])
 
 
 def read_news(texts: Iterable[str]) -> News:
     """What several notifications say together."""
     heard = News()
     for text in texts:
-        has_ready, due_at, has_deleted, has_workers, runs = decode(text)
-        heard.add(News(dict(runs), has_ready, due_at, has_deleted, has_workers))
+        ready, due_at, has_deleted, has_workers, runs = decode(text)
+        ready = len(runs) if ready is True else int(ready)  # 62416b8 tells only whether there are any
+        heard.add(News(dict(runs), ready, due_at, has_deleted, has_workers))
     return heard

@@ -74,7 +74,7 @@ class Store:
         self.after: Callable[[Transaction], None] = lambda transaction: None
         self.concerned: Callable[[set[int]], set[int]] = lambda runs: runs
         self.others_wrote = True
-        self.has_ready = False
+        self.ready = 0
         self.due_at: int | None = None
         self.news = self.deletions = self.commits = 0
         self.pulse = Pulse()
@@ -335,7 +335,7 @@ class Store:
         with self.lock:
             for key, state in states.items():
                 self._take(state, events.get(key, []))
-            self.has_ready = self.has_ready or news is None or news.has_ready
+            self.ready += 1 if news is None else news.ready
             due = connection.rows("next_due", (0,))[0][0] if news is None else news.due_at
             self.due_at = min((at for at in (self.due_at, due) if at is not None), default=None)
             self.deletions += (news is not None and news.has_deleted) or len(states) < len(wanted)

@@ -103,7 +103,7 @@ class Store:
         self._is_lost = False
         self.others_wrote = True
         self._errors = ErrorLog()
-        self.has_ready = False
+        self.ready = 0
         self.due_at: int | None = None
         self.news = 0
         self.concerned: Callable[[set[int]], set[int]] = lambda runs: runs
@@ -374,7 +374,7 @@ class Store:
         self.deletions += 0 in touched
         mine = self.concerned(touched) | (touched & self.owned.keys())
         ready, due_at = connection.execute(QUERIES["left_to_do"], (encode(list(touched)),)).get
-        self.has_ready = self.has_ready or bool(ready)
+        self.ready += ready
         self.due_at = min((at for at in (self.due_at, due_at) if at is not None), default=None)
         changes = {}
         for key in sorted(mine):

@@ -200,7 +200,7 @@ class Trial:
         Raises:
             StoreError: it has crashed, so this is not stored.
         """
-        self.engine.worker.claim_touched(transaction)
+        self.engine.worker.claims.claim_touched(transaction)
         points = []
         for altered in transaction.altered:
             for event in altered.events:

@@ -52,15 +52,6 @@ SELECT at FROM journal WHERE run = ? ORDER BY number DESC LIMIT 1;
 SELECT number, at, type, status, position, name, digest, started_at, value, title, checksum FROM journal
 WHERE run = ? AND type IN ('run.completed', 'run.failed') ORDER BY number DESC LIMIT 1;
 
--- name: ready_runs
-SELECT ready_at, key FROM runs WHERE ready_at IS NOT NULL AND workflow = ? AND deaths = 0 ORDER BY ready_at LIMIT ?;
-
--- name: ready_suspects
-SELECT ready_at, key FROM runs WHERE ready_at IS NOT NULL AND workflow = ? AND deaths = 1 ORDER BY ready_at LIMIT ?;
-
--- name: ready_prime_suspects
-SELECT ready_at, key FROM runs WHERE ready_at IS NOT NULL AND workflow = ? AND deaths > 1 ORDER BY ready_at LIMIT ?;
-
 -- name: next_ready_workflow
 SELECT workflow, id, ready_at FROM runs WHERE ready_at IS NOT NULL AND workflow > ? ORDER BY workflow, deaths, ready_at LIMIT 1;
 

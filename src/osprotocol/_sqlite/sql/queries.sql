@@ -35,20 +35,37 @@ WHERE id > ? ORDER BY id LIMIT ?;
 -- name: runs_since
 SELECT run FROM journal WHERE id > ?;
 
--- name: ready_except
-SELECT ready_at, key FROM runs WHERE ready_at IS NOT NULL AND workflow = ?1 AND deaths BETWEEN ?2 AND ?3
-AND key || ':' || event NOT IN (SELECT value FROM json_each(?4)) ORDER BY ready_at LIMIT ?5;
+-- The `Ready` of `claims.py`, with the marks of `queries.py`. `heads` hops through the index from one queue to the next,
+-- so workflows without ready runs cost nothing.
+-- name: ready_runs
+WITH RECURSIVE heads (key) AS (
+  SELECT (SELECT key FROM runs WHERE {is_ready} AND workflow >= '' ORDER BY workflow, deaths LIMIT 1)
+  UNION ALL
+  SELECT coalesce(
+    (SELECT key FROM runs WHERE {is_ready} AND workflow = h.workflow AND deaths > h.deaths ORDER BY deaths LIMIT 1),
+    (SELECT key FROM runs WHERE {is_ready} AND workflow > h.workflow ORDER BY workflow, deaths LIMIT 1)
+  ) FROM heads JOIN runs h USING (key)
+), queues AS MATERIALIZED (
+  SELECT workflow, deaths FROM heads JOIN runs USING (key) WHERE workflow IN (SELECT value FROM json_each(?1))
+), oldest AS MATERIALIZED (
+  SELECT r.ready_at, r.key FROM queues CROSS JOIN runs r WHERE queues.deaths BETWEEN ?2 AND ?3 AND r.key IN (
+    SELECT key FROM runs c WHERE {is_ready} AND workflow = queues.workflow AND deaths = queues.deaths
+    AND key NOT IN (SELECT value FROM json_each(?4)) {and_is_selected} ORDER BY ready_at LIMIT ?5 + 1
+  ) ORDER BY r.ready_at, r.key LIMIT ?5 + 1
+), chosen AS (
+  SELECT * FROM oldest ORDER BY ready_at, key LIMIT ?5
+)
+SELECT (SELECT json_group_array(json_array(ready_at, key)) FROM chosen),
+       (SELECT count(*) > ?5 FROM oldest), EXISTS (SELECT 1 FROM queues WHERE deaths > ?3);
 
--- name: ready_children
-SELECT ready_at, key FROM runs r WHERE ready_at IS NOT NULL AND parent IS NOT NULL AND workflow = ?1
-AND deaths BETWEEN ?2 AND ?3 AND key || ':' || event NOT IN (SELECT value FROM json_each(?4))
+-- name: and_is_selected
 AND EXISTS (
   WITH RECURSIVE above (parent, workflow) AS (
-    SELECT p.parent, p.workflow FROM runs p WHERE p.key = r.parent
+    SELECT p.parent, p.workflow FROM runs p WHERE p.key = c.parent
     UNION ALL SELECT p.parent, p.workflow FROM above a JOIN runs p ON p.key = a.parent
   )
   SELECT 1 FROM above WHERE workflow IN (SELECT value FROM json_each(?6))
-) ORDER BY ready_at LIMIT ?5;
+);
 
 -- name: left_to_do
 SELECT count(ready_at), min(due_at) FROM runs WHERE key IN (SELECT value FROM json_each(?));

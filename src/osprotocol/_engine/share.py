@@ -1,0 +1,101 @@
+"""`Share`: a worker takes its part of the runs that become ready together, and leaves the rest to the others."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable
+from math import inf
+
+from osprotocol._clock import loop_s
+from osprotocol._runtime.versions import Peer, definitions_in
+
+_PAUSE_S = 0.25
+"""Runs that become ready within this time are one batch. It is also how long the others have to take their part."""
+_LONGEST_PAUSE_S = 1.0
+
+
+class Share:
+    """Counts without asking anybody. Each run that becomes ready gives every worker a credit of one.
+
+    To take a run costs as much as there are workers that could have taken it. That is paid back when the run ends or
+    only waits, so quick runs are never held up. If runs are still there after a pause, the others are full or do not
+    respond, and the credit is doubled.
+
+    Args:
+        more: called when there is credit again for runs that were left.
+
+    Attributes:
+        costs: by workflow. Those that no other worker executes are missing, and free.
+    """
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, more: Callable[[], None]) -> None:
+        self._loop = loop
+        self._more = more
+        self.costs: dict[str, int] = {}
+        self._credit = self._granted = 0.0
+        self._paid: dict[int, int] = {}
+        self._began_s = -inf
+        self._pause_s = _PAUSE_S
+        self._pause: asyncio.TimerHandle | None = None
+
+    def set_peers(self, peers: Iterable[Peer], selected: Collection[str] | None) -> None:
+        """These other workers take runs; `selected` are the workflows of this one."""
+        others = Counter[str]()
+        for peer in peers:
+            names, known = definitions_in(peer.workflows, peer.accepts)
+            # Workers that have selected the same workflow also share the children of its runs.
+            if selected is not None and not names.isdisjoint(selected):
+                names |= known.keys() - selected
+            others.update(names)
+        self.costs = {name: count + 1 for name, count in others.items()}
+
+    def take_backlog(self) -> None:
+        """What waited before this worker came has been left by the others."""
+        self._credit, self._began_s = inf, -inf
+
+    def credit(self, *, is_drained: bool = False) -> float:
+        """Runs may be taken while it is above zero. `is_drained`: this worker knows of no ready run."""
+        return 0 if is_drained and self._is_over else self._credit
+
+    @property
+    def _is_over(self) -> bool:
+        return self._pause is None and loop_s(self._loop) - self._began_s >= _PAUSE_S
+
+    def offer(self, runs: int, *, is_drained: bool) -> None:
+        """So many runs have become ready."""
+        if is_drained and self._is_over:
+            self._credit = self._granted = 0
+            self._began_s, self._pause_s = loop_s(self._loop), _PAUSE_S
+            self._paid.clear()
+        self._credit += runs
+        self._granted += runs
+
+    def pay(self, key: int, workflow: str) -> None:
+        """A run was taken."""
+        if cost := self.costs.get(workflow):
+            self._paid[key] = cost
+            self._credit -= cost
+
+    def refund(self, key: int) -> bool:
+        """A run needs this worker no longer. Returns whether that gives credit for runs that were left."""
+        cost = self._paid.pop(key, 0)
+        self._credit += cost
+        return cost > 0 and self._pause is not None
+
+    def wait(self) -> None:
+        """Runs were left to the others."""
+        if self._pause is None:
+            self._pause = self._loop.call_later(self._pause_s, self._double)
+
+    def stop_waiting(self) -> None:
+        """No run is left."""
+        if self._pause is not None:
+            self._pause.cancel()
+            self._pause = None
+
+    def _double(self) -> None:
+        self._pause, self._pause_s = None, min(2 * self._pause_s, _LONGEST_PAUSE_S)
+        self._credit = max(self._credit + self._granted, 1)
+        self._granted = max(2 * self._granted, *self.costs.values(), 1)
+        self._more()
