@@ -24,8 +24,8 @@ from osprotocol.errors import EngineError, ReadOnlyError
 
 Tables = Sequence[tuple[str, list[str]]]
 """With their columns."""
-_LEFT_OUT = ("ended_runs", "labels", "parts", "replica")
-"""Triggers fill the first two, no step of a copy runs, and the last marks a member's copy of a Restate ledger."""
+_LEFT_OUT = ("ended_runs", "labels", "inboxes", "parts", "replica")
+"""Triggers fill the first three, no step of a copy runs, and the last marks a member's copy of a Restate ledger."""
 _NUMBERED = (("logs", "id"), ("workers", "key"), ("users", "key"), ("messages", "key"))
 """Where PostgreSQL gives the next number itself."""
 _ROWS_AT_ONCE = 1_000

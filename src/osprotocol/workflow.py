@@ -562,6 +562,8 @@ class _Decorator(Protocol):
 
 
 _workflows: dict[str, Workflow[..., Any]] = {}
+_with_functions: set[str] = set()
+"""The names under which a workflow with functions in its options was ever defined."""
 
 
 def register(defined: Workflow[P, R]) -> Workflow[P, R]:
@@ -573,6 +575,8 @@ def register(defined: Workflow[P, R]) -> Workflow[P, R]:
     defined.code = defined.version or digest_of_source(defined.function, Workflow)
     defined._key_code = _key_code_of(defined)
     _workflows[defined.name] = defined
+    if defined.options.has_functions:
+        _with_functions.add(defined.name)
     return defined
 
 
@@ -605,6 +609,14 @@ def find_workflow(name: str) -> Workflow[..., Any]:
 def known_workflows() -> dict[str, Workflow[..., Any]]:
     """The workflows of this process by name; the live mapping, not to be changed."""
     return _workflows
+
+
+def any_has_functions() -> bool:
+    """Whether a workflow of this process has functions in its options, such as callbacks."""
+    for name in tuple(_with_functions):
+        if (defined := _workflows.get(name)) is not None and defined.options.has_functions:
+            return True
+    return False
 
 
 def served_workflow(info: WorkflowInfo) -> Workflow[..., Any]:

@@ -47,11 +47,9 @@ ALLOWED_SCANS = {
     "retryable_roots": "only the indexes of what has not ended or did not complete, at most once an hour",
     "deployed_limits": "a row for each workflow that has or had a limit, when workers come or go",
     "limits_of_workers": "a table of processes, when a limit changes",
-    "starts_in_line": "only its own three subqueries, each from an index and with a limit",
-    "begun_in_line": "only its own three subqueries, each from an index and with a limit",
+    "count_before": "only its own subquery, from an index and with a limit",
     "all_receivers": "people make them: there are few",
     "all_schedules": "a schedule is made by people: there are few",
-    "unfinished_scheduled_runs": "only the index of scheduled runs that have not ended",
     "all_webhooks": "people make them: there are few",
     "all_reach": "a row for each person who chose an address",
     "all_addresses": "likewise",
@@ -77,7 +75,7 @@ ALLOWED_SCANS = {
 }
 ASKING = c.OpenRequest(None, 1, "approval", None, "go?", None, "")
 # Tables of a small size in a plan: constants, arguments and the recursive family or ancestors themselves.
-SMALL = {"CONSTANT", "a", "above", "f", "family", "json_each"}
+SMALL = {"CONSTANT", "a", "above", "f", "family", "json_each", "quoted"}
 SMALL |= {"heads", "queues", "oldest", "chosen"}  # what a claim has found so far
 
 
@@ -168,8 +166,12 @@ def test_the_columns_are_the_fields_of_the_state() -> None:
 
 def test_every_table_is_strict() -> None:
     """A text in a column of numbers is refused."""
-    tables = [row for row in in_memory().execute("PRAGMA table_list") if not row[1].startswith("sqlite_")]
-    runs = ("runs", "journal", "requests", "logs", "hooks", "workers", "ended_runs", "labels")
+    tables = [
+        row
+        for row in in_memory().execute("PRAGMA table_list")
+        if row[2] == "table" and not row[1].startswith("sqlite_")
+    ]
+    runs = ("runs", "journal", "requests", "logs", "hooks", "workers", "ended_runs", "labels", "inboxes")
     outside = ("messages", "taken", "schedules", "deleted_ticks", "receivers", "parts", "large_values", "large_uses")
     told = ("webhooks", "deliveries", "devices", "reach", "addresses", "notifications")
     limits = ("deleted_starts", "joined_keys")
@@ -403,7 +405,7 @@ def test_an_operation_that_is_refused_leaves_nothing(tmp_path: Path) -> None:
         (Filter(failure="4a0931474bb1"), "runs_unsuccessful"),
         (Filter(ended_after=datetime(2026, 1, 1, tzinfo=UTC), children=False), "runs_ended"),
         (Filter(labels={"customer": "Ann"}), "labels"),
-        (RequestFilter(), "requests_open"),
+        (RequestFilter(), "inboxes"),
         (RequestFilter(open=None, run_id="2h8k1r"), "requests_run"),
     ],
     ids=[

@@ -24,9 +24,12 @@ def let_in(transaction: Transaction) -> None:
     for state in sorted(woken, key=_age):
         with transaction.isolated(f"cannot apply when_full of run {state.id}"):
             _make_room(transaction, state, str(state.when_full), _age(state))
+    quotas = places.Quotas(places.rows_in(transaction))
+    with transaction.isolated("cannot read the runs that wait for a limit"):
+        places.prefetch(transaction, lines, quotas)
     for line in lines:
         with transaction.isolated("cannot admit the runs that wait for a limit"):
-            places.fill(transaction, line)
+            places.fill(transaction, line, quotas)
 
 
 def _has_arrived(before: RunState, state: RunState) -> bool:
@@ -42,8 +45,9 @@ def judge_start(transaction: Transaction, start: c.Start, when_full: str) -> Run
     if when_full != "join":
         _make_room(transaction, start, when_full, (ALL_ROWS, 0))
         return None
-    places.fill(transaction, start.line)
-    quota = places.Quotas(places.rows_in(transaction)).of(start)
+    quotas = places.Quotas(places.rows_in(transaction))
+    places.fill(transaction, start.line, quotas)
+    quota = quotas.of(start)
     active = _active(transaction, start.line, max(quota.runs or 0, quota.starts or 0))
     is_full = quota.runs is not None and len(active) >= quota.runs
     if not is_full and not _is_rate_used(transaction, start.line, quota, active):
@@ -62,10 +66,11 @@ def _make_room(transaction: Transaction, new: c.Start | RunState, when_full: str
     """Cancel the runs, older than `age`, that ``cancel`` or ``replace`` gives up for a new one."""
     line = new.line
     assert line is not None, "only for runs with a limit"
-    places.fill(transaction, line)  # as if each start of a burst had a commit of its own
+    quotas = places.Quotas(places.rows_in(transaction))
+    places.fill(transaction, line, quotas)  # as if each start of a burst had a commit of its own
     if isinstance(new, RunState) and not places.is_queued(transaction.state(new.key)):
         return
-    quota = places.Quotas(places.rows_in(transaction)).of(new)
+    quota = quotas.of(new)
     active = [run for run in _active(transaction, line, ALL_ROWS) if _age(run) < age]
     queued = [run for run in active if run.placed_at is None]
     is_rate_used = _is_rate_used(transaction, line, quota, active)
@@ -84,15 +89,18 @@ def _is_rate_used(transaction: Transaction, line: str, quota: Quota, active: lis
     if quota.starts is None:
         return False
     queued = sum(run.placed_at is None for run in active)
-    return len(places.recent_starts(transaction, line, quota)) + queued >= quota.starts
+    return (
+        queued >= quota.starts or places.RecentStarts(transaction, line, quota).nth(quota.starts - queued) is not None
+    )
 
 
 def _active(transaction: Transaction, line: str, most: int, workflow: str | None = None) -> list[RunState]:
     """The active runs of a line, oldest first: at least `most` with a place and `most` queued, if there are so many."""
-    altered, now = transaction.touched, transaction.now
+    altered, now = [one.state.key for one in transaction.altered_in(line)], transaction.now
     rows = min(most + len(altered), ALL_ROWS)
     stored = transaction.keys("active_with_place", line, workflow, rows)
     stored += transaction.keys("active_in_line", line, workflow, rows, now)
+    transaction.preload(stored)
     active = [
         run
         for run in map(transaction.state, dict.fromkeys((*stored, *altered)))

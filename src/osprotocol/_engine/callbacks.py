@@ -17,7 +17,7 @@ from osprotocol._values.codec import codec
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo
-from osprotocol.workflow import Workflow, known_workflows
+from osprotocol.workflow import Workflow, any_has_functions, known_workflows
 
 if TYPE_CHECKING:
     from osprotocol._engine.worker import Worker
@@ -55,7 +55,7 @@ class Callbacks:
     @property
     def may_call(self) -> bool:
         """Whether there are functions that are told of what happens to some run."""
-        return bool(self._options_by_run) or any(one.options.has_functions for one in list(known_workflows().values()))
+        return bool(self._options_by_run) or any_has_functions()
 
     def call_in_turn(self, run_id: str, key: int, name: str, function: Callable[[], Any]) -> None:
         """Queue one more call of a run's functions, behind those that are waiting."""

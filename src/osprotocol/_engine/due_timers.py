@@ -66,6 +66,7 @@ class DueTimers:
         found = transaction.keys("due_runs", now, me, now - _OTHERS_DUE_US, self._at_once + len(postponed))
         keys = [key for key in found if key not in postponed][: self._at_once]
         self._items += keys
+        transaction.preload(keys)
         for key in keys:
             failed = len(transaction.item_errors)
             with transaction.isolated(f"cannot run the timer of the run in row {key}"):

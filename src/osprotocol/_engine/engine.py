@@ -502,9 +502,8 @@ class EmbeddedEngine:
     async def _look_at_schedules(self) -> None:
         """Other processes may have made some."""
         await self._reporter.look()
-        coming = schedules.known(await self.readers.look(lambda reading: reading.rows("coming_schedules")))
-        if coming:
-            self.timers.note(coming[0][0])
+        now = self.clock.now()
+        self.timers.note(await self.readers.look(lambda reading: schedules.next_due(reading.rows, now)))
 
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
         await self._take_turn()

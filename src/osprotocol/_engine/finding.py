@@ -32,12 +32,13 @@ def find_request(reading: Reading, request_id: str) -> Request:
     Raises:
         RequestNotFoundError, AmbiguousRunIdError: there is none, or several begin so.
     """
-    matches = reading.shown("find_request", (request_id,)) if request_id else []
-    exact = [row for row in matches if row[1] == request_id] or matches
-    if len(exact) > 1:
-        raise AmbiguousRunIdError(request_id, tuple(row[1] for row in exact))
-    if not exact:
+    rows = reading.shown("request_with_run", (request_id,))
+    if not rows and request_id:
+        matches = tuple(row[0] for row in reading.shown("find_request", (request_id,)))
+        if len(matches) > 1:
+            raise AmbiguousRunIdError(request_id, matches)
+        rows = reading.shown("request_with_run", matches) if matches else []
+    if not rows or rows[0][-1] is None:
         raise RequestNotFoundError(request_id.rpartition("-")[0], request_id)
-    run = find_run(reading, exact[0][0])
-    rows = map(RequestState._make, reading.shown("requests_of_run", (run.key,)))
-    return next(shown_request(row, run.id, run.workflow) for row in rows if row.id == exact[0][1])
+    *columns, run_id, workflow = rows[0]
+    return shown_request(RequestState._make(columns), run_id, workflow)

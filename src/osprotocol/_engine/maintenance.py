@@ -5,6 +5,7 @@ from __future__ import annotations
 from osprotocol._engine import deleted_ticks, message_scope, places
 from osprotocol._engine.announcements import is_unread, readers_of
 from osprotocol._engine.continuing import newest_of
+from osprotocol._engine.queries import ALL_ROWS
 from osprotocol._engine.transaction import Transaction
 from osprotocol._json import decode
 from osprotocol._lifecycle import commands as c
@@ -46,6 +47,7 @@ def delete(transaction: Transaction, key: int, run: str, who: Acting | None) -> 
         if ended_at is None:
             raise InvalidTransitionError(run_id, "delete", "not final", "it has not ended; cancel it first")
     members = {member for member, _, _ in family}
+    transaction.preload(members)
     user = _used_by(transaction, members)
     if user is not None:
         raise InvalidTransitionError(run, "delete", "still needed", f"unfinished run {user} may need it")
@@ -61,9 +63,12 @@ def prune(transaction: Transaction, before: int, who: Acting | None, after: int 
     Gives how many, and after which row to go on, so that each is looked at once; None when there are none left.
     """
     keys = transaction.keys("prunable", after, before, _PRUNE_AT_ONCE)
+    transaction.prefetch("family", ((key,) for key in keys))
     families = [transaction.rows("family", key) for key in keys]
     ended = [{key for key, _, _ in one} for one in families if all(at is not None for _, _, at in one)]
-    webhooks = readers_of(transaction)
+    webhooks, candidates = readers_of(transaction), [key for family in ended for key in family]
+    transaction.preload(candidates)
+    transaction.prefetch("types_of_run_since", ((key, one.place, ALL_ROWS) for key in candidates for one in webhooks))
     ended = [family for family in ended if not any(is_unread(transaction, key, webhooks) for key in family)]
     members = {key for family in ended if _used_by(transaction, family, before) is None for key in family}
     removed = len(members)
@@ -108,12 +113,14 @@ def _remove(transaction: Transaction, members: set[int]) -> None:
     states = [transaction.state(member) for member in members]
     deleted_ticks.record(transaction, states)
     message_scope.detach(transaction, states)
-    values, quotas = set[str](), places.Quotas(places.rows_in(transaction))
+    keys, quotas = [(member,) for member in sorted(members)], places.Quotas(places.rows_in(transaction))
     transaction.change("forget_deleted_starts", transaction.now)
-    for member in members:
-        places.remember_start(transaction, transaction.state(member), quotas)
-        _delete_rows(transaction, member)
-        values.update(digest for (digest,) in transaction.rows("delete_uses", member))
+    places.remember_starts(transaction, states, quotas)
+    for query in _ROWS_OF_A_RUN:
+        transaction.change_many(query, keys)
+    transaction.prefetch("uses_of", keys)
+    holders = [key for key in keys if transaction.rows("uses_of", *key)]
+    values = {digest for key in holders for (digest,) in transaction.rows("delete_uses", *key)}
     transaction.release_values(values)
     transaction.leave_tombstone(len(members))
 
@@ -125,11 +132,6 @@ def _forget_successors(transaction: Transaction, members: set[int]) -> None:
         origin = None if state.origin is None else transaction.find(decode(state.origin)["runId"])
         if origin is not None and origin.key not in members and origin.successor == state.id:
             transaction.apply(origin.key, c.ForgetSuccessor())
-
-
-def _delete_rows(transaction: Transaction, key: int) -> None:
-    for query in _ROWS_OF_A_RUN:
-        transaction.change(query, key)
 
 
 def touch(transaction: Transaction) -> None:

@@ -8,14 +8,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from datetime import datetime
+from functools import cache
 from typing import Any, NamedTuple
 
 from osprotocol import _limits
 from osprotocol._clock import from_datetime
+from osprotocol._engine.inboxes import Inbox, inboxes_for, is_indexed
 from osprotocol._engine.port import Reading
 from osprotocol._engine.queries import ALL_ROWS
 from osprotocol._engine.users import may_answer, standing_of
 from osprotocol._engine.views import shown_request, snapshot_in
+from osprotocol._json import encode
 from osprotocol._lifecycle.snapshot import damaged_run, reason_in
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS, RequestState, RunState
 from osprotocol.engine import Filter, RequestFilter, page_size
@@ -277,7 +280,8 @@ class RequestPage:
 
     def __init__(self, filter: RequestFilter, limit: int, cursor: str | None, now: int) -> None:
         self._limit = page_size(limit)
-        self._person, self._strict, self._now = filter.person, filter.strict, now
+        self._filter, self._now = filter, now
+        self._inboxes: list[Inbox] | None = None
         self._after = _read_cursor(cursor, 0)
         self._where: list[str] = []
         self._values: list[Any] = []
@@ -298,24 +302,33 @@ class RequestPage:
         self._is_quick = filter.open or filter.run_id is not None or not self._where
         self._found: list[tuple[int, Request]] = []
 
-    def read(self, reading: Reading) -> bool:
-        """Look at the next slice."""
-        last = ALL_ROWS if self._is_quick else reading.rows(_REQUESTS_AFTER, (self._after, ROWS_AT_ONCE))[0][0]
-        if last is None:
-            return True
+    def _candidates(self, reading: Reading, last: int) -> list[tuple[Any, ...]]:
+        """The next requests that fit the filter, its person aside, with the id and workflow of their runs."""
+        if is_indexed(self._filter):
+            if self._inboxes is None:
+                self._inboxes = inboxes_for(reading.ask, self._filter, self._now)
+            return reading.shown("requests_in_inboxes", (encode(self._inboxes), self._after, self._limit + 1))
         condition = " AND ".join(("q.key BETWEEN ? AND ?", *self._where))
         sql = (
             f"SELECT {_REQUESTS}, r.id, r.workflow FROM requests q JOIN runs r ON r.key = q.run "  # noqa: S608 - fixed
             f"WHERE {condition} ORDER BY q.key LIMIT {self._limit + 1}"
         )
-        rows = reading.shown(sql, (self._after + 1, last, *self._values))
-        found = [(RequestState._make(columns), run_id, workflow) for *columns, run_id, workflow in rows]
-        if self._person is not None:
-            person, standings = self._person, {}
+        return reading.shown(sql, (self._after + 1, last, *self._values))
+
+    def read(self, reading: Reading) -> bool:
+        """Look at the next slice."""
+        last = ALL_ROWS if self._is_quick else reading.rows(_REQUESTS_AFTER, (self._after, ROWS_AT_ONCE))[0][0]
+        if last is None:
+            return True
+        rows = self._candidates(reading, last)
+        found = [(RequestState._make(columns), run_id, workflow) for *columns, run_id, workflow in rows if run_id]
+        if self._filter.person is not None:
+            person, standings = self._filter.person, {}
+            ask = cache(reading.ask)  # the users are the same for each workflow
             for workflow in {one[2] for one in found}:
                 states = [one[0] for one in found if one[2] == workflow]
                 standings[workflow] = standing_of(
-                    reading.ask, person, states, self._now, strict=self._strict, workflow=workflow
+                    ask, person, states, self._now, strict=self._filter.strict, workflow=workflow
                 )
             found = [one for one in found if may_answer(one[0], person, standings[one[2]])]
         self._found += [(state.key, shown_request(state, run_id, workflow)) for state, run_id, workflow in found]

@@ -6,11 +6,13 @@ import logging
 from collections.abc import Callable, Iterator
 from datetime import datetime
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from osprotocol import _limits
 from osprotocol._clock import US_PER_MS, to_datetime, to_iso
 from osprotocol._engine import deleted_ticks
+from osprotocol._engine.places import rows_in
+from osprotocol._engine.reading import Rows
 from osprotocol._engine.transaction import Transaction
 from osprotocol._error_log import describe
 from osprotocol._json import decode, encode
@@ -18,7 +20,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle import schedules
 from osprotocol._lifecycle.policy import parse_policy, text_of, with_starters
 from osprotocol._lifecycle.schedules import LABEL, TICK, Schedule, Tick, tick_of
-from osprotocol._lifecycle.state import OWN_LIMIT
+from osprotocol._lifecycle.state import OWN_LIMIT, RunState
 from osprotocol._lifecycle.ticks import check_rule, ticks_between
 from osprotocol.engine import Acting, NewSchedule
 from osprotocol.errors import InvalidOptionError, LimitExceededError, ScheduleNotFoundError
@@ -36,30 +38,51 @@ def start_due(transaction: Transaction, worker: Worker, take: Callable[[str], bo
 
     A due schedule for whose name `take` returns False is left as it is.
     """
-    coming = []
-    for next_at, name in known(transaction.rows("coming_schedules")):
-        if next_at > transaction.now:
-            coming.append(next_at)
-            break
-        if not take(name):
-            continue
-        transaction.lock(f"schedule {name}")
-        for row in transaction.rows("find_schedule", name):  # none if it was deleted meanwhile
-            before = Schedule._make(row)
-            schedule = _advance(transaction, worker, before)
-            if schedule != before:
-                transaction.change("put_schedule", *schedule)
-            if schedule.next_at is not None and schedule.next_at > transaction.now:
-                coming.append(schedule.next_at)
-    return min(coming, default=None)
+    due, later = _coming(rows_in(transaction), transaction.now)
+    names = [name for _, name in due if take(name)]
+    if not names:
+        return later
+    transaction.lock(*(f"schedule {name}" for name in sorted(names)))
+    transaction.prefetch("find_schedule", ((name,) for name in names))
+    # None is found if it was deleted meanwhile.
+    stored = [Schedule._make(row) for name in names for row in transaction.rows("find_schedule", name)]
+    _prefetch(transaction, [Tick(one.name, one.next_at) for one in stored if one.next_at is not None])
+    staged = _staged(transaction)
+    advanced = [_advance(transaction, worker, one, staged.get(one.name, [])) for one in stored]
+    transaction.change_many("put_schedule", (new for old, new in zip(stored, advanced, strict=True) if new != old))
+    coming = (later, *(one.next_at for one in advanced))
+    return min((at for at in coming if at is not None and at > transaction.now), default=None)
 
 
-def known(coming: list[tuple[Any, ...]]) -> list[tuple[int, str]]:
-    """When, and which, of the rows of ``coming_schedules`` this process can start."""
-    return [(next_at, name) for next_at, name, workflow in coming if workflow in known_workflows()]
+def next_due(rows: Rows, now: int) -> int | None:
+    """When the first schedule is or was due that this process can start."""
+    due, later = _coming(rows, now)
+    return due[0][0] if due else later
 
 
-def _advance(transaction: Transaction, worker: Worker, schedule: Schedule) -> Schedule:
+def _coming(rows: Rows, now: int) -> tuple[list[tuple[int, str]], int | None]:
+    """Of the workflows that this process knows: the due schedules with their times, and when another one is due."""
+    found = rows("coming_schedules", (encode(list(known_workflows())), now))
+    return sorted(row for row in found if row[1] is not None), next(at for at, name in found if name is None)
+
+
+def _prefetch(transaction: Transaction, ticks: list[Tick]) -> None:
+    """Read together what `_start` asks for each of these ticks."""
+    transaction.prefetch("load_run_by_id", ((tick.run_id,) for tick in ticks))
+    transaction.prefetch("deleted_ticks_between", ((tick.schedule, tick.at, tick.at) for tick in ticks))
+    transaction.prefetch("unfinished_scheduled_runs", ((tick.schedule,) for tick in ticks))
+
+
+def _staged(transaction: Transaction) -> dict[str, list[RunState]]:
+    """The runs that the transaction has changed so far, by their schedules."""
+    found: dict[str, list[RunState]] = {}
+    for state in transaction.states():
+        if (tick := tick_of(state.seed, state.labels)) is not None:
+            found.setdefault(tick.schedule, []).append(state)
+    return found
+
+
+def _advance(transaction: Transaction, worker: Worker, schedule: Schedule, staged: list[RunState]) -> Schedule:
     """The schedule after its due tick. An error is logged and stored with it, and affects no other schedule."""
     try:
         schedule, tick = schedules.settle(schedule, transaction.now)
@@ -69,7 +92,7 @@ def _advance(transaction: Transaction, worker: Worker, schedule: Schedule) -> Sc
     if tick is None:
         return schedule
     try:
-        schedule = _start(transaction, worker, schedule._replace(error=None), tick)
+        schedule = _start(transaction, worker, schedule._replace(error=None), tick, staged)
     except transaction.failures:
         raise
     except Exception as error:  # noqa: BLE001 - the key of a limit is a function of the user
@@ -88,36 +111,36 @@ def _command(worker: Worker, schedule: Schedule, tick: int) -> c.Start:
     return start._replace(id=Tick(schedule.name, tick).run_id, labels=encode(labels))
 
 
-def _start(transaction: Transaction, worker: Worker, schedule: Schedule, tick: int) -> Schedule:
+def _start(transaction: Transaction, worker: Worker, schedule: Schedule, tick: int, staged: list[RunState]) -> Schedule:
     """Start the run of a tick, unless it had one or another run of the schedule is in its way."""
     start = _command(worker, schedule, tick)
-    if not _exists(transaction, start.id) and not deleted_ticks.among(transaction, schedule.name, [tick]):
+    if not _exists(transaction, start.id, staged) and not deleted_ticks.among(transaction, schedule.name, [tick]):
         if schedule.overlap == "skip":
-            for _, run_id, _ in _unfinished(transaction, schedule.name):
+            for _, run_id, _ in _unfinished(transaction, schedule.name, staged):
                 in_a_row = schedule.skipped_in_a_row + 1
                 return schedule._replace(skipped=schedule.skipped + 1, skipped_for=run_id, skipped_in_a_row=in_a_row)
         elif schedule.overlap == "cancel":
             cancel = c.Cancel(f"schedule:{schedule.name}", "the next run of the schedule started")
-            for key, _, seed in _unfinished(transaction, schedule.name):
+            for key, _, seed in _unfinished(transaction, schedule.name, staged):
                 if seed == schedule.run:
                     transaction.try_apply(key, cancel)
         transaction.apply(None, start)
     return schedule._replace(run=start.id, skipped_in_a_row=0)
 
 
-def _unfinished(transaction: Transaction, name: str) -> Iterator[tuple[int, str, str]]:
+def _unfinished(transaction: Transaction, name: str, staged: list[RunState]) -> Iterator[tuple[int, str, str]]:
     """Key, id and seed of a schedule's runs that have not ended, with their retries and forks."""
-    staged = {state.key: state for state in transaction.states()}
-    rows = [row for row in transaction.rows("unfinished_scheduled_runs", f'%"{name}"%') if row[0] not in staged]
-    rows += [(state.key, state.id, state.seed, state.labels) for state in staged.values() if not state.is_final]
+    keys = {state.key for state in staged}
+    rows = [row for row in transaction.rows("unfinished_scheduled_runs", name) if row[0] not in keys]
+    rows += [(state.key, state.id, state.seed, state.labels) for state in staged if not state.is_final]
     for key, run_id, seed, labels in rows:
         tick = tick_of(seed, labels)
         if tick is not None and tick.schedule == name:
             yield key, run_id, seed
 
 
-def _exists(transaction: Transaction, run_id: str) -> bool:
-    return transaction.find(run_id) is not None or any(state.id == run_id for state in transaction.states())
+def _exists(transaction: Transaction, run_id: str, staged: list[RunState]) -> bool:
+    return transaction.find(run_id) is not None or any(state.id == run_id for state in staged)
 
 
 def new_schedule(new: NewSchedule, now: int) -> Schedule:
@@ -200,10 +223,11 @@ def backfill(
         raise LimitExceededError(what, len(ticks), "BACKFILLED_RUNS", _limits.BACKFILLED_RUNS)
     transaction.note("schedule.backfill", who, None, {"schedule": name, "runs": len(ticks)}, by=by)
     starter, deleted = by if who is None else who.person, deleted_ticks.among(transaction, name, ticks)
-    ids = []
+    ids, staged = [], _staged(transaction).get(name, [])
+    transaction.prefetch("load_run_by_id", ((Tick(name, tick).run_id,) for tick in ticks))
     for tick in ticks:
         command = _command(worker, schedule, tick)
-        if not _exists(transaction, command.id):
+        if not _exists(transaction, command.id, staged):
             if tick in deleted:
                 continue
             command = command._replace(policy=with_starters(command.policy, (starter,)))

@@ -163,6 +163,8 @@ def accept_many(transaction: Transaction, starts: Sequence[c.Start], who: Acting
         IdempotencyConflictError: a key was used with another input; nothing of these is stored.
     """
     ids, rows = [], places.rows_in(transaction)
+    keyed = ((start.workflow, start.idempotency_key) for start in starts if start.idempotency_key is not None)
+    transaction.preload(row[0] for row in transaction.prefetch("load_run_by_key", keyed))
     for start in starts:
         known = None
         if start.idempotency_key is not None:

@@ -200,6 +200,14 @@ class Connection:
         """Do what a named query says; gives how many rows it changed."""
         return self.execute(self._queries[query], arguments).rowcount
 
+    def change_many(self, query: str, rows: Sequence[Sequence[object]]) -> None:
+        """Do what a named query says for each of many rows, in one round trip; only between `begin` and `end`."""
+        if len(rows) == 1:
+            self.change(query, rows[0])
+            return
+        with self._waiting():
+            self.session.cursor().executemany(self._queries[query], rows)
+
     def fill(self, schema: str, table: str, columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> None:
         """Put many rows into a table, as they come."""
         names = sql.SQL(", ").join(map(sql.Identifier, columns))

@@ -277,9 +277,9 @@ def open_alone(path: Path) -> apsw.Connection:
 
 
 def tables_of(connection: apsw.Connection) -> list[tuple[str, list[str]]]:
-    """The tables with their columns; that of users first, which others refer to."""
+    """The tables with their columns: users first, which others refer to; requests last, whose triggers read runs."""
     names = connection.execute(
-        "SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY name <> 'users'"
+        "SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY name <> 'users', name = 'requests'"
     ).fetchall()
     return [(str(name), [str(row[1]) for row in connection.execute(f"PRAGMA table_info({name})")]) for (name,) in names]
 

@@ -11,26 +11,24 @@ SELECT key FROM runs WHERE line = ? AND placed_at IS NULL AND ended_at IS NULL
 AND wake_at IS NULL AND pause_at IS NULL ORDER BY created_at - head_start, key LIMIT ?;
 
 -- name: count_before
-SELECT count(*) FROM runs WHERE line = ? AND placed_at IS NULL AND ended_at IS NULL
-AND (created_at - head_start, key) < (?, ?);
+SELECT count(*) FROM (
+  SELECT 1 FROM runs WHERE line = ?1 AND placed_at IS NULL AND ended_at IS NULL AND created_at - head_start <= ?2
+  AND (created_at - head_start, key) < (?2, ?3) ORDER BY created_at - head_start LIMIT ?4
+) AS ahead;
 
--- Of a line and its side line.
+-- Of a line and its side line, newest first.
 -- name: starts_in_line
-SELECT * FROM (SELECT placed_at, key FROM runs WHERE line = ?1 AND placed_at > ?3 ORDER BY placed_at DESC LIMIT ?4) main_line
-UNION ALL
-SELECT * FROM (SELECT placed_at, key FROM runs WHERE line = ?2 AND placed_at > ?3 ORDER BY placed_at DESC LIMIT ?4) side_line
-UNION ALL
-SELECT * FROM (SELECT at, 0 FROM deleted_starts WHERE line = ?1 AND at > ?3 ORDER BY at DESC LIMIT ?4) deleted;
+SELECT placed_at FROM runs WHERE line = ?1 AND placed_at > ?3
+UNION ALL SELECT placed_at FROM runs WHERE line = ?2 AND placed_at > ?3
+UNION ALL SELECT at FROM deleted_starts WHERE line = ?1 AND at > ?3
+ORDER BY 1 DESC LIMIT ?4 OFFSET ?5;
 
 -- The same, without runs that have a place but have not begun.
 -- name: begun_in_line
-SELECT * FROM (SELECT placed_at FROM runs WHERE line = ?1 AND placed_at > ?3 AND started_at IS NOT NULL
-  ORDER BY placed_at DESC LIMIT ?4) main_line
-UNION ALL
-SELECT * FROM (SELECT placed_at FROM runs WHERE line = ?2 AND placed_at > ?3 AND started_at IS NOT NULL
-  ORDER BY placed_at DESC LIMIT ?4) side_line
-UNION ALL
-SELECT * FROM (SELECT at FROM deleted_starts WHERE line = ?1 AND at > ?3 ORDER BY at DESC LIMIT ?4) deleted;
+SELECT placed_at FROM runs WHERE line = ?1 AND placed_at > ?3 AND started_at IS NOT NULL
+UNION ALL SELECT placed_at FROM runs WHERE line = ?2 AND placed_at > ?3 AND started_at IS NOT NULL
+UNION ALL SELECT at FROM deleted_starts WHERE line = ?1 AND at > ?3
+ORDER BY 1 DESC LIMIT ?4 OFFSET ?5;
 
 -- name: add_deleted_start
 INSERT INTO deleted_starts (line, at, expires_at) VALUES (?, ?, ?);

@@ -22,3 +22,11 @@ WHERE status = 'open' AND kind IN ('approval', 'input') ORDER BY key;
 
 -- name: some_members
 SELECT name FROM users WHERE lower(groups) LIKE ? AND disabled_at IS NULL AND roles LIKE '%"approver"%' LIMIT 200;
+
+-- Each name that is kept as a JSON string, once: one step in the index from each to the next.
+-- name: quoted_inbox_names
+WITH RECURSIVE quoted (name) AS (
+  SELECT min(name) FROM inboxes WHERE name > '"' AND name < '#'
+  UNION ALL SELECT (SELECT min(name) FROM inboxes WHERE name > quoted.name AND name < '#') FROM quoted WHERE name IS NOT NULL
+)
+SELECT name FROM quoted WHERE name IS NOT NULL;

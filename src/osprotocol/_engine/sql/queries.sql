@@ -36,7 +36,11 @@ SELECT r.key, r.workflow, q.payload FROM requests q JOIN runs r ON r.key = q.run
 WHERE q.status = 'open' AND q.kind = 'attention' AND q.position IS NULL ORDER BY q.key;
 
 -- name: find_request
-SELECT r.id, q.id FROM requests q JOIN runs r ON r.key = q.run WHERE q.id >= ?1 AND q.id < ?1 || '~' ORDER BY q.id LIMIT 6;
+SELECT id FROM requests WHERE id >= ?1 AND id < ?1 || '~' ORDER BY id LIMIT 6;
+
+-- name: request_with_run
+SELECT {requests}, (SELECT id FROM runs WHERE key = requests.run), (SELECT workflow FROM runs WHERE key = requests.run)
+FROM requests WHERE id = ?;
 
 -- name: request_by_id
 SELECT {requests} FROM requests WHERE id = ?;
@@ -424,9 +428,6 @@ UPDATE runs SET origin = ?2 WHERE key = ?1;
 -- name: runs_from_seed
 SELECT key, id, origin FROM runs WHERE seed = ? AND origin IS NOT NULL;
 
--- name: coming_schedules
-SELECT next_at, name, workflow FROM schedules WHERE next_at IS NOT NULL ORDER BY next_at;
-
 -- name: find_schedule
 SELECT {schedules} FROM schedules WHERE name = ?;
 
@@ -438,10 +439,6 @@ INSERT INTO schedules ({schedules}) VALUES ({schedules_values}) ON CONFLICT (nam
 
 -- name: delete_schedule
 DELETE FROM schedules WHERE name = ?;
-
--- name: unfinished_scheduled_runs
-SELECT key, id, seed, labels FROM runs WHERE ended_at IS NULL AND labels LIKE '%"scheduled-at"%' AND labels LIKE ?
-ORDER BY created_at;
 
 -- name: deleted_ticks_between
 SELECT first_at, last_at, step FROM deleted_ticks WHERE schedule = ?1 AND last_at >= ?2 AND first_at <= ?3;

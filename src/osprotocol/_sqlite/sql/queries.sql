@@ -11,7 +11,7 @@ INSERT INTO journal (id, run, number, at, type, status, position, name, digest, 
 VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?);
 
 -- name: put_request
-INSERT OR REPLACE INTO requests ({requests}) VALUES ({requests_values});
+INSERT INTO requests ({requests}) VALUES ({requests_values}) ON CONFLICT (key) DO UPDATE SET {requests_taken};
 
 -- name: add_log
 INSERT INTO logs (id, run, at, level, message, attempt, step, fields, position) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?);
@@ -120,3 +120,27 @@ SELECT key FROM runs r WHERE key IN (SELECT value FROM json_each(?)) AND (
   OR EXISTS (SELECT 1 FROM messages WHERE substr(topic, instr(topic, ',')) = ',"' || r.id || '"]')
   OR EXISTS (SELECT 1 FROM requests WHERE run = r.key AND topic IS NOT NULL)
 );
+
+-- The oldest requests above a key in some inboxes, which are a JSON list of [name, workflow, kind].
+-- name: requests_in_inboxes
+SELECT {requests}, (SELECT id FROM runs WHERE key = requests.run), (SELECT workflow FROM runs WHERE key = requests.run)
+FROM requests WHERE key IN (
+  SELECT DISTINCT q.key FROM json_each(?1) CROSS JOIN requests q ON q.key IN (
+    SELECT request FROM inboxes WHERE name = value ->> 0 AND workflow = value ->> 1 AND kind = value ->> 2
+    AND request > ?2 ORDER BY request LIMIT ?3
+  ) ORDER BY q.key LIMIT ?3
+) ORDER BY key;
+
+-- Of the workflows in a JSON list: the schedules that are due, and without a name when the next one is.
+-- name: coming_schedules
+SELECT next_at, name FROM schedules WHERE workflow IN (SELECT value FROM json_each(?1)) AND next_at <= ?2
+UNION ALL SELECT min((SELECT min(next_at) FROM schedules WHERE workflow = value AND next_at > ?2)), NULL
+FROM json_each(?1);
+
+-- name: unfinished_scheduled_runs
+SELECT key, id, seed, labels FROM runs WHERE ended_at IS NULL AND labels LIKE '%"scheduled-at"%'
+AND iif(json_valid(labels), labels ->> 'schedule', NULL) = ? ORDER BY created_at;
+
+-- name: next_in_line
+SELECT key FROM runs INDEXED BY runs_next WHERE line = ? AND placed_at IS NULL AND ended_at IS NULL
+AND wake_at IS NULL AND pause_at IS NULL ORDER BY created_at - head_start, key LIMIT ?;

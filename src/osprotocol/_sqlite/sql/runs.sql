@@ -19,6 +19,8 @@
 --               `channels` are further ways to vote, where a program could do so without asking a person. `rules` say who
 --               may not decide, who decides for whom, and who may as well after a while. `at_sign` says what an
 --               approver such as "@ann" is: the first release had no groups.
+-- inboxes       The open requests by the names in them; _engine/inboxes.py describes the rows. Triggers keep it equal to
+--               the view inbox_entries.
 -- logs          Lines of the runs' logs, bounded per run. `position` is that of the step which `step` names.
 -- parts         What running steps send out. Rows of a step are there while it runs and a few seconds longer. `number` is
 --               that of the first part in the JSON list `data`; a row without one says that the step has ended. Nothing else
@@ -131,7 +133,9 @@ CREATE INDEX runs_failed ON runs (ended_at) WHERE status = 'failed';
 -- Places in a line are counted from rows, never kept in a counter; only runs with a limit are in these indexes.
 CREATE INDEX runs_line ON runs (line, created_at - head_start) WHERE line IS NOT NULL AND placed_at IS NULL AND ended_at IS NULL;
 CREATE INDEX runs_places ON runs (line, ended_at, placed_at) WHERE line IS NOT NULL AND placed_at IS NOT NULL;
-CREATE INDEX runs_starts ON runs (line, placed_at) WHERE line IS NOT NULL AND placed_at IS NOT NULL;
+CREATE INDEX runs_next ON runs (line, created_at - head_start, key)
+  WHERE line IS NOT NULL AND placed_at IS NULL AND ended_at IS NULL AND wake_at IS NULL AND pause_at IS NULL;
+CREATE INDEX runs_starts ON runs (line, placed_at, started_at) WHERE line IS NOT NULL AND placed_at IS NOT NULL;
 -- How many runs ended when is counted in this index alone. Children, of which there may be thousands, are not in it.
 CREATE INDEX runs_ended ON runs (workflow, status, ended_at, successor, parent)
   WHERE ended_at IS NOT NULL AND parent IS NULL;
@@ -208,6 +212,47 @@ CREATE INDEX requests_open ON requests (key) WHERE status = 'open';
 -- Each worker that joins looks for runs that no code fitted so far.
 CREATE INDEX requests_attention ON requests (key) WHERE status = 'open' AND kind = 'attention';
 CREATE INDEX requests_topic ON requests (topic) WHERE status = 'open' AND topic IS NOT NULL;
+
+CREATE TABLE inboxes (
+  name TEXT NOT NULL,
+  workflow TEXT NOT NULL,
+  kind TEXT NOT NULL,
+  request INTEGER NOT NULL,
+  PRIMARY KEY (name, workflow, kind, request)
+) STRICT, WITHOUT ROWID;
+-- Among the names of a request, 1 stands for ALL and 0 for ANYBODY.
+CREATE VIEW inbox_entries AS
+SELECT CASE
+  WHEN n.type <> 'text' THEN iif(n.value = 1, 'ALL', 'ANYBODY')
+  WHEN length(n.value) > 200 THEN 'ANYBODY'
+  WHEN n.value GLOB '*[^ -~]*' OR json_quote(n.value || '') GLOB '*\*' THEN json_quote(n.value || '')
+  ELSE lower(replace(n.value, ' ', ''))
+END AS name, w.value AS workflow, q.kind, q.key AS request
+FROM requests q CROSS JOIN json_each(json_array('', ifnull((SELECT workflow FROM runs WHERE key = q.run), ''))) w
+CROSS JOIN json_each((
+  SELECT json_group_array(value) FROM (
+    SELECT 1 AS value
+    UNION ALL SELECT 0 WHERE NOT (
+      json_valid(q.approvers) AND json_valid(q.rules) AND json_valid(q.responses)
+      AND q.approvers GLOB '[[]"*' AND q.rules GLOB '{*' AND q.responses GLOB '[[]*'
+    )
+    UNION ALL SELECT value FROM json_each(iif(json_valid(q.approvers), q.approvers, '[]'))
+    UNION ALL SELECT iif(type = 'array', value ->> 1, 0) FROM json_each(iif(json_valid(q.rules), q.rules, '{}'), '$.handed')
+  )
+)) n
+WHERE q.status = 'open' AND q.kind <> 'message';
+CREATE TRIGGER inbox_opened AFTER INSERT ON requests WHEN new.status = 'open' AND new.kind <> 'message' BEGIN
+  INSERT INTO inboxes SELECT * FROM inbox_entries WHERE request = new.key ON CONFLICT DO NOTHING;
+END;
+CREATE TRIGGER inbox_changing BEFORE UPDATE ON requests WHEN old.status = 'open' AND old.kind <> 'message' BEGIN
+  DELETE FROM inboxes WHERE (name, workflow, kind, request) IN (SELECT * FROM inbox_entries WHERE request = old.key);
+END;
+CREATE TRIGGER inbox_changed AFTER UPDATE ON requests WHEN new.status = 'open' AND new.kind <> 'message' BEGIN
+  INSERT INTO inboxes SELECT * FROM inbox_entries WHERE request = new.key ON CONFLICT DO NOTHING;
+END;
+CREATE TRIGGER inbox_deleting BEFORE DELETE ON requests WHEN old.status = 'open' AND old.kind <> 'message' BEGIN
+  DELETE FROM inboxes WHERE (name, workflow, kind, request) IN (SELECT * FROM inbox_entries WHERE request = old.key);
+END;
 
 CREATE TABLE logs (
   id INTEGER PRIMARY KEY,
@@ -328,6 +373,7 @@ CREATE TABLE taken (
   position TEXT,
   PRIMARY KEY (run, message)
 ) STRICT, WITHOUT ROWID;
+CREATE INDEX taken_position ON taken (run, position) WHERE position IS NOT NULL;
 
 CREATE TABLE schedules (
   name TEXT PRIMARY KEY CHECK (length(name) BETWEEN 1 AND 128),
@@ -351,8 +397,9 @@ CREATE TABLE schedules (
   skipped_in_a_row INTEGER NOT NULL DEFAULT 0,
   error TEXT
 ) STRICT;
-CREATE INDEX schedules_next ON schedules (next_at) WHERE next_at IS NOT NULL;
-CREATE INDEX runs_scheduled ON runs (created_at) WHERE ended_at IS NULL AND labels LIKE '%"scheduled-at"%';
+CREATE INDEX schedules_next ON schedules (workflow, next_at) WHERE next_at IS NOT NULL;
+CREATE INDEX runs_scheduled ON runs (iif(json_valid(labels), labels ->> 'schedule', NULL), created_at)
+  WHERE ended_at IS NULL AND labels LIKE '%"scheduled-at"%';
 
 CREATE TABLE deleted_ticks (
   schedule TEXT NOT NULL,
