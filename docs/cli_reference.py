@@ -6,7 +6,7 @@ from typing import Any
 
 from typer.main import get_command
 
-from osprotocol.cli import app  # importing it registers the commands
+from osprotocol.cli import app
 from osprotocol.cli.exits import ExitCode
 
 _BAR = "\\|"

@@ -11,10 +11,12 @@ from typing import Any
 
 import pytest
 
+from osprotocol.cli.app import _MODULES_BY_COMMAND, load
 from tests.cli.conftest import Osp
 from tests.cli.terminal import COMMAND, InBackground, environment, osp_process
 from tests.freezing import freeze
 from tests.patience import PATIENCE_S
+from tests.store.stores import open_store
 
 
 def shown(osp: Osp, run_id: str) -> Any:
@@ -197,7 +199,8 @@ def test_importing_the_terminal_imports_nothing_heavy() -> None:
     """`import osprotocol.cli` needs neither Typer nor Rich nor SQLite, and the commands load without Rich."""
     code = (
         "import sys, osprotocol.cli; assert not {'typer', 'rich', 'apsw'} & set(sys.modules);"
-        "import osprotocol.cli.app; assert not {'rich.console', 'rich.live', 'apsw'} & set(sys.modules), sys.modules"
+        "from osprotocol.cli.app import app;"
+        "assert not {'rich.console', 'rich.live', 'apsw'} & set(sys.modules), sys.modules"
     )
     said = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
     assert (said.returncode, said.stderr) == (0, "")
@@ -299,3 +302,27 @@ def test_a_command_tells_of_its_run_once(folder: Path) -> None:
     said = osp_process(folder, "run", "flow.py:warn").stderr
     assert said.count("look out") == 1
     assert said.count("no such ending") == 4  # the log line, twice in its traceback, and the command's last line
+
+
+@pytest.mark.slow
+def test_a_command_imports_no_other_commands(tmp_path: Path) -> None:
+    code = (
+        "import sys; from osprotocol.cli.app import invoke; invoke(['--db', sys.argv[1], '--json', 'list']);"
+        "unused = {'osprotocol.cli.accounts', 'osprotocol.cli.serve', 'osprotocol._http.engine'};"
+        "assert 'osprotocol.cli.runs' in sys.modules and not unused & set(sys.modules)"
+    )
+    open_store(tmp_path / "runs.db").close()
+    said = subprocess.run(
+        [sys.executable, "-c", code, tmp_path / "runs.db"], capture_output=True, text=True, check=False
+    )
+    assert (said.returncode, said.stderr) == (0, "")
+
+
+def test_each_command_is_loaded_from_the_module_that_defines_it() -> None:
+    def modules_of(group: Any) -> tuple[str, ...]:
+        return tuple(dict.fromkeys(one.callback.__module__.rpartition(".")[2] for one in group.registered_commands))
+
+    app: Any = load()
+    defined = {one.name: (one.callback.__module__.rpartition(".")[2],) for one in app.registered_commands}
+    defined |= {one.name: modules_of(one.typer_instance) for one in app.registered_groups}
+    assert defined == _MODULES_BY_COMMAND

@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Awaitable, Callable
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
+import apsw
 import pytest
 
-from osprotocol import Client, Limit
+from osprotocol import Client, Limit, connect
 from osprotocol._engine import places, schedules
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.pages import RequestPage
+from osprotocol._sqlite import space
 from osprotocol.engine import RequestFilter
-from tests.store.growth import ask, check_inboxes_have_what_the_judge_allows, growing, opened, teams
+from tests.store.growth import ask, bulky, check_inboxes_have_what_the_judge_allows, growing, opened, teams
 from tests.store.stores import sqlite_of
 
 Fill = Callable[[Client, int], Awaitable[object]]
@@ -104,3 +107,50 @@ async def test_a_rate_holds_across_blocks_of_starts(tmp_path: Path, monkeypatch:
         for _ in range(5):
             await client.start_many(rated, range(6))
         assert engine.store.here.rows("count_places", ('["growing",null]',)) == [(21,)]
+
+
+def size_of(path: Path) -> int:
+    return sum(one.stat().st_size for one in (path, Path(f"{path}-wal")))
+
+
+def as_of_a_release(path: Path) -> None:
+    """Make the file one that cannot move its pages."""
+    with contextlib.closing(apsw.Connection(str(path))) as connection:
+        connection.execute("PRAGMA journal_mode = WAL").fetchall()
+
+
+async def end_large_runs(client: Client, count: int) -> None:
+    for run_id in await client.start_many(bulky, ["x" * 40_000] * count):
+        await (await client.get(run_id)).cancel()
+
+
+@pytest.mark.parametrize("is_old", [False, True], ids=["new file", "file of a release"])
+async def test_prune_gives_space_back(tmp_path: Path, is_old: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(space, "_PAGES_AT_ONCE", 100)
+    path = tmp_path / "runs.db"
+    if is_old:
+        as_of_a_release(path)
+    async with opened(path) as (client, engine), opened(path) as (other, _):
+        assert sqlite_of(engine).here.reader.pragma("auto_vacuum") == (0 if is_old else 2)
+        await end_large_runs(client, 60)
+        [waiting] = await ask(other, [["ann"]])
+        before = size_of(path)
+        assert await client.prune(older_than=timedelta(hours=-1)) == 60
+        assert size_of(path) < 600_000 < before / 4
+        assert (await (await other.get(waiting)).approve(by="ann")).status == "approved"
+
+
+async def test_a_large_file_of_a_release_is_not_rewritten_beside_a_worker(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(space, "_REWRITTEN_BESIDE_WORKERS_BYTES", 0)
+    path = tmp_path / "runs.db"
+    as_of_a_release(path)
+    async with opened(path) as (client, _):
+        await end_large_runs(client, 30)
+        async with connect(path, durability="off"):
+            await client.prune(older_than=timedelta(hours=-1))
+            assert "prune once without workers" in caplog.text
+            assert size_of(path) > 1_200_000
+        await client.prune(older_than=timedelta(hours=-1))
+        assert size_of(path) < 600_000

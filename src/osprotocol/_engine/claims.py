@@ -143,6 +143,10 @@ class Claims:
         ready = [one.state for one in transaction.altered if one.state.ready_at is not None]
         if not ready:
             return
+        if len(ready) > 1:
+            likely = ready[: max(0, self._room_in(transaction))]
+            places.prefetch_claims(transaction, likely)
+            transaction.preload_journals(likely)
         costs = self._share.costs
         credit = len(ready) + (self._credit_in(transaction, is_drained=self._is_drained) if costs else 0)
         for run in ready:
@@ -162,6 +166,7 @@ class Claims:
         if keys:
             lines = (transaction.state(key).line for key in keys)
             places.lock_all(transaction, [*transaction.lines, *filter(None, lines)])
+            places.prefetch_claims(transaction, map(transaction.state, keys))
         for key in keys:
             self._worker.claim(transaction, key)
 

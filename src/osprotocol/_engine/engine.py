@@ -661,6 +661,7 @@ class EmbeddedEngine:
             count, after = await self.writer.execute(some, human=True)
             removed += count
         self._tell_deleted()
+        await maintenance.give_space_back(self.store, self._machine.new_thread())
         return removed
 
     async def backup(self, target: Path) -> None:

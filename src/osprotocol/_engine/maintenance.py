@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
+import logging
+
 from osprotocol._engine import deleted_ticks, message_scope, places
 from osprotocol._engine.announcements import is_unread, readers_of
 from osprotocol._engine.continuing import newest_of
+from osprotocol._engine.port import Store
 from osprotocol._engine.queries import ALL_ROWS
+from osprotocol._engine.thread import DatabaseThread
 from osprotocol._engine.transaction import Transaction
 from osprotocol._json import decode
 from osprotocol._lifecycle import commands as c
@@ -14,6 +19,7 @@ from osprotocol.engine import Acting, operating_system_user
 from osprotocol.errors import (
     InvalidTransitionError,
     RunNotFoundError,
+    StoreError,
 )
 from osprotocol.protocol.run import RunStatus
 
@@ -30,6 +36,8 @@ _ROWS_OF_A_RUN = (
     "delete_parts",
     "delete_joined_keys",
 )
+
+_log = logging.getLogger("osprotocol")
 
 
 def delete(transaction: Transaction, key: int, run: str, who: Acting | None) -> None:
@@ -76,6 +84,29 @@ def prune(transaction: Transaction, before: int, who: Acting | None, after: int 
         _remove(transaction, members)
         transaction.note("runs.prune", who, None, {"runs": removed}, by=operating_system_user())
     return removed, keys[-1] if len(keys) == _PRUNE_AT_ONCE else None
+
+
+async def give_space_back(store: Store, thread: DatabaseThread) -> None:
+    """Shrink the store in steps, between which others commit. A failure is logged: the runs are deleted by now."""
+    outcomes: asyncio.Queue[bool | Exception] = asyncio.Queue()
+
+    def shrink() -> bool | Exception:
+        try:
+            return store.shrink()
+        except Exception as error:  # noqa: BLE001 - a job of the thread may not raise
+            return error
+
+    outcome: bool | Exception = True
+    try:
+        while outcome is True:
+            thread.do(shrink, outcomes.put_nowait)
+            outcome = await outcomes.get()
+    finally:
+        await thread.close()
+    if isinstance(outcome, StoreError):
+        _log.warning("cannot give the space of the pruned runs back, so new runs reuse it: %s", outcome)
+    elif isinstance(outcome, Exception):
+        raise outcome
 
 
 def _used_by(transaction: Transaction, family: set[int], before: int | None = None) -> str | None:

@@ -9,6 +9,7 @@ A rate is checked twice: when a run gets its place, and when a worker claims it,
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 from heapq import merge
 from typing import Any, NamedTuple
@@ -21,6 +22,7 @@ from osprotocol._json import decode, digest, encode
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import Quota, parse_policy
 from osprotocol._lifecycle.state import OWN_LIMIT, RunState
+from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.limit import Limit
 from osprotocol.protocol.snapshot import Waiting
 from osprotocol.workflow import Workflow
@@ -257,7 +259,12 @@ def _period_start(transaction: Transaction, quota: Quota) -> int:
 
 def prefetch_claims(transaction: Transaction, states: Iterable[RunState]) -> None:
     """Lock the lines of those among some runs that are under a rate, and read together what `hold_back` asks."""
-    rates = [(main_line(one.line), parse_policy(one.policy).quota) for one in states if one.line and is_rated(one)]
+    rates = []
+    for state in states:
+        if state.line is not None:
+            with suppress(CorruptDatabaseError):  # its claim sets the run aside
+                if is_rated(state):
+                    rates.append((main_line(state.line), parse_policy(state.policy).quota))
     if rates:
         lock_all(transaction, (line for line, _ in rates))
         _prefetch_starts(transaction, "begun_in_line", rates)

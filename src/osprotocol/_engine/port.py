@@ -150,6 +150,9 @@ class Store(Protocol):
     def backup(self, target: Path, now: int) -> None:
         """Copy everything into a new file, as of one commit."""
 
+    def shrink(self) -> bool:
+        """Give some of the space of deleted rows back to the file system. Returns whether there is more."""
+
     def hurry(self, seconds: float) -> None:
         """The client closes: wait no longer than that for a store that does not answer."""
 

@@ -406,6 +406,10 @@ class Store:
         self._readings.append(reading)
         return reading
 
+    def shrink(self) -> bool:
+        """Nothing to do: autovacuum makes the space of deleted rows reusable."""
+        return False
+
     def backup(self, target: Path, now: int) -> None:
         """Copy everything into a new file, as of one commit."""
         assert self._save is not None, "whoever makes a client of it gives it"

@@ -293,11 +293,22 @@ def _begin_log(connection: apsw.Connection) -> str:
     until = monotonic_s() + BUSY_MS / 1_000
     while True:
         try:
+            _make_shrinkable(connection)
             return str(connection.execute("PRAGMA journal_mode = WAL").get)
         except apsw.BusyError:
             if monotonic_s() >= until:
                 raise
             stand_still(_PAUSE_S)
+
+
+def _make_shrinkable(connection: apsw.Connection) -> None:
+    """Let a new file give pages back later, which can only be set before it has any. The caller does the waiting."""
+    if not connection.pragma("page_count"):
+        connection.set_busy_timeout(0)
+        try:
+            connection.execute("PRAGMA auto_vacuum = INCREMENTAL")
+        finally:
+            connection.set_busy_timeout(BUSY_MS)
 
 
 def open_reader(path: Path, *, vfs: str | None = None) -> apsw.Connection:

@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Any
 
 import apsw
-import apsw.ext
 
 from osprotocol._engine.reading import Reading
 from osprotocol._engine.transaction import run_of_row
@@ -82,7 +81,9 @@ class SqliteReading(Reading):
                 raise
         sql = QUERIES.get(query, query)
         with self.reading() as reader:
-            names = [f"c{number}" for number, _ in enumerate(apsw.ext.query_info(reader, sql).description)]
+            from apsw.ext import query_info  # slow to import, and only needed for damaged text
+
+            names = [f"c{number}" for number, _ in enumerate(query_info(reader, sql).description)]
             raw = ", ".join(f"iif(typeof({name}) = 'text', CAST({name} AS BLOB), {name})" for name in names)
             # Only names made here are joined to a query of ours.
             found = reader.execute(f"WITH found ({', '.join(names)}) AS ({sql}) SELECT {raw} FROM found", arguments)  # noqa: S608

@@ -46,6 +46,7 @@ from osprotocol._sqlite.database import (
 from osprotocol._sqlite.locks import FileLocks, hold_file
 from osprotocol._sqlite.queries import QUERIES, WORDS
 from osprotocol._sqlite.reading import SqliteReading, load_run
+from osprotocol._sqlite.space import free_some
 from osprotocol._sqlite.transaction import Ids, SqliteTransaction
 from osprotocol._sqlite.upgrade import upgrade, warn_of_restate_copy
 from osprotocol.errors import (
@@ -397,6 +398,20 @@ class Store:
     def backup(self, target: Path, now: int) -> None:
         """Copy the database into a new file, as of one commit, while others work on it."""
         backup(self.path, target, now, self.locks.reading)
+
+    def shrink(self) -> bool:
+        """Give some free space back to the file system. Returns whether there is more."""
+        with self.lock, translated(self.path):
+            connection = self._connected()
+            try:
+                self._take_turn(BUSY_MS)
+                return free_some(connection, self.path, self._has_workers)
+            finally:
+                self._end_turn()
+
+    def _has_workers(self) -> bool:
+        workers: list[Any] = self._connected().execute(QUERIES["living_workers"]).fetchall()
+        return any(self.locks.is_alive(row[0]) for row in workers)
 
     def poll(self) -> dict[int, Change] | None:
         """What other processes did, if the writer is free to look; None when it is not."""

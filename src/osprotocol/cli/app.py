@@ -5,45 +5,63 @@ from __future__ import annotations
 import os
 import sys
 from contextlib import suppress
+from importlib import import_module
 from io import TextIOWrapper
 from typing import Any
 
+from typer import Typer
 from typer.exceptions import Abort, TyperException
 
-# Importing a module registers its commands.
-import osprotocol.cli.accounts
-import osprotocol.cli.audit_export
-import osprotocol.cli.check
-import osprotocol.cli.download
-import osprotocol.cli.failures
-import osprotocol.cli.maintenance
-import osprotocol.cli.mcp
-import osprotocol.cli.messages
-import osprotocol.cli.reach
-import osprotocol.cli.reassigning
-import osprotocol.cli.receivers
-import osprotocol.cli.requests
-import osprotocol.cli.run
-import osprotocol.cli.runs
-import osprotocol.cli.schedules
-import osprotocol.cli.serve
-import osprotocol.cli.steering
-import osprotocol.cli.watch
-import osprotocol.cli.webhooks
-import osprotocol.cli.workers  # noqa: F401
-from osprotocol.cli.command import app as app
+from osprotocol.cli import command
 from osprotocol.cli.exits import CommandError, ExitCode, PipeClosedError, exit_code_of
 from osprotocol.cli.output import clean, say, to_json
 from osprotocol.errors import OSProtocolError
 
-_ORDER = (
-    "run", "list", "failures", "show", "logs", "events", "watch",
-    "inbox", "download", "approve", "reject", "respond", "delegate", "reassign", "away", "reach", "send",
-    "pause", "resume", "cancel", "retry", "fork",
-    "serve", "mcp", "worker", "workers", "evict", "workflows", "check",
-    "delete", "backup", "move", "prune", "migrate", "doctor",
-)  # fmt: skip
-app.registered_commands.sort(key=lambda one: _ORDER.index(one.name or ""))
+_MODULES_BY_COMMAND = {
+    "run": ("run",), "list": ("runs",), "failures": ("failures",), "show": ("runs",), "logs": ("runs",),
+    "events": ("runs",), "watch": ("watch",),
+    "inbox": ("requests",), "download": ("download",), "approve": ("requests",), "reject": ("requests",),
+    "respond": ("requests",), "delegate": ("requests",), "reassign": ("reassigning",), "away": ("accounts",),
+    "reach": ("reach",), "send": ("messages",),
+    "pause": ("steering",), "resume": ("steering",), "cancel": ("steering",), "retry": ("steering",),
+    "fork": ("steering",),
+    "serve": ("serve",), "mcp": ("mcp",), "worker": ("workers",), "workers": ("workers",), "evict": ("workers",),
+    "workflows": ("workers",), "check": ("check",),
+    "delete": ("steering",), "backup": ("maintenance",), "move": ("maintenance",), "prune": ("maintenance",),
+    "migrate": ("maintenance",), "doctor": ("maintenance",),
+    "user": ("accounts",), "token": ("accounts",), "audit": ("accounts", "audit_export"), "receiver": ("receivers",),
+    "schedule": ("schedules",), "webhook": ("webhooks",),
+}  # fmt: skip
+"""In the order of the help. Importing a module registers its commands, and takes time."""
+
+
+def load(name: str | None = None) -> Typer:
+    """The application with at least that command; with all of them if there is none of that name."""
+    order = list(_MODULES_BY_COMMAND)
+    for one in [name] if name in _MODULES_BY_COMMAND else order:
+        for module in _MODULES_BY_COMMAND[one]:
+            import_module(f"osprotocol.cli.{module}")
+    command.app.registered_commands.sort(key=lambda one: order.index(one.name or ""))
+    command.app.registered_groups.sort(key=lambda one: order.index(one.name or ""))
+    return command.app
+
+
+def __getattr__(name: str) -> Typer:
+    """``app`` is the application with all commands."""
+    if name != "app":
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return load()
+
+
+def _command_in(arguments: list[str]) -> str | None:
+    """The first argument after the options that every command has."""
+    words = iter(arguments)
+    for word in words:
+        if word in ("--db", "--url"):
+            next(words, None)
+        elif word != "--json" and not word.startswith(("--db=", "--url=")):
+            return word
+    return None
 
 
 def invoke(arguments: list[str]) -> int:
@@ -58,7 +76,7 @@ def invoke(arguments: list[str]) -> int:
             _tell("usage", f"argument {clean(argument)!r} is not valid UTF-8", as_json)
             return ExitCode.USAGE
     try:
-        code = app(args=arguments, prog_name="osp", standalone_mode=False)
+        code = load(_command_in(arguments))(args=arguments, prog_name="osp", standalone_mode=False)
         if sys.stdout is not None:
             sys.stdout.flush()
         return int(code or 0)
