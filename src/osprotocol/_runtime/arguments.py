@@ -10,8 +10,9 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from functools import partial
 from hashlib import sha256
-from itertools import islice
+from itertools import chain, compress, islice
 from math import isfinite
+from operator import not_
 from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
@@ -22,9 +23,11 @@ from osprotocol._annotations import parameters_of
 from osprotocol._json import encode
 from osprotocol._redaction import redact
 from osprotocol._runtime import old_digests
-from osprotocol._values.content import Content, as_json, plain
+from osprotocol._values.columns import MANY, IrregularError, flat
+from osprotocol._values.content import as_json, plain
 from osprotocol._values.kinds import LIVE, SCALARS, fields_at_default, kind_of, parts_of
 from osprotocol._values.streams import is_single_use
+from osprotocol._values.whole_content import WholeContent
 from osprotocol.errors import InvalidValueError
 
 if TYPE_CHECKING:
@@ -58,7 +61,7 @@ class Arguments:
 
     def __init__(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         self.args, self.kwargs = args, kwargs
-        self.content: Content | None = None
+        self.content: WholeContent | None = None
         self._old: tuple[str, str] | None = None
         self._plain: dict[Any, Any] | None = None
         if kwargs or not SCALARS.issuperset(map(type, args)):
@@ -71,7 +74,7 @@ class Arguments:
         self.digest = sha256(data).hexdigest()[:WHOLE]
 
     def _read(self) -> bytes:
-        content = self.content = Content()
+        content = self.content = WholeContent()
         args = [content.read(value, (None, index)) for index, value in enumerate(self.args)]
         kwargs = {name: content.read(value, (None, name)) for name, value in self.kwargs.items()}
         for _, live in content.live:
@@ -255,10 +258,40 @@ def _sum_up(value: Any, path: str, sums: dict[str, int]) -> None:
         for name, child in value.items():
             _sum_up(child, f"{path}.{name}", sums)
     elif type(value) is list and dict in map(type, value):
-        for child in value:
-            _sum_up(child, f"{path}[]", sums)
+        if len(value) < MANY or not _sum_up_together(value, f"{path}[]", sums):
+            for child in value:
+                _sum_up(child, f"{path}[]", sums)
     else:
         sums[path] = crc32(repr(value).encode("utf-8", "surrogatepass"), sums.get(path, 0))
+
+
+def _sum_up_together(values: list[Any], path: str, sums: dict[str, int]) -> bool:
+    """As `_sum_up` for each, by columns. False if keys such as ``a.b`` give two columns one path: then order counts."""
+    leaves: dict[str, list[Any]] = {}
+    try:
+        _find_leaves(values, path, leaves)
+    except IrregularError:
+        return False
+    for where, column in leaves.items():
+        sums[where] = crc32("".join(map(repr, column)).encode("utf-8", "surrogatepass"), sums.get(where, 0))
+    return True
+
+
+def _find_leaves(values: list[Any], path: str, leaves: dict[str, list[Any]]) -> None:
+    classes = set(map(type, values))
+    if dict in classes:
+        dicts = [one for one in values if type(one) is dict]
+        values = [one for one in values if type(one) is not dict or not one]
+        for name in dict.fromkeys(chain.from_iterable(dicts)):
+            if len(leaves) > _PARTS:
+                return
+            _find_leaves([one[name] for one in dicts if name in one], f"{path}.{name}", leaves)
+    if list in classes and dict in map(type, flat([one for one in values if type(one) is list])):
+        have_dicts = [type(one) is list and dict in map(type, one) for one in values]
+        _find_leaves(flat(compress(values, have_dicts)), f"{path}[]", leaves)
+        values = list(compress(values, map(not_, have_dicts)))
+    if values and leaves.setdefault(path, values) is not values:
+        raise IrregularError
 
 
 def _defaults(value: Any, path: str, depth: int = 0) -> list[str]:

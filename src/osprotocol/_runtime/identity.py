@@ -6,6 +6,7 @@ proves, so that three answers are possible: the same call, another call, and dou
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextvars import copy_context
 from enum import IntEnum
 from hashlib import sha256
@@ -51,10 +52,12 @@ class _Digests(NamedTuple):
     private: str = ""
 
 
-def _digest(facts: list[Any]) -> str:
-    if not facts:
+def _digest(facts: list[Any], lines: Sequence[str] = ()) -> str:
+    """Of facts, and of the `repr` of further ones."""
+    if not (facts or lines):
         return ""
-    return sha256("\n".join(sorted(map(repr, facts))).encode("utf-8", "surrogatepass")).hexdigest()[:_CHARACTERS]
+    text = "\n".join(sorted([*map(repr, facts), *lines]))
+    return sha256(text.encode("utf-8", "surrogatepass")).hexdigest()[:_CHARACTERS]
 
 
 class Identity:
@@ -81,9 +84,9 @@ class Identity:
         self._has_surroundings = bool(flags or seen.text or seen.names or seen.held or seen.attributes or seen.kinds)
         name, _, module = origin.partition("/")
         self._digests = _Digests(
-            name + _digest(seen.kinds + (content.types if content else [])),
+            name + _digest(seen.kinds, content.type_lines if content else ()),
             module + _digest(seen.state),
-            _digest(seen.text + (content.keys if content else [])),
+            _digest(seen.text, content.key_lines if content else ()),
             _digest(seen.names),
             _digest(seen.held),
             _digest(seen.attributes),

@@ -6,6 +6,7 @@ is reported, and a value that would change is rejected with the path of the offe
 
 from __future__ import annotations
 
+import gc
 import math
 import re
 from collections import Counter, OrderedDict, defaultdict, deque
@@ -21,6 +22,7 @@ from pydantic_core import PydanticSerializationError, from_json, to_json
 from osprotocol import _limits
 from osprotocol._values import scalars
 from osprotocol._values.annex import LAST, Notes, annex_for, notes_in
+from osprotocol._values.columns import without_collections
 from osprotocol._values.forms import Forms, to_data
 from osprotocol._values.iterators import Allowance, Drained, Restored, is_lazy
 from osprotocol._values.kinds import SCALARS, kind_of, parts_of
@@ -45,6 +47,8 @@ _UNDECLARED: Final[frozenset[type]] = frozenset(
     (list, tuple, deque, dict, OrderedDict, Counter, defaultdict, SimpleNamespace)
 )
 """The containers that need no declared type."""
+_MANY_OBJECTS_BYTES: Final = 65_536
+"""Longer JSON is read while the garbage collector rests."""
 _OR_CODEC: Final = "or pass a StepCodec to @step(codec=...)"
 WRITE_ERRORS: Final = (PydanticSerializationError, ValueError, TypeError, RecursionError)
 
@@ -158,6 +162,8 @@ class Codec(Generic[T]):
         Raises:
             InvalidValueError: the data does not fit the type.
         """
+        if len(data) > _MANY_OBJECTS_BYTES and gc.isenabled():
+            return without_collections(Codec.load, self, data)  # type: ignore[no-any-return]
         notes = self._restoring(notes_in, data) if data[-1:] in LAST else None
         if self.annotation is Any:
             try:
@@ -267,9 +273,11 @@ class Codec(Generic[T]):
             raise InvalidValueError(self.what, ((path, f"{message}{convert}, {_OR_CODEC}"),))
         raise first
 
-    def _try(self, value: Any, classes: set[type], way: _Way) -> _Stored:
+    def _try(self, value: Any, classes: set[type], way: _Way, data: bytes = b"") -> _Stored:
         is_plain, forms = classes <= PLAIN, None if self.annotation is Any else self._forms
-        data = self._write(value if is_plain else with_plain_times(value, classes, self.what), way)
+        data = data or self._write(value if is_plain else with_plain_times(value, classes, self.what), way)
+        if len(data) > _MANY_OBJECTS_BYTES and gc.isenabled():
+            return without_collections(self._try, value, classes, way, data)
         if len(data) > 2 * _limits.JSON_DEPTH and is_too_deep(data):
             raise InvalidValueError(self.what, (find_problem(value) or ("$", TOO_DEEP),))
         try:
@@ -279,7 +287,10 @@ class Codec(Generic[T]):
         except (ValueError, TypeError, LookupError) as error:  # validators that expect other keys raise these
             raise InvalidValueError(self.what, (self._unreadable(value, error),)) from None
         is_simple = forms is not None and forms.is_simple and classes.isdisjoint(DICTS)
-        if (is_simple or (is_plain and (forms is None or classes_in(value) <= PLAIN))) and is_equal(value, back):
+        is_simple = is_simple or (
+            is_plain and (forms is None or forms.is_simple_if_plain or classes_in(value) <= PLAIN)
+        )
+        if is_simple and is_equal(value, back):
             return _Stored(data, back, [], [])
         if is_plain and forms is None:
             self._check_undeclared(value, "$", 0)

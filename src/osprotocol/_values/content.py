@@ -15,6 +15,7 @@ from pydantic_core import PydanticSerializationError, from_json, to_json
 from osprotocol import _limits
 from osprotocol._json import digest
 from osprotocol._values import array_content
+from osprotocol._values.columns import MANY, address
 from osprotocol._values.kinds import LIVE, SCALARS, fields_of, kind_of, kind_of_class
 from osprotocol.documents import Document
 
@@ -22,6 +23,7 @@ Path: TypeAlias = "tuple[Path, str | int] | None"
 """Where a part is: the path of its container, and its key there."""
 
 _LIVE = "<live>"
+_ENCODER = json.JSONEncoder(sort_keys=True, separators=(",", ":"), ensure_ascii=False, check_circular=False)
 _SCALARS_PER_PART = 50
 """A list of numbers or texts is read in compiled code, so its items count less toward a limit."""
 
@@ -79,7 +81,7 @@ class Content:
         if kind in LIVE:
             self.live.append((path, value))
             return f"<{cls.__module__}.{cls.__qualname__}>" if self._for_people else _LIVE
-        key = id(value)
+        key = address(value)
         if key in self._open or len(self._open) > 2 * _limits.JSON_DEPTH:
             self.is_cut |= key not in self._open  # a cycle has nothing that was not read
             return "…"
@@ -100,7 +102,11 @@ class Content:
         self._count(len(items) / _SCALARS_PER_PART)
         if SCALARS.issuperset(map(type, items)):
             return list(items)
-        return [self.read(item, (path, index)) for index, item in enumerate(items)]
+        return self._items(items, range(len(items)), path)
+
+    def _items(self, items: Any, keys: Any, path: Path) -> list[Any]:
+        """The content of each item of a container, which has it under an index or a key."""
+        return [self.read(item, (path, key)) for item, key in zip(items, keys, strict=False)]
 
     def _set(self, items: Any, path: Path) -> list[Any]:
         self._count(len(items))
@@ -109,11 +115,16 @@ class Content:
     def _mapping(self, mapping: Any, path: Path) -> dict[str, Any]:
         self._count(len(mapping) / _SCALARS_PER_PART)
         found: dict[str, Any] = {}
-        for key, child in mapping.items():
-            name = key if type(key) is str else self._key(key, path)
-            while name in found:  # 1 and "1"
-                name += "+"
-            found[name] = child if type(child) in SCALARS else self.read(child, (path, name))
+        if type(mapping) is dict and len(mapping) >= MANY and {str}.issuperset(map(type, mapping)):
+            found = mapping.copy()
+            if not SCALARS.issuperset(map(type, found.values())):
+                found = dict(zip(found, self._items(found.values(), found, path), strict=True))
+        else:
+            for key, child in mapping.items():
+                name = key if type(key) is str else self._key(key, path)
+                while name in found:  # 1 and "1"
+                    name += "+"
+                found[name] = child if type(child) in SCALARS else self.read(child, (path, name))
         if found:
             (self.types if self._records else self.keys).append((path, repr(sorted(found))))
         return found
@@ -212,8 +223,7 @@ def as_json(content: Any) -> bytes:
     """One text for equal JSON data: sorted keys, no spaces."""
     if type(content) is int or (type(content) is str and content.isascii()):
         return to_json(content)
-    text = json.dumps(content, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
-    return text.encode("utf-8", "surrogatepass")
+    return _ENCODER.encode(content).encode("utf-8", "surrogatepass")
 
 
 def canonical(value: Any) -> bytes:

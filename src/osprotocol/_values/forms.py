@@ -50,6 +50,7 @@ _SIMPLE: Final = frozenset(
     )
 )
 """The nodes whose valid values have nothing that `==` does not compare."""
+_SIMPLE_IF_PLAIN: Final = _SIMPLE - {"default"} | {"any"}
 _RECORDS: Final = ("model", "dataclass", "typed-dict")
 _ALWAYS: Final = (*_RECORDS, "model-fields", "dataclass-args", "model-field", "dataclass-field", "typed-dict-field")
 """The nodes whose inner schemas apply to every value."""
@@ -66,6 +67,7 @@ class Forms:
         needs_exact: why `usual` may not read what was written: ``names`` that are aliases of other fields, or ``init``.
         obstacle: why no value can be stored, although the type can validate one; else None.
         is_simple: whether a value that comes back equal is the same in every way.
+        is_simple_if_plain: the same for a value that was given as JSON's own values; parts without a type stay those.
         has_iterables: whether it has an `Iterable`, which only `lazy` validates as pydantic does.
         has_own_json: whether a field's JSON is not simply that of its value.
         has_private: whether a model has private attributes.
@@ -79,7 +81,7 @@ class Forms:
         self.excluded: set[tuple[type, str]] = set()
         self.needs_exact: set[str] = set()
         self.has_iterables = self.has_own_json = self.has_private = self.has_serializers = False
-        self.is_simple = True
+        self.is_simple = self.is_simple_if_plain = True
         self.obstacle: str | None = None
         self._classes: set[type] = set()
         self.schema, adapter = schema_of(annotation)
@@ -179,6 +181,7 @@ class Forms:
         kind = node.get("type")
         is_open = kind in ("list", "dict") and not node.keys() & {"items_schema", "values_schema"}
         self.is_simple &= kind in _SIMPLE and not is_open and "extras_schema" not in node
+        self.is_simple_if_plain &= kind in _SIMPLE_IF_PLAIN and "extras_schema" not in node
         self.has_serializers |= "function" in node.get("serialization", ())
         if kind == "is-instance" and (convert := _converter(node["cls"])) is not None:
             kept: Node = {key: node[key] for key in ("ref", "serialization") if key in node}

@@ -4,24 +4,25 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
-from datetime import UTC, date, datetime, time, timedelta
+from datetime import UTC, datetime, time
 from functools import cached_property
-from typing import Any, NamedTuple
-from uuid import UUID
+from itertools import compress, repeat
+from typing import Any, NamedTuple, cast
 
 from pydantic import BaseModel
 
 from osprotocol import _limits
 from osprotocol._values import arrays, scalars
 from osprotocol._values.annex import Notes
+from osprotocol._values.columns import MANY, IrregularError
 from osprotocol._values.iterators import Drained
 from osprotocol._values.kinds import LIVE, SCALARS, fields_of, kind_of, kind_of_class
 from osprotocol._values.notes import class_note, details_of, label_of, restore_itself
 from osprotocol._values.problems import find_problem, path_of
+from osprotocol._values.same_columns import FLAT, SameColumns
 from osprotocol._values.survey import classes_in
 
 _MISSING: Any = object()
-_FLAT = SCALARS | {bytes, date, timedelta, UUID}
 
 
 class Loss(NamedTuple):
@@ -61,6 +62,7 @@ class RoundTrip:
         self._owners: list[type | None] = []
         self._compared: dict[tuple[int, int], Any] = {}
         self._is_stored, self._is_key = True, False
+        self._is_regular = True  # or each list in one that is not would be tried again
 
     def compare(self, value: Any, back: Any) -> Notes:
         """The notes that make `back` the same as `value`, as far as notes can. Neither is changed."""
@@ -177,8 +179,25 @@ class RoundTrip:
         classes = set(map(type, parts))
         if classes <= SCALARS and classes == set(map(type, others)) and list(parts) == list(others):
             return {}
-        found = self._parts(None, zip(range(len(parts)), parts, others, strict=True))
-        return {name: [found.get(position, 0) for position in range(max(found) + 1)]} if found else {}
+        positions = range(len(parts))
+        found = self._by_columns(None, positions, parts, others) if len(parts) >= MANY else None
+        if found is None:
+            found = self._parts(None, zip(positions, parts, others, strict=True))
+        return {name: list(map(found.get, range(max(found) + 1), repeat(0)))} if found else {}
+
+    def _by_columns(
+        self, owner: type | None, keys: Iterable[Any], parts: Iterable[Any], others: Iterable[Any]
+    ) -> dict[Any, Notes] | None:
+        """As `_parts`, without a call for each; None if one of them needs a closer look."""
+        excluding = {cls for cls, _ in self._excluded}
+        if not (self._is_stored and self._is_regular) or owner in excluding:
+            return None
+        try:
+            notes = SameColumns(excluding, _notes_on_leaf).compare(list(parts), list(others), len(self._path))
+        except IrregularError:
+            self._is_regular = False
+            return None
+        return dict(compress(zip(keys, cast("list[Notes]", notes), strict=True), notes))
 
     def _parts(self, owner: type | None, triples: Iterable[tuple[Any, Any, Any]]) -> dict[Any, Notes]:
         """Notes by key, for the (key, part, part that came back) of a container or a record."""
@@ -188,7 +207,7 @@ class RoundTrip:
         for key, part, other in triples:
             cls = type(part)
             if cls is type(other):  # the most common parts, without a call
-                if cls in _FLAT or (cls is datetime and (part.tzinfo is None or part.tzinfo is UTC) and not part.fold):
+                if cls in FLAT or (cls is datetime and (part.tzinfo is None or part.tzinfo is UTC) and not part.fold):
                     if part == other:
                         continue
                 elif cls is list and SCALARS.issuperset(map(type, part)) and is_equal(part, other):
@@ -230,7 +249,10 @@ class RoundTrip:
 
     def _by_name(self, owner: type, parts: Mapping[str, Any], others: Mapping[str, Any]) -> Notes:
         if tuple(parts) == tuple(others):
-            found = self._parts(owner, zip(parts, parts.values(), others.values(), strict=True))
+            is_long = owner is dict and len(parts) >= MANY
+            found = self._by_columns(owner, parts, parts.values(), others.values()) if is_long else None
+            if found is None:
+                found = self._parts(owner, zip(parts, parts.values(), others.values(), strict=True))
         else:
             names = dict.fromkeys((*parts, *others))
             found = self._parts(owner, ((one, parts.get(one, _MISSING), others.get(one, _MISSING)) for one in names))
@@ -290,6 +312,12 @@ class RoundTrip:
             fields.append(steps[-1][1])
         fields = fields or [key for owner, key in steps if owner is dict][:1]
         return f"the field {fields[-1]}" if fields else "an item" if steps else "the value"
+
+
+def _notes_on_leaf(value: Any, back: Any) -> Notes | None:
+    trip = RoundTrip()
+    notes = trip.compare(value, back)
+    return None if trip.losses or trip.changes or trip.problems else notes
 
 
 def is_same(one: Any, other: Any) -> bool:
