@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import sys
 from collections.abc import Callable
-from functools import partial
+from functools import lru_cache, partial
 from pathlib import Path
 from types import FunctionType, MethodType
 from typing import Any
@@ -38,9 +38,14 @@ def origin_of(function: Any) -> tuple[str, str]:
     module = str(getattr(function, "__module__", None))
     if module == "__main__":
         main = sys.modules["__main__"]
-        module = getattr(main.__spec__, "name", None) or Path(getattr(main, "__file__", "")).stem
+        module = getattr(main.__spec__, "name", None) or _stem(getattr(main, "__file__", ""))
     package, _, file = module.rpartition(".")
     return f"{file}.{getattr(function, '__qualname__', type(function).__name__)}", package
+
+
+@lru_cache(maxsize=1)
+def _stem(file: str) -> str:
+    return Path(file).stem
 
 
 def is_unique(function: Any) -> bool:

@@ -116,8 +116,16 @@ class StepDefinition:
     @functools.cached_property
     def origin(self) -> str:
         """Digests of the function's name and package; empty if they do not tell it from others, as for a closure."""
+        if not is_unique(self.function):
+            return ""
         name, package = origin_of(self.function)
-        return f"{crc32(name.encode()):08x}/{crc32(package.encode()):08x}" if is_unique(self.function) else ""
+        return f"{crc32(name.encode()):08x}/{crc32(package.encode()):08x}"
+
+    def of_method(self, method: MethodType) -> StepDefinition:
+        """The same for a call on one object. It is made for each call, so it does without `dataclasses.replace`."""
+        made = object.__new__(StepDefinition)
+        vars(made).update(vars(self), function=method, origin="")
+        return made
 
 
 @dataclass(frozen=True, slots=True)
@@ -295,7 +303,7 @@ def step_definition(function: Callable[..., Any]) -> StepDefinition:
             return found
         if isinstance(function, MethodType) and found.marked == function.__func__:
             # A method's step belongs to the class; the call is one of the object.
-            return replace(found, function=MethodType(found.function, function.__self__))
+            return found.of_method(MethodType(found.function, function.__self__))
         if found.marked == function:  # a static method
             return found
         return replace(found, function=function, is_async=is_async(function))  # below another decorator
@@ -307,7 +315,7 @@ def step_definition(function: Callable[..., Any]) -> StepDefinition:
             "is not a function; write ctx.step(function, argument), not ctx.step(function(argument))",
         )
     if isinstance(function, MethodType):
-        return replace(step_definition(function.__func__), function=function)
+        return step_definition(function.__func__).of_method(function)
     # The cache would keep alive what a closure or a callable object holds.
     is_global = type(function) is FunctionType and "<locals>" not in function.__code__.co_qualname
     return _of_global(function) if is_global else _undecorated(function)

@@ -44,14 +44,14 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         self._arguments = arguments
         self._running: Any = None
         frame = sys._getframe(2)
-        self._call = attempt.unbegun[id(self)] = name, frame.f_code, frame.f_lasti
+        self._call = attempt.unbegun[hash(self)] = name, frame.f_code, frame.f_lasti
 
     def __await__(self) -> Generator[Any, Any, Any]:
         body, self._body = self._body, None
         if body is None:
             raise RuntimeError(f"{self!r} was already awaited or closed; call {self._call[0]} again")
         attempt = self._attempt
-        attempt.unbegun.pop(id(self), None)
+        attempt.unbegun.pop(hash(self), None)
         hosted = hosting.get()
         if hosted is not None and hosted.attempt is attempt and attempt.branch_here() is None:
             return hosted.perform(self._call, body, self._arguments).__await__()
@@ -90,12 +90,12 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         """It will not begin, and nobody misses it."""
         if self._body is not None:
             self._body = None
-            self._attempt.unbegun.pop(id(self), None)
+            self._attempt.unbegun.pop(hash(self), None)
             discard(self._arguments)
 
     def __del__(self) -> None:
         if self._body is not None:
-            self._attempt.missed(id(self))
+            self._attempt.missed(hash(self))
             discard(self._arguments)
 
     # What code does with it that takes it for its result.
@@ -115,7 +115,7 @@ class ContextOperation(Coroutine[Any, Any, Any]):
     def __eq__(self, other: object) -> bool:
         return self is other or (not isinstance(other, ContextOperation) and self._not_awaited())
 
-    __hash__ = object.__hash__
+    __hash__ = object.__hash__  # as unique as `id`, which would call every audit hook of the process
 
     def __getattr__(self, name: str) -> Any:
         raise AttributeError(f"{self!r} has no {name!r}; await it to get its result")

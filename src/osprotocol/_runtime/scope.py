@@ -10,13 +10,18 @@ from functools import cached_property, lru_cache
 from types import CellType, FunctionType, ModuleType
 from typing import Any
 
+from pydantic import BaseModel
+
 from osprotocol._runtime.failures import is_users
-from osprotocol._values.kinds import attributes_of, kind_of
+from osprotocol._values.columns import address
+from osprotocol._values.kinds import SCALARS, attributes_of, kind_of
 from osprotocol.workflow import Workflow
 
 _DEPTH = 16
 _MEMBERS = 200
 _REACHABLE = 200_000
+_WITHOUT_MEMBERS = SCALARS | {FunctionType, ModuleType, type, type(BaseModel), Workflow}
+"""The classes of most variables of a module."""
 _LIBRARIES = tuple({sysconfig.get_path(name) for name in ("stdlib", "purelib", "platlib")})
 
 
@@ -50,19 +55,20 @@ class Scope:
 
     def name_of(self, value: Any) -> str | None:
         """The name under which this very object is known: that of a variable, or of one's attribute or item."""
-        return self._names.get(id(value))
+        return self._names.get(address(value))
 
     @cached_property
     def _names(self) -> dict[int, str]:
         variables = [(name, cell.cell_contents) for name, cell in self._cells.values() if _is_set(cell)]
         variables += [one for known in self._globals for one in tuple(known.items()) if one[0][:2] != "__"]
-        members = [(f"{name}.{key}", one) for name, value in variables for key, one in self._members(value)]
+        holders = [one for one in variables if type(one[1]) not in _WITHOUT_MEMBERS]
+        variables += [(f"{name}.{key}", one) for name, value in holders for key, one in self._members(value)]
+        self._named = variables  # keeps their addresses from being used again
         found: dict[int, str] = {}
-        self._named = [value for _, value in variables + members]  # keeps their ids from being used again
-        for name, value in variables + members:
-            found.setdefault(id(value), name)
+        for name, value in reversed(variables):  # the first name counts
             if type(value) is FunctionType and (inner := value.__dict__.get("__wrapped__")) is not None:
-                found.setdefault(id(inner), name)
+                found[address(inner)] = name
+            found[address(value)] = name
         return found
 
     def _members(self, value: Any) -> list[tuple[Any, Any]]:

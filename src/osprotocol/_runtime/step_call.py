@@ -146,8 +146,8 @@ def copied(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Given:
     Raises:
         InvalidValueError: they are nested too deeply.
     """
+    copy = Copier().copy
     try:
-        copies: Given = Copier().copy((args, kwargs))
+        return tuple(map(copy, args)), copy(kwargs) if kwargs else {}
     except RecursionError:
         raise InvalidValueError("an argument", (("$", "is nested too deeply to be copied"),)) from None
-    return copies
