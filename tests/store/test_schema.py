@@ -56,7 +56,6 @@ ALLOWED_SCANS = {
     "open_questions": "only the index of open requests: all of them are compared with whom they were told",
     "count_late": "likewise, when metrics are asked for",
     "all_notifications": "a row for each address that an open request has; all of them are compared",
-    "forget_notifications": "likewise",
     "stop_webhooks": "all of them, in a copy",
     "stopped_runs": "only the index of open attention, when a worker joins",
     "whole_audit": "verifying all of it, in a thread",

@@ -34,7 +34,7 @@ def cycle_behind(reading: Reading, state: RunState) -> tuple[Holder, ...]:
     """The cycle that keeps a run from ever continuing; empty if there is none."""
     if not places.is_queued(state) and not _only_waits_for_children(state):
         return ()
-    quotas, runs = places.Quotas(reading.rows), {state.key: state}
+    quotas, runs = places.Quotas(reading.shown), {state.key: state}
     first_wait: dict[int, int] = {}
     pending, seen = [state.key], {state.key}
     while pending:
@@ -72,7 +72,7 @@ def _awaited(reading: Reading, run: RunState, quotas: places.Quotas) -> list[int
     if not places.is_queued(run) or run.line is None or run.line.endswith(places.SIDE):
         return []
     most = quotas.of(run).runs
-    if most is None or reading.rows("holder_without_children", (run.line,)):
+    if most is None or reading.shown("holder_without_children", (run.line,)):
         return []
     holders = [key for key, _ in reading.rows("places", (run.line, ALL_ROWS))]
     return sorted(holders) if len(holders) >= most else []

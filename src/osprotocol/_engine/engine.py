@@ -634,7 +634,7 @@ class EmbeddedEngine:
             raise CorruptDatabaseError(f"large value {digest[:12]}", "it is damaged, or was deleted meanwhile")
 
     async def read_file(self, request_id: str, digest: str) -> bytes:
-        return await read_file(self, request_id, digest)
+        return await read_file(self, await self.find_request(request_id), digest)
 
     async def settled(self, run_id: str) -> None:
         await self.callbacks.settled(run_id)

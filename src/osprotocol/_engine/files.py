@@ -8,6 +8,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import RequestState
 from osprotocol.engine import Engine
 from osprotocol.errors import AttachmentNotFoundError, ValueNotFoundError
+from osprotocol.protocol.request import Request
 
 
 def brings_files(command: c.Command) -> bool:
@@ -15,13 +16,12 @@ def brings_files(command: c.Command) -> bool:
     return isinstance(command, c.OpenRequest) and isinstance(command.payload, WithFiles)
 
 
-async def read_file(engine: Engine, request_id: str, digest: str) -> bytes:
+async def read_file(engine: Engine, request: Request, digest: str) -> bytes:
     """The content of a file, checked against its digest.
 
     Raises:
         AttachmentNotFoundError: the payload has no such file, or only its description.
     """
-    request = await engine.find_request(request_id)
     missing = AttachmentNotFoundError(request.run_id, request.id, digest[:80])
     if all(file.sha256 != digest for file in attachments_in([request.payload, request.original])):
         raise missing

@@ -6,11 +6,11 @@ from typing import Any, cast
 
 from osprotocol._clock import to_datetime, to_iso
 from osprotocol._engine.port import Reading
-from osprotocol._engine.transaction import STATUSES, event_of_row
-from osprotocol._json import decode_or, reads_stored
+from osprotocol._engine.transaction import STATUSES, event_of_row, run_of_row
+from osprotocol._json import decode_or, encode, reads_stored
 from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._lifecycle.snapshot import readable_moment, waiting_on
-from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol.engine import EventHead
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol import events as wire
@@ -20,9 +20,14 @@ from osprotocol.protocol.snapshot import Waiting
 
 def waiting_below(reading: Reading, state: RunState) -> tuple[Waiting, ...]:
     """What the run's children, and theirs, wait for; a pause that they only follow is the run's own."""
+    if not state.children_waiting:
+        return ()
     found: list[Waiting] = []
-    for row in reading.shown("waiting_children", (state.key,)) if state.children_waiting else []:
-        child = reading.with_requests(row)
+    requests: dict[int, list[RequestState]] = {}
+    for request in map(RequestState._make, reading.shown("requests_of_waiting_children", (state.key,))):
+        requests.setdefault(request.run, []).append(request)
+    for row in reading.shown("waiting_children", (state.key,)):
+        child = run_of_row(row).but(requests=tuple(requests.get(row[0], ())))
         follows = child.pause_by == f"run:{state.id}"
         found += [
             wait.model_copy(update={"run_id": child.id})
@@ -72,15 +77,12 @@ def newest_events(reading: Reading, key: int | None, count: int) -> list[wire.Ev
 
 
 def _wire_events(reading: Reading, rows: list[tuple[Any, ...]], ids: dict[int, str]) -> list[wire.Event]:
-    found = []
-    for cursor, run, *columns in rows:
-        if run not in ids:
-            named = reading.shown("id_of_run", (run,))
-            ids[run] = named[0][0] if named else ""
-            if len(ids) > _KEPT:
-                del ids[next(iter(ids))]
-        found.append(shown_event(ids[run], cursor, event_of_row(tuple(columns))))
-    return found
+    if len(ids) > _KEPT:
+        ids.clear()
+    unknown = dict.fromkeys([row[1] for row in rows if row[1] not in ids], "")
+    if unknown:
+        ids |= unknown | dict(reading.shown("ids_of_runs", (encode(list(unknown)),)))
+    return [shown_event(ids[run], cursor, event_of_row(tuple(columns))) for cursor, run, *columns in rows]
 
 
 def shown_event(run_id: str, cursor: int, event: Event) -> wire.Event:

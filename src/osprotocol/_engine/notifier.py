@@ -19,6 +19,7 @@ from osprotocol._engine.port import Reading
 from osprotocol._engine.recipients import Place, Recipients
 from osprotocol._engine.transaction import Transaction
 from osprotocol._error_log import ErrorLog, is_outage
+from osprotocol._json import encode
 
 Tell = Callable[[News], Awaitable[str | None]]
 """Sends a message; gives why it did not arrive, or None."""
@@ -27,6 +28,8 @@ AT_ONCE: Final = 4
 """Messages that go out over one channel at the same time."""
 _ROWS: Final = 100
 """That are written in one commit, so that it holds up nobody."""
+_EVENTS: Final = 10_000
+"""After more events than this since the last look, all open requests are read, not those of the changed runs."""
 _LOOK_US: Final = 60 * US_PER_S
 """Users, their groups and absences change without an event."""
 _PAUSE_S: Final = 0.2
@@ -37,22 +40,31 @@ _GRACE_S: Final = 5.0
 _log = logging.getLogger("osprotocol.server")
 
 
+class Compared(NamedTuple):
+    """Up to which event the open requests were compared with the notifications, and for which `Recipients.facts`."""
+
+    event: int
+    facts: tuple[object, ...]
+
+
 class Work(NamedTuple):
-    """What a look at all open requests found.
+    """What a look at the open requests found.
 
     Attributes:
         new: what is to be told from now on.
-        has_closed: there are notifications of closed requests.
+        closed: the runs that have notifications of closed requests.
         outcomes: what the journal has for those who want to know how their runs end.
         due: where something can be sent now.
         due_at: when something else is due.
+        compared: from where the next look goes on, once all of this is written.
     """
 
     new: list[Notification]
-    has_closed: bool
+    closed: list[int]
     outcomes: Found | None
     due: list[Place]
     due_at: int
+    compared: Compared | None
 
 
 class Notifier:
@@ -88,6 +100,7 @@ class Notifier:
         self._troubled = set[str]()
         self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
         self._seen = 0
+        self._compared: Compared | None = None
         self._took_s = 0.0
 
     @property
@@ -129,12 +142,12 @@ class Notifier:
         """Compare whom the open requests ask with whom they were told."""
         now = self._now()
         recipients = Recipients(reading, now, errors=self._errors)
-        known, due_at = dict[tuple[int, str], int](), dict[str, int]()
-        rows = [Notification._make(row) for row in reading.rows("all_notifications")]
-        for row in rows:
-            known[row.request, row.address] = row.revision
+        newest = reading.shown("newest_events", (1,))
+        compared: Compared | None = Compared(newest[0][0] if newest else 0, recipients.facts)
+        rows, questions = self._to_compare(reading, recipients)
+        known = {(row.request, row.address): row.revision for row in rows}
         new, open_requests = list[Notification](), {0}
-        for run, key, revision, approvers, rules in reading.rows("open_questions"):
+        for run, key, revision, approvers, rules in questions:
             open_requests.add(key)
             try:
                 owners = recipients.asked(approvers, rules)
@@ -142,18 +155,31 @@ class Notifier:
                 if is_outage(error):
                     raise
                 self._errors.report(f"cannot find whom the request in row {key} asks", error)
+                compared = self._compared
                 continue
             for owner in owners:
                 for place in recipients.places_of(owner):
                     if place.channel in self._rooms and known.get((key, place.id), 0) < revision:
                         new.append(Notification(run, key, place.id, revision, now + place.after_us))
-        closed = [row for row in rows if row.revision and row.request not in open_requests]
-        for row in rows if not closed else ():
-            if row.due_at is not None:
-                due_at[row.address] = min(row.due_at, due_at.get(row.address, row.due_at))
+        closed = sorted({row.run for row in rows if row.revision and row.request not in open_requests})
+        due_at = {} if closed else dict(reading.rows("next_notifications"))
         due, later = self._due(reading, recipients.everywhere(), due_at, now)
         outcomes = read_outcomes(reading, recipients, self._seen, now, self._errors)
-        return Work(new, bool(closed), outcomes, due, min(later))
+        return Work(new, closed, outcomes, due, min(later), compared)
+
+    def _to_compare(self, reading: Reading, recipients: Recipients) -> tuple[list[Notification], list[tuple[Any, ...]]]:
+        """The notifications and open requests of the runs that changed since the last look; all if people did."""
+        last, changed = self._compared, None
+        if last is not None and last.facts == recipients.facts:
+            runs = [run for (run,) in reading.rows("runs_of_events_after", (last.event, _EVENTS))]
+            if len(runs) < _EVENTS and 0 not in runs:  # an event of no run says that some were deleted
+                changed = (encode(sorted(set(runs))),)
+        if changed is None:
+            rows, questions = reading.rows("all_notifications"), reading.rows("open_questions")
+        else:
+            rows = reading.rows("notifications_of_runs", changed)
+            questions = reading.rows("open_questions_of_runs", changed)
+        return list(map(Notification._make, rows)), questions
 
     def _due(
         self, reading: Reading, places: Iterable[Place], due_at: dict[str, int], now: int
@@ -172,16 +198,16 @@ class Notifier:
 
     async def _note(self, work: Work) -> bool:
         """Write down what was found; True if one has to look again."""
-        if work.has_closed:
-            await self._commit(lambda transaction: transaction.change("forget_notifications"))
+        for start in range(0, len(work.closed), _ROWS):
+            await self._commit(partial(_forget, work.closed[start : start + _ROWS]))
         for start in range(0, len(work.new), _ROWS):
             await self._commit(partial(_add, work.new[start : start + _ROWS]))
-        found = work.outcomes
+        found, self._compared = work.outcomes, work.compared
         if found is not None:
             if found.is_news:
                 await self._commit(partial(note_outcomes, found=found))
             self._seen = found.upto
-        return bool(work.has_closed or work.new or (found is not None and (found.new or found.has_more)))
+        return bool(work.closed or work.new or (found is not None and (found.new or found.has_more)))
 
     # ---------------------------------------------------------------------- telling
 
@@ -238,8 +264,11 @@ class Notifier:
 
 
 def _add(new: list[Notification], transaction: Transaction) -> None:
-    for one in new:
-        transaction.change("add_notification", *one)
+    transaction.change_many("add_notification", new)
+
+
+def _forget(runs: list[int], transaction: Transaction) -> None:
+    transaction.change_many("forget_notifications", [(run,) for run in runs])
 
 
 @asynccontextmanager

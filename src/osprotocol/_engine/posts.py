@@ -42,12 +42,10 @@ def state_of(request: RequestState) -> str:
 
 def outdated_posts(reading: Reading) -> list[Post]:
     """Those whose request has changed."""
-
-    def state_now(request_id: str) -> str:
-        rows = reading.ask("request_by_id", request_id)
-        return state_of(RequestState._make(rows[0])) if rows else GONE
-
-    return [one for one in _posts(reading.ask) if one.shown != state_now(one.request)]
+    posts = _posts(reading.ask)
+    rows = reading.ask("requests_by_ids", encode([one.request for one in posts])) if posts else []
+    states = {request.id: state_of(request) for request in map(RequestState._make, rows)}
+    return [one for one in posts if one.shown != states.get(one.request, GONE)]
 
 
 def keep_post(transaction: Transaction, post: Post) -> None:

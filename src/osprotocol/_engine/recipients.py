@@ -90,6 +90,12 @@ class Recipients:
         self._asked: dict[tuple[str, str], tuple[str, ...]] = {}
         self._standings: dict[str, Standing] = {}
 
+    @property
+    def facts(self) -> tuple[object, ...]:
+        """All that `asked` and `places_of` depend on, to compare with that of another instant."""
+        absent = [owner for owner in self._users if self._absence_of(owner) is not None]
+        return self._users, self._chosen, self._devices, self.channels, absent
+
     # ---------------------------------------------------------------- addresses
 
     @property

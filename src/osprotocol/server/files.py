@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from typing import cast
 from urllib.parse import quote
 
 from starlette.responses import Response
@@ -9,6 +10,7 @@ from starlette.responses import Response
 from osprotocol._attachments import attachments_in
 from osprotocol.documents import UNKNOWN_TYPE, type_of
 from osprotocol.errors import AttachmentNotFoundError
+from osprotocol.server.seen import SeenEngine
 from osprotocol.server.serving import ServingFor
 
 PICTURES = frozenset(("image/png", "image/jpeg", "image/gif", "image/webp"))
@@ -25,7 +27,7 @@ async def file_response(here: ServingFor, request_id: str, sha256: str) -> Respo
     file = next((one for one in attachments_in([request.payload, request.original]) if one.sha256 == sha256), None)
     if file is None:
         raise AttachmentNotFoundError(request.run_id, request.id, sha256[:80])
-    data = await here.engine.read_file(request.id, sha256)
+    data = await cast(SeenEngine, here.engine).file_of(request, sha256)
     found = type_of(data)
     is_picture = found in PICTURES and file.type.lower().startswith("image/")
     disposition = f"{'inline' if is_picture else 'attachment'}; filename*=UTF-8''{quote(file.safe_name, safe='')}"

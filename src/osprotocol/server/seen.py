@@ -15,6 +15,7 @@ from typing import Any, TypeVar, cast
 
 from osprotocol._engine.counting import count, count_owned
 from osprotocol._engine.engine import EmbeddedEngine
+from osprotocol._engine.files import read_file
 from osprotocol._engine.listing import events_with_value
 from osprotocol._ids import check_id
 from osprotocol._large import WHOLE_BYTES, found_in
@@ -226,15 +227,18 @@ class SeenEngine:
         return bool(uses) and all(kind == "child.completed" and not self._who.sees(name) for kind, name in uses)
 
     async def read_file(self, request_id: str, digest: str) -> bytes:
-        """As of the engine.
+        """As of the engine; see `file_of`."""
+        return await self.file_of(await self.find_request(request_id), digest)
+
+    async def file_of(self, request: Request, digest: str) -> bytes:
+        """The content of a file of a request that `find_request` has returned.
 
         Raises:
             NotPermittedError: a viewer asks. Secrets in a file cannot be blacked out.
         """
-        request = await self.find_request(request_id)
         if self._fully:
             raise NotPermittedError(self._who.name, "open files", "use the role operator, approver or admin")
-        return await self._engine.read_file(request.id, digest)
+        return await read_file(self._engine, request, digest)
 
     async def _has_token(self, run_id: str, digest: str) -> bool:
         before = ""

@@ -69,9 +69,9 @@ SELECT key FROM runs WHERE line = ? AND placed_at IS NOT NULL AND ended_at IS NU
 
 -- One for each line in which runs are queued.
 -- name: holders_with_children
-SELECT min(key) FROM runs h WHERE key > 0 AND ended_at IS NULL AND placed_at IS NOT NULL AND children_moving > 0
+SELECT min(key) FROM runs h WHERE line > '' AND ended_at IS NULL AND placed_at IS NOT NULL AND children_moving > 0
 AND EXISTS (SELECT 1 FROM runs q WHERE q.line = h.line AND q.placed_at IS NULL AND q.ended_at IS NULL)
-GROUP BY line || '';
+GROUP BY line;
 
 -- name: put_worker_limits
 UPDATE workers SET limits = ?2 WHERE key = ?1 AND coalesce(limits, '') <> ?2;

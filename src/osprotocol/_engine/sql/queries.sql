@@ -15,14 +15,13 @@ SELECT {runs_now} FROM runs WHERE key = coalesce(
   (SELECT run FROM joined_keys WHERE workflow = ?1 AND idempotency_key = ?2)
 );
 
--- name: id_of_run
-SELECT id FROM runs WHERE key = ?;
-
 -- name: find_ids
 SELECT id FROM runs WHERE id >= ?1 AND id < ?1 || '~' ORDER BY id LIMIT 6;
 
+-- Two ways, each by its own index: a run may have any number of closed requests.
 -- name: open_requests
-SELECT {requests} FROM requests WHERE run = ? AND (status = 'open' OR id = ?) ORDER BY key;
+SELECT {requests} FROM requests WHERE run = ?1 AND status = 'open'
+UNION ALL SELECT {requests} FROM requests WHERE id = ?2 AND run + 0 = ?1 AND status <> 'open' ORDER BY key;
 
 -- name: requests_of_run
 SELECT {requests} FROM requests WHERE run = ? ORDER BY key;
@@ -76,6 +75,10 @@ SELECT key FROM runs WHERE parent = ? AND ended_at IS NULL;
 
 -- name: waiting_children
 SELECT {runs_now} FROM runs WHERE parent = ? AND status = 'awaiting';
+
+-- name: requests_of_waiting_children
+SELECT {requests} FROM requests WHERE status = 'open'
+AND run IN (SELECT key FROM runs WHERE parent = ? AND status = 'awaiting') ORDER BY key;
 
 -- name: owned_runs
 SELECT key FROM runs WHERE owner = ?;
@@ -708,7 +711,21 @@ DELETE FROM notifications WHERE run = ? AND request = ? AND address = ? AND revi
 
 -- Of closed requests, but for what came of them.
 -- name: forget_notifications
-DELETE FROM notifications WHERE revision > 0 AND request NOT IN (SELECT key FROM requests WHERE status = 'open');
+DELETE FROM notifications WHERE run = ?1 AND revision > 0
+AND request NOT IN (SELECT key FROM requests WHERE run = ?1 AND status = 'open');
+
+-- When the first is due at each address: one step in the index from each to the next.
+-- name: next_notifications
+WITH RECURSIVE a (address) AS (
+  SELECT min(address) FROM notifications WHERE due_at IS NOT NULL
+  UNION ALL SELECT (SELECT min(address) FROM notifications WHERE due_at IS NOT NULL AND address > a.address)
+  FROM a WHERE address IS NOT NULL
+)
+SELECT address, (SELECT min(due_at) FROM notifications WHERE due_at IS NOT NULL AND address = a.address)
+FROM a WHERE address IS NOT NULL;
+
+-- name: runs_of_events_after
+SELECT run FROM journal WHERE id > ? ORDER BY id LIMIT ?;
 
 -- name: delete_notifications
 DELETE FROM notifications WHERE run = ?;

@@ -76,3 +76,12 @@ CREATE INDEX runs_scheduled ON {schema}.runs ((labels::json ->> 'schedule'), cre
 
 -- The message that a run took at a position, without reading all that it took before.
 CREATE INDEX taken_position ON {schema}.taken (run, position) WHERE position IS NOT NULL;
+
+-- A run finds its open requests, and the one at a position, without reading its closed ones.
+DROP INDEX {schema}.requests_run;
+CREATE INDEX requests_run ON {schema}.requests (run, position);
+DROP INDEX {schema}.requests_open;
+CREATE INDEX requests_open ON {schema}.requests (run, key, opened_at, expires_at) WHERE status = 'open';
+
+-- Where a deadlock can begin.
+CREATE INDEX runs_holding ON {schema}.runs (line) WHERE placed_at IS NOT NULL AND ended_at IS NULL AND children_moving > 0;

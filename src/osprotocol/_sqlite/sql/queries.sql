@@ -144,3 +144,18 @@ AND iif(json_valid(labels), labels ->> 'schedule', NULL) = ? ORDER BY created_at
 -- name: next_in_line
 SELECT key FROM runs INDEXED BY runs_next WHERE line = ? AND placed_at IS NULL AND ended_at IS NULL
 AND wake_at IS NULL AND pause_at IS NULL ORDER BY created_at - head_start, key LIMIT ?;
+
+-- These three take the keys of runs as a JSON list.
+-- name: ids_of_runs
+SELECT key, id FROM runs WHERE key IN (SELECT value FROM json_each(?));
+
+-- name: open_questions_of_runs
+SELECT run, key, revision, approvers, rules FROM requests
+WHERE run IN (SELECT value FROM json_each(?)) AND status = 'open' AND kind <> 'message';
+
+-- name: notifications_of_runs
+SELECT run, request, address, revision, due_at FROM notifications WHERE run IN (SELECT value FROM json_each(?));
+
+-- The ids are a JSON list.
+-- name: requests_by_ids
+SELECT {requests} FROM requests WHERE id IN (SELECT value FROM json_each(?));

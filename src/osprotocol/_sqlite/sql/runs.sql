@@ -136,6 +136,8 @@ CREATE INDEX runs_places ON runs (line, ended_at, placed_at) WHERE line IS NOT N
 CREATE INDEX runs_next ON runs (line, created_at - head_start, key)
   WHERE line IS NOT NULL AND placed_at IS NULL AND ended_at IS NULL AND wake_at IS NULL AND pause_at IS NULL;
 CREATE INDEX runs_starts ON runs (line, placed_at, started_at) WHERE line IS NOT NULL AND placed_at IS NOT NULL;
+-- Where a deadlock can begin.
+CREATE INDEX runs_holding ON runs (line) WHERE placed_at IS NOT NULL AND ended_at IS NULL AND children_moving > 0;
 -- How many runs ended when is counted in this index alone. Children, of which there may be thousands, are not in it.
 CREATE INDEX runs_ended ON runs (workflow, status, ended_at, successor, parent)
   WHERE ended_at IS NOT NULL AND parent IS NULL;
@@ -207,8 +209,8 @@ CREATE TABLE requests (
   CHECK ((status = 'open') = (closed_at IS NULL)),
   CHECK ((kind = 'message') = (topic IS NOT NULL))
 ) STRICT;
-CREATE INDEX requests_run ON requests (run);
-CREATE INDEX requests_open ON requests (key) WHERE status = 'open';
+CREATE INDEX requests_run ON requests (run, position);
+CREATE INDEX requests_open ON requests (run, key, opened_at, expires_at) WHERE status = 'open';
 -- Each worker that joins looks for runs that no code fitted so far.
 CREATE INDEX requests_attention ON requests (key) WHERE status = 'open' AND kind = 'attention';
 CREATE INDEX requests_topic ON requests (topic) WHERE status = 'open' AND topic IS NOT NULL;

@@ -64,3 +64,12 @@ CREATE INDEX runs_scheduled ON runs (iif(json_valid(labels), labels ->> 'schedul
 
 -- The message that a run took at a position, without reading all that it took before.
 CREATE INDEX taken_position ON taken (run, position) WHERE position IS NOT NULL;
+
+-- A run finds its open requests, and the one at a position, without reading its closed ones.
+DROP INDEX requests_run;
+CREATE INDEX requests_run ON requests (run, position);
+DROP INDEX requests_open;
+CREATE INDEX requests_open ON requests (run, key, opened_at, expires_at) WHERE status = 'open';
+
+-- Where a deadlock can begin.
+CREATE INDEX runs_holding ON runs (line) WHERE placed_at IS NOT NULL AND ended_at IS NULL AND children_moving > 0;

@@ -8,7 +8,7 @@ from typing import Annotated, Any, Literal
 from fastapi import Query
 from starlette.responses import Response
 
-from osprotocol import _limits
+from osprotocol import _limits, _responder
 from osprotocol import errors as e
 from osprotocol._attachments import detach, with_files
 from osprotocol._json import encode
@@ -111,15 +111,19 @@ async def get_file(request_id: str, sha256: str, here: Here, who: Reader) -> Res
 # --------------------------------------------------------------------- answering
 
 
+def _answering(here: ServingFor, request: Request) -> _responder.Responder:
+    """What takes the answers to a request that this person has found, without reading its run again."""
+    return _responder.Responder(here.engine, request.run_id)
+
+
 async def vote(here: ServingFor, request: Request, approved: bool, body: VoteBody) -> Request:
     """One person's yes or no, with everything that is checked before it counts.
 
     Raises:
         RequestError: the vote does not count, and why.
     """
-    execution = await here.client.get(request.run_id)
     value = body.value if isinstance(body, ApproveBody) else None
-    person, responder = here.who.name, execution._responder
+    person, responder = here.who.name, _answering(here, request)
     return await responder.vote(approved, body.reason, request.id, person, body.seen, body.channel, value)
 
 
@@ -209,8 +213,7 @@ async def respond(here: ServingFor, request: Request, body: RespondBody) -> Requ
         NotPermittedError: that is not for them to answer. RequestError: it does not count, and why.
     """
     here.who.check(right_to_answer(request.kind))
-    execution = await here.client.get(request.run_id)
-    return await execution.respond(body.value, request_id=request.id, by=here.who.name, seen=body.seen)
+    return await _answering(here, request).respond(body.value, request.id, here.who.name, body.seen)
 
 
 @router.post("/requests/{request_id}/respond", responses=answers(Request, *_VOTING))
@@ -249,8 +252,7 @@ async def hand_on(here: ServingFor, request: Request, body: DelegateBody) -> Req
     Raises:
         UserNotFoundError, InvalidOptionError, RequestError: it is not possible, and why.
     """
-    execution = await here.client.get(request.run_id)
-    return await execution.delegate(body.to, body.reason, request_id=request.id, by=here.who.name)
+    return await _answering(here, request).delegate(body.to, body.reason, request.id, here.who.name)
 
 
 @router.post("/requests/{request_id}/delegate", responses=answers(Request, *_DELEGATING, *FINDING_REQUEST))
