@@ -169,7 +169,7 @@ class _Meter:
 @pytest.fixture
 def metered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, _whole_groups: None) -> Any:
     # Each poll looks at all workflows of the process, which other tests have defined by the hundred.
-    flows = {flow.name: flow for flow in (in_a_row, in_threads, asking)}
+    flows = {flow.name: flow for flow in (in_a_row, in_threads, live, asking)}
     monkeypatch.setattr(sys.modules["osprotocol.workflow"], "_workflows", flows)
 
     @asynccontextmanager
@@ -220,7 +220,7 @@ async def test_a_vote_on_a_parked_run_costs_a_known_number_of_calls(metered: Any
     assert min(rounds) <= _CALLS_OF_A_VOTE
 
 
-@pytest.mark.parametrize("flow", [in_a_row, in_threads, asking], ids=lambda flow: flow.name)
+@pytest.mark.parametrize("flow", [in_a_row, in_threads, live, asking], ids=lambda flow: flow.name)
 async def test_runs_leave_no_cyclic_garbage(flow: Any, metered: Any) -> None:
     """All that they hold is freed by reference counting, also when they are parked."""
 

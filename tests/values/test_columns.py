@@ -58,6 +58,11 @@ class Message(BaseModel):
     tags: set[str] = set()
 
 
+class Open(BaseModel):
+    model_config = ConfigDict(extra="allow")
+    number: int = 0
+
+
 class Odd(BaseModel):
     model_config = ConfigDict(extra="allow")
     number: int = 0
@@ -147,6 +152,8 @@ class Maker:
         made = Line(self.one_of(None, self.message()), self.json(1))
         if self.is_odd():
             vars(made)["added"] = [1]
+        if self.is_odd():
+            del made.more  # the default of its class shows
         return made
 
     def point(self) -> Point:
@@ -160,6 +167,7 @@ class Maker:
             (dict, lambda: {"a": self.json(), "b": self.json(1)}),
             (Message | Point | None, lambda: self.one_of(self.message, self.point, lambda: None)()),
             (tuple[datetime, list[Message]], lambda: (self.moment(), self.some(self.message))),
+            (Open, lambda: Open(**self.one_of({}, {"number": 1}, {"other": self.json(2)}, {"a": 1, "b": [1]}))),
             (Odd, self.odd),
             (Hiding, lambda: Hiding(shown=1, hidden=int(self.is_odd()))),
         )
@@ -297,6 +305,7 @@ _ROWS = {
     "models": (Call, lambda number: Call(name="f", arguments={"x": [number]})),
     "messages": (Message, _message),
     "dataclasses": (Line, lambda number: Line(None, [{"x": number}])),
+    "extra fields": (Open, lambda number: Open(number=1, other=[{"x": number}])),
     "slots": (Point, lambda number: Point(1.5, ["a"])),
     "dicts": (dict, lambda number: {"id": number, "tags": ["a"], f"key {number % 3}": {}}),
 }

@@ -8,10 +8,10 @@ from __future__ import annotations
 import gc
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import fields, is_dataclass
+from dataclasses import fields
 from functools import lru_cache
 from itertools import chain, compress, islice, repeat
-from operator import attrgetter, is_
+from operator import attrgetter, is_, setitem
 from typing import Any, Final, TypeVar
 
 from pydantic import BaseModel
@@ -24,7 +24,7 @@ MANY: Final = 8
 """From so many items on, columns are quicker than one item after the other."""
 DICT_OF: Final = attrgetter("__dict__")
 FIELDS_SET_OF: Final = attrgetter("__pydantic_fields_set__")
-_EXTRA_OF: Final = attrgetter("__pydantic_extra__")
+EXTRA_OF: Final = attrgetter("__pydantic_extra__")
 _PRIVATE_OF: Final = attrgetter("__pydantic_private__")
 
 exhaust: Final[Callable[[Iterable[Any]], None]] = deque[Any](maxlen=0).extend
@@ -113,51 +113,52 @@ class Table:
         return spread(one_each, self.sizes) if self.names is None else one_each
 
 
-def fields_in(cls: type, records: list[Any]) -> Table:
-    """The fields of models or dataclasses of one class.
+def fields_in(cls: Any, records: list[Any]) -> Table:
+    """What `fields_of` gives for models or dataclasses of one class.
 
     Raises:
-        IrregularError: they are something else, lack a field, or hold more than their fields.
+        IrregularError: they are something else, lack a field, or are models that hold anything but fields.
     """
-    names = _field_names(cls)
-    if names is None or (issubclass(cls, BaseModel) and has_more_than_fields(records)):
+    if issubclass(cls, BaseModel):
+        table = None if have_private(records) else _held(records, list(cls.__pydantic_fields__))
+        if table is None:
+            raise IrregularError
+        if any(extras := list(map(EXTRA_OF, records))):
+            return Table([one | extra if extra else one for one, extra in zip(table.dicts, extras, strict=True)])
+        return table
+    if kind_of_class(cls) != "record" or not hasattr(cls, "__dataclass_fields__"):
         raise IrregularError
+    names, are_held = _dataclass_fields(cls)
+    if are_held and (table := _held(records, names)) is not None:
+        return table
+    read: list[dict[str, Any]] = [{} for _ in records]
     try:
-        if cls.__dictoffset__:
-            held = list(map(DICT_OF, records))
-        else:
-            held = [{} for _ in records]
-            for name in names:
-                exhaust(map(dict.__setitem__, held, repeat(name), map(attrgetter(name), records)))
+        for name in names:
+            exhaust(map(setitem, read, repeat(name), map(attrgetter(name), records)))
     except AttributeError:
         raise IrregularError from None
-    table = Table(held, of_records=True)
+    return Table(read, of_records=True)
+
+
+def _held(records: list[Any], names: list[str]) -> Table | None:
+    """The `__dict__` of each, if it has these fields in this order, and nothing else."""
+    table = Table(list(map(DICT_OF, records)), of_records=True)
     is_complete = table.sizes.count(len(names)) == len(records)
-    if not (table.names == names or (is_complete and table.keys == names * len(records))):
-        raise IrregularError
-    return table
+    return table if table.names == names or (is_complete and table.keys == names * len(records)) else None
 
 
-def has_more_than_fields(models: Sequence[Any]) -> bool:
-    """Whether one of them has extra fields or private attributes, or was never initialized."""
+def have_private(models: Sequence[Any]) -> bool:
+    """Whether one of them has private attributes, or was never initialized."""
     try:
-        return any(map(_EXTRA_OF, models)) or any(map(_PRIVATE_OF, models))
+        exhaust(map(EXTRA_OF, models))
+        return any(map(_PRIVATE_OF, models))
     except AttributeError:
         return True
 
 
 @lru_cache(maxsize=1_024)
-def _dataclass_fields(cls: Any) -> list[str] | None:
+def _dataclass_fields(cls: Any) -> tuple[list[str], bool]:
+    """Their names, and whether an instance that has them in a `__dict__` gives them from there."""
     names = [field.name for field in fields(cls)]
     is_computed = any(hasattr(type(vars(base).get(name)), "__set__") for base in cls.__mro__ for name in names)
-    is_plain = cls.__getattribute__ is object.__getattribute__ and not (cls.__dictoffset__ and is_computed)
-    return names if is_plain else None
-
-
-def _field_names(cls: type) -> list[str] | None:
-    """Those of a model, or of a dataclass that holds them as they are read; None for any other class."""
-    if kind_of_class(cls) != "record":
-        return None
-    if issubclass(cls, BaseModel):
-        return list(cls.__pydantic_fields__)
-    return _dataclass_fields(cls) if is_dataclass(cls) else None
+    return names, bool(cls.__dictoffset__) and cls.__getattribute__ is object.__getattribute__ and not is_computed

@@ -17,7 +17,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from osprotocol._values import array_content, columns
-from osprotocol._values.columns import DICT_OF, FIELDS_SET_OF, MANY, address, exhaust
+from osprotocol._values.columns import DICT_OF, EXTRA_OF, FIELDS_SET_OF, MANY, address, exhaust
 from osprotocol._values.kinds import LIVE, SCALARS, attributes_of, kind_of, kind_of_class
 
 _OWN_WAYS = ("__copy__", "__getattribute__", "__getstate__", "__reduce__", "__reduce_ex__", "__setstate__")
@@ -96,6 +96,8 @@ class Copier:
         elif kind in ("mapping", "record"):
             dicts = made if cls is dict else list(map(DICT_OF, made))
             self._copy_values(columns.Table(dicts, of_records=cls is not dict))
+            if issubclass(cls, BaseModel) and (extras := list(filter(None, map(EXTRA_OF, made)))):
+                self._copy_values(columns.Table(extras))
         elif cls is list and not columns.hold_scalars(made):
             lists = columns.regrouped(self._all(columns.flat(made)), map(len, made))
             exhaust(map(setitem, made, repeat(slice(None)), lists))
@@ -161,7 +163,7 @@ def _are_plain_records(cls: Any, records: list[Any]) -> bool:
     if kind_of_class(cls) != "record" or cls.__new__ is not object.__new__:
         return False
     if issubclass(cls, BaseModel):
-        return cls.__copy__ is BaseModel.__copy__ and not columns.has_more_than_fields(records)
+        return cls.__copy__ is BaseModel.__copy__ and not columns.have_private(records)
     if _has_own_way(cls) or cls in copyreg.dispatch_table:
         return False
     slots = () if cls.__dictoffset__ else fields(cls)
@@ -186,7 +188,7 @@ def _shallow_records(cls: type, records: list[Any]) -> list[Any]:
     if issubclass(cls, BaseModel):
         state["__pydantic_fields_set__"] = map(set.copy, map(FIELDS_SET_OF, records))
         for name in ("__pydantic_extra__", "__pydantic_private__"):
-            state[name] = [None if one is None else {} for one in map(attrgetter(name), records)]
+            state[name] = [None if one is None else {**one} for one in map(attrgetter(name), records)]
     for name, values in state.items() if cls.__dictoffset__ else ():
         exhaust(map(object.__setattr__, made, repeat(name), values))
     return made

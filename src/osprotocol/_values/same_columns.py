@@ -68,7 +68,11 @@ class SameColumns:
             raise IrregularError
         if cls is dict:
             return self._fields(Table(values), Table(backs), depth)
-        notes = self._fields(columns.fields_in(cls, values), columns.fields_in(cls, backs), depth)
+        table = columns.fields_in(cls, values)
+        is_dataclass = cls.__dictoffset__ and not issubclass(cls, BaseModel)
+        if is_dataclass and not set(table.dicts[0]).issuperset(flat(map(columns.DICT_OF, values))):
+            raise IrregularError  # an attribute that is no field may be lost
+        notes = self._fields(table, columns.fields_in(cls, backs), depth)
         if issubclass(cls, BaseModel):
             given = list(map(FIELDS_SET_OF, values))
             for at in compress(range(len(given)), map(ne, given, map(FIELDS_SET_OF, backs))):

@@ -101,6 +101,8 @@ class _Columns:
         if cls is list or cls is tuple:
             return self._sequences(values, paths, above, in_record)
         table = columns.fields_in(cls, values)
+        if not table.has_text_keys:
+            raise IrregularError
         if issubclass(cls, BaseModel):
             given = list(map(FIELDS_SET_OF, values))
             for name in [name for name, field in cls.__pydantic_fields__.items() if not field.is_required()]:
