@@ -52,7 +52,7 @@ PARTS_PER_STEP: Final = 10_000
 PART_BYTES_PER_STEP: Final = 1_048_576
 """These parts together, as JSON."""
 EVENTS_PER_RUN: Final = 50_000
-"""Events in the journal of a run, or of its current chapter."""
+"""Events in the journal of a run, or of its current chapter. A child run counts as three, however often it waits."""
 EARLIER_EVENTS_PER_RUN: Final = 50_000
 """Events from before the current chapter that a run keeps."""
 CHILD_DEPTH: Final = 16
@@ -98,9 +98,15 @@ SHUTDOWN_GRACE_MS: Final = 5_000
 ABANDONED_THREADS: Final = 500
 """Threads of a worker that still execute a step which timed out or was cancelled."""
 LINGER_MS: Final = 1_000
-"""The time that a waiting run stays in memory."""
+"""The time that a worker holds a waiting run."""
 LINGERING_RUNS: Final = 200
-"""Waiting runs in the memory of a worker."""
+"""Waiting runs that a worker holds."""
+WARM_RUNS: Final = 1_000
+"""Parked runs of which a worker keeps a copy in memory, to spare their replay."""
+WARM_BYTES: Final = 256 * 1_048_576
+"""These copies together: their values as JSON, 1 KiB for each event and 8 KiB for each waiting branch."""
+WARM_MS: Final = 3_600_000
+"""The time that a worker keeps the copy of a parked run."""
 BLOCKED_LOOP_MS: Final = 1_000
 """The time that a step may block the event loop."""
 SILENT_WORKER_MS: Final = 10_000

@@ -4,6 +4,7 @@ import pytest
 
 from osprotocol._sqlite.store import Store
 from tests.conformance.scenarios import SCENARIOS, EmbeddedHarness, Scenario
+from tests.warm import keep_all_warm
 
 
 @pytest.mark.parametrize("always_park", [False, True], ids=["lingering", "parking"])
@@ -22,6 +23,15 @@ async def test_a_store_that_answers_late_keeps_the_sentence(
 ) -> None:
     """No answer is there at once, as from a database on another machine."""
     monkeypatch.setattr(Store, "is_near", False)
+    async with EmbeddedHarness(always_park=True) as harness:
+        await scenario.check(harness)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("scenario", SCENARIOS[::6], ids=[scenario.name for scenario in SCENARIOS[::6]])
+async def test_a_worker_with_warm_runs_keeps_the_sentence(scenario: Scenario, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Runs are parked at every wait, and go on from their copies."""
+    keep_all_warm(monkeypatch)
     async with EmbeddedHarness(always_park=True) as harness:
         await scenario.check(harness)
 

@@ -13,6 +13,7 @@ from tests.oracle.programs import FOCUSES
 from tests.oracle.search import Oracle, search
 from tests.oracle.table import USES
 from tests.oracle.values import GROUPS
+from tests.warm import keep_all_warm
 
 TABLE = {
     f"{use.__name__}-{number}-{kind.annotation}": programs
@@ -33,6 +34,13 @@ def test_generated_programs_do_what_plain_python_does(focus: str) -> None:
     oracle = Oracle()
     search(oracle.check_trial, focus, 10)
     assert oracle.reached["completed"] > oracle.reached["cases"] / 2
+
+
+@pytest.mark.slow
+def test_warm_runs_do_what_plain_python_does(monkeypatch: pytest.MonkeyPatch) -> None:
+    reclaimed = keep_all_warm(monkeypatch)
+    search(Oracle().check_trial, "races", 10)
+    assert reclaimed
 
 
 @pytest.mark.slow

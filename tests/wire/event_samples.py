@@ -104,7 +104,7 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
     },
     "Waiting": {
         "run.parked": Sample(
-            "The waiting run left the memory of its worker.",
+            "The worker gave the waiting run back, so any worker may continue it.",
             {"wakeAt": "when its next timer is due, or null"},
             {"status": "awaiting", "data": {"wakeAt": None}},
         ),

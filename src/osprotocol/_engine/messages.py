@@ -92,25 +92,32 @@ def _is_repetition(transaction: Transaction, state: RunState, message: Message) 
     return any(_was_sent(transaction, message._replace(key=source), until) for source, until in sources)
 
 
-def wait_for(transaction: Transaction, key: int, command: c.OpenRequest) -> None:
-    """Let the code of a run wait for a message, or give it the oldest that it has not had."""
+def wait_for(transaction: Transaction, key: int, command: c.OpenRequest, after: int) -> bool:
+    """Let the code of a run wait for a message, or give it the oldest that it has not had.
+
+    It has had all of that topic up to the message `after`. Returns whether it has returned one, so that this is not so.
+    """
     assert command.topic is not None
     transaction.lock(command.topic)
     request: RequestState = transaction.apply(key, command).reply
     transaction.keep()
-    transaction.change("return_messages", key, request.position)  # a retry asks again for what it was given here
-    _give_next(transaction, transaction.state(key), request)
+    # A retry asks again for what it was given here.
+    has_returned = transaction.change("return_messages", key, request.position) > 0
+    _give_next(transaction, transaction.state(key), request, 0 if has_returned else after)
+    return has_returned
 
 
-def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> None:
-    """The code no longer waits; what it was given there and has not seen is for a later wait."""
+def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> bool:
+    """The code no longer waits; what it was given there and has not seen is for a later wait. Whether there was any."""
     transaction.apply(key, command)
     transaction.keep()
-    if transaction.change("return_messages", key, command.position):
-        for other in transaction.state(key).requests:  # it may be for one that waits already
-            if other.is_open and other.topic is not None:
-                transaction.lock(other.topic)
-                _give_next(transaction, transaction.state(key), other)
+    if not transaction.change("return_messages", key, command.position):
+        return False
+    for other in transaction.state(key).requests:  # it may be for one that waits already
+        if other.is_open and other.topic is not None:
+            transaction.lock(other.topic)
+            _give_next(transaction, transaction.state(key), other)
+    return True
 
 
 def pass_over(transaction: Transaction, key: int, request: RequestState, command: c.RefuseAnswer) -> None:
@@ -163,11 +170,11 @@ def _unread(transaction: Transaction, state: RunState) -> Counter[str]:
     return unread
 
 
-def _give_next(transaction: Transaction, state: RunState, request: RequestState) -> None:
+def _give_next(transaction: Transaction, state: RunState, request: RequestState, after: int = 0) -> None:
     scope, (name, awaited_key) = scope_of(transaction, state), decode(request.topic)
     for key, until in scope.keys(state, awaited_key):
-        topic, since = topic_of(name, key), scope.since
-        while rows := transaction.rows("next_message", topic, since, until, state.key, state.event - _EVENTS_BACK):
+        among = topic_of(name, key), scope.since, until
+        while rows := transaction.rows("next_message", *among, state.key, state.event - _EVENTS_BACK, after):
             message, value, by, at, event = rows[0]
             if _give(transaction, request, message, value, by, (at, event or 0)) or not _problems(request, value):
                 return

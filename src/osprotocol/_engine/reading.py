@@ -9,9 +9,11 @@ from typing import Any
 
 from osprotocol._engine.transaction import checksum, event_of_row, run_of_row
 from osprotocol._json import digest as digest_of
+from osprotocol._json import encode
 from osprotocol._large import Large, found_in
-from osprotocol._lifecycle.state import Event, RequestState, RunState
+from osprotocol._lifecycle.state import RUN_COLUMNS, Event, RequestState, RunState
 from osprotocol.errors import CorruptDatabaseError
+from osprotocol.protocol.run import RunStatus
 
 Rows = Callable[[str, tuple[Any, ...]], list[tuple[Any, ...]]]
 """Returns the rows of a named query."""
@@ -68,17 +70,24 @@ class Reading(ABC):
         Raises:
             CorruptDatabaseError: it is damaged.
         """
-        rows = self.rows("final_event", (state.key,))
-        event = event_of_row(rows[0][:-1]) if rows else None
-        if event is None or checksum(state.key, event) != rows[0][-1]:
-            raise CorruptDatabaseError(f"journal of run {state.key}", "the record of the result is damaged")
-        return event.value
+        return _result_in(state, next(iter(self.rows("final_event", (state.key,))), None))
 
     def error_of(self, state: RunState) -> str | None:
         """JSON of what ended a failed run, with its traceback; without it where the record is damaged."""
         rows = self.rows("final_event", (state.key,)) if state.error is not None else []
-        event = event_of_row(rows[0][:-1]) if rows else None
-        return state.error if event is None or checksum(state.key, event) != rows[0][-1] else event.value
+        return _error_in(state, next(iter(rows), None))
+
+    def ended_among(self, run_ids: Sequence[str]) -> Iterator[tuple[RunState, str | None, str | None]]:
+        """Those of some runs that have ended, each with what `result_of` or `error_of` gives.
+
+        Raises:
+            CorruptDatabaseError: a result is damaged.
+        """
+        for row in self.rows("ended_among", (encode(run_ids),)):
+            state, final = run_of_row(row[: len(RUN_COLUMNS)]), row[len(RUN_COLUMNS) :]
+            found = None if final[0] is None else final
+            result = _result_in(state, found) if state.status is RunStatus.COMPLETED else None
+            yield state, result, None if state.error is None else _error_in(state, found)
 
     def value(self, digest: str) -> bytes:
         """JSON of a large value, which takes as long as it is large.
@@ -87,6 +96,24 @@ class Reading(ABC):
             CorruptDatabaseError: it is damaged or missing.
         """
         return _read_value(self.rows, digest)
+
+
+def _intact(state: RunState, row: tuple[Any, ...] | None) -> Event | None:
+    """The event in a row of ``final_event``, if it has its checksum."""
+    event = None if row is None else event_of_row(row[:-1])
+    return event if row is not None and event is not None and checksum(state.key, event) == row[-1] else None
+
+
+def _result_in(state: RunState, row: tuple[Any, ...] | None) -> str | None:
+    event = _intact(state, row)
+    if event is None:
+        raise CorruptDatabaseError(f"journal of run {state.key}", "the record of the result is damaged")
+    return event.value
+
+
+def _error_in(state: RunState, row: tuple[Any, ...] | None) -> str | None:
+    event = _intact(state, row)
+    return state.error if event is None else event.value
 
 
 def _read_value(rows: Rows, digest: str) -> bytes:

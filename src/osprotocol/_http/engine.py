@@ -338,7 +338,7 @@ class HttpEngine:
         """What there is at a path above a number, at most `limit`; a negative `limit` gives the newest ones."""
         if limit < 0:
             if -limit > _limits.PAGE_SIZE:
-                return (await self._numbered(path, 0, _limits.EVENTS_PER_RUN))[limit:]
+                return (await self._numbered(path, 0, _limits.NUMBER))[limit:]
             return list((await self.calls.get(path, _newest(-limit)))["items"])
         found: list[dict[str, Any]] = []
         while len(found) < limit:

@@ -13,10 +13,10 @@ from osprotocol._lifecycle.commands import Vote
 from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, from_type, problems_in, problems_of
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._values.annex import annex_of
-from osprotocol._values.codec import Codec
 from osprotocol._values.computed import without_stale
 from osprotocol._values.content import canonical
 from osprotocol._values.copies import Copier
+from osprotocol._values.declared_types import codec_of
 from osprotocol._values.edited import with_notes_of
 from osprotocol._values.problems import find_problem
 from osprotocol._values.replacing import replace_parts
@@ -51,7 +51,7 @@ class Editable:
             raise InvalidOptionError(_EDIT, "needs a payload, the value that approvers may change")
         is_schema = isinstance(edit, Mapping)
         self._contents, self._has_links = contents_of(payload), Link in classes_in(given)
-        self._codec: Codec[Any] = Codec(Any if is_schema else edit, _PAYLOAD)
+        self._codec = codec_of(Any if is_schema else edit, _PAYLOAD)
         self.schema: dict[str, Any] = dict(edit) if is_schema else self._codec.schema()
         problem = find_problem(self.schema) or next(iter(problems_of(self.schema)), None) if is_schema else None
         if problem is not None:
@@ -80,7 +80,7 @@ class Editable:
     @property
     def compared_schema(self) -> dict[str, Any]:
         """The schema as the journal has its digest."""
-        return self._codec.schema(with_names=False) if self.has_type else self.schema
+        return self._codec.shared_schema(with_names=False) if self.has_type else self.schema
 
     @property
     def stored_schema(self) -> dict[str, Any]:

@@ -62,7 +62,7 @@ def check_length(attempt: Attempt) -> None:
     most = _limits.EVENTS_PER_RUN
     if attempt.state.event < most * 4 // 5:
         return
-    length = attempt.state.length
+    length = attempt.state.length - attempt.replay.uncounted
     if length >= most:
         prompt = (
             f"The run was stopped because its journal has {length} events, over the limit EVENTS_PER_RUN = {most}. "

@@ -13,6 +13,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
 from osprotocol._lifecycle.spending import CHILD_SPENT, REASON, SPENT, UsedUp, is_for_budget, is_limited, used_up
 from osprotocol._lifecycle.state import Event
+from osprotocol._runtime.lookups import find
 from osprotocol.errors import BudgetExceededError, FencedError, StoreError
 
 if TYPE_CHECKING:
@@ -38,7 +39,7 @@ async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> BudgetExce
     while is_limited(attempt.state.policy) and attempt.state.cancel == "none":
         spent, parent = used_up(attempt.state), attempt.state.parent_id
         if spent is None and parent is not None:
-            spent = await attempt.find(branch, partial(_used_up_above, parent), for_outcome=False)
+            spent = await find(attempt, branch, partial(_used_up_above, parent), for_outcome=False)
         if spent is not None and not spent.is_final:
             attempt.out.transact(partial(_ask, attempt), partial(_asked, attempt))
         await attempt.pass_boundary(branch, durable=True)

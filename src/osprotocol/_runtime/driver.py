@@ -62,7 +62,7 @@ class Drive:
                 attempt.worker.abandon(attempt, coroutine)
                 raise Unwind
             if isinstance(awaited, Wait):
-                attempt.stands(branch)
+                attempt.stands(branch, coroutine)
             elif branch.step is None:
                 error = foreign_await(attempt, coroutine, awaited)
                 if error is not None:
@@ -74,7 +74,10 @@ class Drive:
             except BaseException as thrown:  # noqa: BLE001 - handed to the user's coroutine, as await does
                 error = thrown
             is_cancelled = isinstance(awaited, Wait) and awaited.cancelled()  # by `asyncio.timeout` or its like
-            if is_cancelled:
+            if is_cancelled and attempt.is_parked:
+                attempt.leave(None)  # only a copy, whose code must not go on
+                error = Unwind()
+            elif is_cancelled:
                 error = foreign_await(attempt, coroutine, awaited) or error
             if branch.is_foreign or is_cancelled:
                 attempt.awaits_foreign(branch, False)

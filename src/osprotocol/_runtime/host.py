@@ -89,6 +89,9 @@ class Host(Protocol):
     def works(self, attempt: Attempt) -> None:
         """It goes on after it only waited."""
 
+    def keep(self, attempt: Attempt) -> bool:
+        """The attempt is about to park its run: whether it stays in memory, in case the run is claimed here again."""
+
     def abandon(self, attempt: Attempt, coroutine: Any) -> None:
         """Code that cannot be taken out of memory stays where it is."""
 
@@ -159,11 +162,11 @@ class Host(Protocol):
     def with_parent(self, start: c.Start, key: int, parent: RunState, position: str) -> c.Start:
         """The same start for a child of a run."""
 
-    def wait_for_message(self, transaction: Transaction, key: int, command: c.OpenRequest) -> None:
-        """Let a run wait for a message, or give it one that is there."""
+    def wait_for_message(self, transaction: Transaction, key: int, command: c.OpenRequest, after: int) -> bool:
+        """Let a run wait for a message later than `after`, or give it one that is there; whether it returned one."""
 
-    def stop_waiting(self, transaction: Transaction, key: int, command: c.Withdraw) -> None:
-        """A run needs no message where it waited for one."""
+    def stop_waiting(self, transaction: Transaction, key: int, command: c.Withdraw) -> bool:
+        """A run needs no message where it waited for one; whether it returned one that it was given there."""
 
     def pass_over(self, transaction: Transaction, key: int, request: RequestState, command: c.RefuseAnswer) -> None:
         """A run cannot use the message that it was given, and waits for the next."""

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from osprotocol._large import Large, at_hand, found_in, is_away
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.driver import Wait
+from osprotocol._runtime.lookups import look_up
 from osprotocol._runtime.signals import Unwind
 
 if TYPE_CHECKING:
@@ -23,7 +24,7 @@ def fetch(attempt: Attempt, text: str, then: Callable[[Large], None]) -> None:
         found = found_in(text)
         return at_hand(text, b"null" if found is None else reading.value(found[0]))
 
-    attempt.ask(read, then, is_long=True)
+    look_up(attempt, read, then, is_long=True)
 
 
 async def fetched(attempt: Attempt, branch: Branch, text: str) -> str:

@@ -137,11 +137,15 @@ class Codec(Generic[T]):
 
     def schema(self, *, with_names: bool = True) -> dict[str, Any]:
         """The JSON Schema of the type; without names, as pydantic makes it, and as journals have its digest."""
+        return deepcopy(self.shared_schema(with_names=with_names))
+
+    def shared_schema(self, *, with_names: bool) -> dict[str, Any]:
+        """As `schema`, for whoever does not change it."""
         if self.annotation is Any:
             return {}
         if with_names not in self._schemas:  # a server needs those of all workflows for each run that it starts
             self._schemas[with_names] = json_schema(self.prepare().schema, with_names=with_names)
-        return deepcopy(self._schemas[with_names])
+        return self._schemas[with_names]
 
     def validate(self, value: Any) -> T:
         """The value as the type, from Python data.

@@ -33,7 +33,8 @@ class _Activity:
     def is_idle(self) -> bool:
         engine = self._engine
         parts = (engine.writer, engine.readers, engine.run_logs, self._people)
-        is_settled = not any(attempt.settling for attempt in engine.worker.attempts.values())
+        attempts = engine.worker.attempts.values()
+        is_settled = not any(one.settling or (one.runnable > 0 and not one.unwinding) for one in attempts)
         return is_settled and not engine.worker.processes.is_starting and all(one.is_idle for one in parts)
 
     @property
@@ -151,8 +152,10 @@ async def drop(engine: Any) -> None:
         membership._stopped = True
         if membership._handle is not None:
             membership._handle.cancel()
-    tasks = [task for attempt in engine.worker.attempts.values() for task in attempt.branches]
-    for attempt in list(engine.worker.attempts.values()):
+    attempts = [*engine.worker.attempts.values(), *engine.worker.warm]
+    tasks = [task for attempt in attempts for task in attempt.branches]
+    engine.worker.warm.clear()
+    for attempt in attempts:
         attempt.fence()
     spawned = [*engine.worker._tasks, *engine.callbacks._runners.values()]
     for task in spawned:
@@ -202,7 +205,7 @@ def connect(
         worker: see `osprotocol.connect`.
         concurrency: see `osprotocol.connect`.
         log_level: see `osprotocol.connect`.
-        linger_ms: how many milliseconds, in real time, a waiting run stays in memory. Default: until the client closes.
+        linger_ms: how many milliseconds, in real time, a worker holds a waiting run. Default: until the client closes.
     """
     if beside is not None:
         clock, ids, path = beside.clock, beside.ids, beside.path

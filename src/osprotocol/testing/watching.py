@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from dataclasses import dataclass, field, replace
 from types import MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
@@ -132,11 +132,16 @@ class Watched(Placed):
     ) -> None:
         super().__init__(worker, workflow, state, replay)
         self._notes, self.places = notes, notes.places
-        above = "" if state.parent_id is None else f"{notes.runs[state.parent_id]}/{state.position}"
-        self.run = notes.runs[state.id] = f"{above}@{replay.chapter}"
         self.intercept = self._intercept
         if notes.variables is not None:
             notes.variables.add_workflow(workflow.function)
+
+    def start(self, code: Coroutine[Any, Any, Any]) -> None:
+        """Name the run, whose journal has been read now."""
+        state, runs = self.state, self._notes.runs
+        above = "" if state.parent_id is None else f"{runs[state.parent_id]}/{state.position}"
+        self.run = runs[state.id] = f"{above}@{self.replay.chapter}"
+        super().start(code)
 
     def differs(self, difference: Difference) -> None:
         """Note where code and journal disagree."""

@@ -373,8 +373,8 @@ INSERT INTO messages (sent_as, topic, value, by, at, event) VALUES (?, ?, ?, ?, 
 -- name: next_message
 SELECT key, value, by, at, (
   SELECT j.number FROM journal j WHERE j.run = ?4 AND j.number > ?5 AND j.id <= messages.event ORDER BY j.number DESC LIMIT 1
-) FROM messages WHERE topic = ?1 AND event >= ?2 AND event < ?3
-AND key NOT IN (SELECT message FROM taken WHERE run = ?4) ORDER BY key LIMIT 1;
+) FROM messages WHERE topic = ?1 AND key > ?6 AND event >= ?2 AND event < ?3
+AND NOT EXISTS (SELECT 1 FROM taken WHERE run = ?4 AND message = messages.key) ORDER BY key LIMIT 1;
 
 -- name: first_event
 SELECT id FROM journal WHERE run = ? AND number = 1;

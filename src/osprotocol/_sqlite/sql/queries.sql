@@ -113,6 +113,13 @@ DELETE FROM parts WHERE rowid IN (
 SELECT topic, count(*) FROM messages m WHERE substr(topic, instr(topic, ',')) = ?1 AND event >= ?2 AND event < ?3
 AND NOT EXISTS (SELECT 1 FROM taken WHERE run = ?4 AND message = m.key) GROUP BY topic;
 
+-- Those of some runs that have ended, each with its final event. The sum keeps the planner to the index of the ids.
+-- name: ended_among
+SELECT {runs_now}, j.number, j.at, j.type, j.status, j.position, j.name, j.digest, j.started_at, j.value, j.title, j.checksum
+FROM runs LEFT JOIN journal j ON j.run = runs.key AND j.number = (
+  SELECT number FROM journal WHERE run = runs.key AND type IN ('run.completed', 'run.failed') ORDER BY number DESC LIMIT 1
+) WHERE runs.id IN (SELECT value FROM json_each(?)) AND runs.ended_at + 0 IS NOT NULL;
+
 -- Those of some runs that may have unread messages.
 -- name: runs_with_messages
 SELECT key FROM runs r WHERE key IN (SELECT value FROM json_each(?)) AND (
