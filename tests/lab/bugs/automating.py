@@ -73,7 +73,7 @@ BUGS = (
         "an order is paid and never shipped",
         "B15",
         _MESSAGES,
-        "    _give_next(transaction, transaction.state(key), request)\n",
+        "    _give_next(transaction, transaction.state(key), request, 0 if has_returned else after)\n",
         "",
         Cases("simulation", 8),
         r"runs do not come to an end",

@@ -34,7 +34,7 @@ BUGS = (
         "a partly failed map with max_concurrency can never be retried",
         "B23",
         _BODY,
-        'if at_once is not None and f"{position}.{number + 1}.1" not in attempt.replay.recorded:',
+        'if at_once is not None and f"{position}.{number + 1}.1" not in recorded:',
         "if at_once is not None:",
         Node(_SENTENCE.format("a_partly_failed_map_can_be_retried", "parking")),
         r"needs attention, and nobody answers",
