@@ -287,6 +287,11 @@ class Update(ABC):
     def events(self) -> Sequence[Event]:
         """What happened since the update before."""
 
+    def attention_below(self) -> list[tuple[str, str, str]]:
+        """Run, id and prompt of each attention request that it waits for in its child runs, at any depth."""
+        below = [one for one in self.read().waiting_on if one.kind == "attention"]
+        return [(one.run_id, one.request_id or "", one.prompt or "") for one in below if one.run_id is not None]
+
 
 Listener = Callable[[Update | None], None]
 """Told what happened to a run; None says that no more will be heard of it: it was deleted, or the engine closed."""

@@ -137,10 +137,7 @@ class Execution(Generic[R_co]):
         """Whoever awaits a run that nobody may look after is told that it waits for attention, or a child of it."""
         asked = update.requests()
         waits = [(update.run_id, one.id, one.prompt) for one in asked if one.kind == "attention"]
-        if not asked:
-            below = [one for one in update.read().waiting_on if one.kind == "attention"]
-            waits = [(one.run_id or update.run_id, one.request_id or "", one.prompt or "") for one in below]
-        for run_id, request_id, prompt in waits:
+        for run_id, request_id, prompt in waits if asked else update.attention_below():
             self._engine.notices.needs_attention(run_id, request_id, prompt)
 
     def _wake(self) -> None:

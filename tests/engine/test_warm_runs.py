@@ -156,6 +156,23 @@ async def test_a_vote_costs_the_same_among_ten_times_as_many_children():
     assert costs[1] < 1.2 * costs[0]
 
 
+async def test_whoever_awaits_a_parent_reads_none_of_its_children_at_a_vote(monkeypatch):
+    async with testing.connect(autojump=False) as client:
+        execution = await batch.start(3)
+        await client.clock.settle()
+        read, shown = [], type(client._engine.store.here).shown
+        request = (await client.requests(limit=1)).items[0]
+        client._engine.notices.on_wait = None  # the test kit looks for itself
+        result = asyncio.create_task(execution.result())
+        noting = lambda self, query, *rest: read.append(query) or shown(self, query, *rest)  # noqa: E731
+        monkeypatch.setattr(type(client._engine.store.here), "shown", noting)
+        await request.approve(by="ann")
+        await client.clock.settle()
+        result.cancel()
+    assert "attention_below" in read
+    assert "waiting_children" not in read
+
+
 @pytest.mark.parametrize("many", [10, 100])
 async def test_a_replay_asks_once_about_all_its_children(many, monkeypatch):
     asked, ended_among = [], Reading.ended_among

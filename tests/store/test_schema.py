@@ -29,6 +29,7 @@ from tests.store.stores import commit, insert_old, open_store, starting
 
 # What may look at every row, and why that is fine.
 ALLOWED_SCANS = {
+    "attention_below": "only the index of open attention requests, which is short",
     "orphans": "only the index of what is owned, which is short",
     "living_workers": "a table of processes, cleaned at each join",
     "all_workers": "a table of processes, with a limit",

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol import _limits
 from osprotocol._engine import chapters
+from osprotocol._engine.journals import SHORT
 from osprotocol._engine.transaction import Transaction
 from osprotocol._json import decode, encode
 from osprotocol._large import LARGE_BYTES, stand_in
@@ -113,6 +114,8 @@ def finish(worker: Worker, attempt: Attempt, command: c.Command, causes: Sequenc
 
     worker.logs.flush()  # first: whoever sees the end can read all that led to it
     if isinstance(command, c.Fail):
+        if attempt.state.length > SHORT and (command.retry or len(causes) > 1):
+            worker.writer.has_large = True  # its journal is read beside the event loop
         attempt.out.transact(end, done)
     else:
         attempt.out.end(command, done)

@@ -23,6 +23,9 @@ if TYPE_CHECKING:
     from osprotocol._runtime.commits import Operation
     from osprotocol._runtime.groups import Group
 
+_AT_ONCE = 200
+"""So many outcomes are recorded before the code gets them: a late worker may find thousands."""
+
 
 class Moment(NamedTuple):
     """When something happened. Of two things at the same instant, the one with the lower numbers was first.
@@ -162,14 +165,15 @@ class Agenda:
         attempt, has_moved = self._attempt, False
         if attempt.is_held and not self._steps:
             return False  # but the outcome of a step has to get into the journal, behind all that came before it
+        left = _AT_ONCE
         while not attempt.looking and (item := self._next()) is not None:
             race = item.branch.race
             if race is not None and (has_moved or self._must_check(item) or self._must_wait(item, race)):
                 return has_moved
             heapq.heappop(self._arrived if self._arrived and self._arrived[0] is item else self._timers)
             self._give(item, race)
-            has_moved = True
-            if race is not None or attempt.unwinding:
+            has_moved, left = True, left - 1
+            if race is not None or attempt.unwinding or not left:
                 return True
         self._ring_at(None if attempt.looking else self.wake_at)
         return has_moved

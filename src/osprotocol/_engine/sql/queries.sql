@@ -76,6 +76,14 @@ SELECT key FROM runs WHERE parent = ? AND ended_at IS NULL;
 -- name: waiting_children
 SELECT {runs_now} FROM runs WHERE parent = ? AND status = 'awaiting';
 
+-- name: attention_below
+WITH RECURSIVE above (request, run) AS (
+  SELECT key, run FROM requests WHERE status = 'open' AND kind = 'attention'
+  UNION ALL SELECT above.request, r.parent FROM above JOIN runs r ON r.key = above.run WHERE r.status || '' = 'awaiting'
+)
+SELECT (SELECT id FROM runs WHERE key = q.run), q.id, q.prompt FROM requests q
+WHERE q.key IN (SELECT request FROM above WHERE run = ?1) AND q.run + 0 <> ?1 ORDER BY q.key;
+
 -- name: requests_of_waiting_children
 SELECT {requests} FROM requests WHERE status = 'open'
 AND run IN (SELECT key FROM runs WHERE parent = ? AND status = 'awaiting') ORDER BY key;
