@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from osprotocol._engine.notifications import News, Outcome, claim
+from osprotocol._engine.recipients import Recipients
 from osprotocol._engine.transaction import Transaction
 from osprotocol.protocol.reach import Address
 from tests.notifying import Office, asking, office
@@ -417,3 +418,21 @@ async def test_the_person_to_whom_a_request_is_reassigned_is_told() -> None:
         assert await it.look() == []
         await it.books.reassign("ann", "bo", by="admin")
         assert await it.look() == ["bo mail"]
+
+
+async def test_a_look_reads_only_the_requests_of_runs_that_changed(monkeypatch: pytest.MonkeyPatch) -> None:
+    compared: list[str] = []
+    asked = Recipients.asked
+
+    def noted(self: Recipients, approvers: str, rules: str) -> tuple[str, ...]:
+        compared.append(approvers)
+        return asked(self, approvers, rules)
+
+    async with office() as it:
+        for _ in range(20):
+            await it.ask("ann")
+        await it.look()
+        monkeypatch.setattr(Recipients, "asked", noted)
+        await it.ask("bo")
+        assert await it.look() == ["bo mail"]
+        assert compared == ['["bo"]']

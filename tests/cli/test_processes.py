@@ -305,10 +305,11 @@ def test_a_command_tells_of_its_run_once(folder: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_command_imports_no_other_commands(tmp_path: Path) -> None:
+def test_a_command_imports_neither_other_commands_nor_what_executes_steps(tmp_path: Path) -> None:
     code = (
         "import sys; from osprotocol.cli.app import invoke; invoke(['--db', sys.argv[1], '--json', 'list']);"
-        "unused = {'osprotocol.cli.accounts', 'osprotocol.cli.serve', 'osprotocol._http.engine'};"
+        "unused = {'osprotocol.cli.accounts', 'osprotocol.cli.serve', 'osprotocol._http.engine',"
+        " 'osprotocol._runtime.steps'};"
         "assert 'osprotocol.cli.runs' in sys.modules and not unused & set(sys.modules)"
     )
     open_store(tmp_path / "runs.db").close()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable
+from importlib import import_module
 from pathlib import Path
 
 from osprotocol._clock import Clock
@@ -31,6 +32,8 @@ class Machine(ABC):
 
     def attend(self, worker: Worker, log_level: int) -> Callable[[], None]:
         """Watch over the event loop, and collect what the runs log; gives what ends both."""
+        # Steps and all else that workflow code calls: not before a process works, and not during its first run.
+        import_module("osprotocol._runtime.context")
         watchdog, remove_logging = Watchdog(worker), install(worker, log_level)
 
         def end() -> None:

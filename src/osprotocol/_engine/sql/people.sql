@@ -16,9 +16,10 @@ SELECT 1 FROM users WHERE roles LIKE ? LIMIT 1;
 -- name: workflow_of_run
 SELECT workflow FROM runs WHERE key = ?;
 
+-- The sum keeps the planner from walking the primary key, which has the closed ones too.
 -- name: open_for_people
 SELECT {requests}, (SELECT workflow FROM runs WHERE runs.key = requests.run) FROM requests
-WHERE status = 'open' AND kind IN ('approval', 'input') ORDER BY key;
+WHERE status = 'open' AND kind IN ('approval', 'input') ORDER BY key + 0;
 
 -- name: some_members
 SELECT name FROM users WHERE lower(groups) LIKE ? AND disabled_at IS NULL AND roles LIKE '%"approver"%' LIMIT 200;
