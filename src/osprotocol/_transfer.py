@@ -128,7 +128,7 @@ def _everything(address: Address, tables: Tables) -> Iterator[tuple[str, list[st
     with server_errors(address.shown), contextlib.closing(Connection(address, Queries(address.schema))) as server:
         server.begin_long(is_snapshot=True)
         if version_of(server, address) < SCHEMA_VERSION:  # `osp check` reads a schema without upgrading it
-            known = dict(server.execute(_COLUMNS, (f'"{address.schema}"',)).fetchall())
+            known = dict(server.execute(_COLUMNS, (f'"{address.schema}"',)).rows)
             tables = [
                 (name, [one for one in columns if one in known[name]]) for name, columns in tables if name in known
             ]

@@ -152,3 +152,27 @@ async def test_a_child_run_that_loses_is_cancelled_wherever_the_process_crashes(
 
     await testing.Verifier(reset=effects.clear, probe=lambda: effects).verify(flow)
     assert effects == []
+
+
+async def test_a_handle_that_is_told_of_an_older_change_while_it_reads_sees_the_end() -> None:
+    """On PostgreSQL a notification and a read take different ways."""
+
+    @workflow(name="told-late")
+    async def told_late(ctx: Context) -> str:
+        await ctx.wait_for_approval("Go on?")
+        return "done"
+
+    async with testing.connect() as client:
+        run = await client.start(told_late)
+        await client.clock.settle()
+        engine, older = client._engine, run._update
+        await run.approve()
+        await run.result
+        get = engine.get
+
+        async def overtaken(run_id, listener=None):
+            listener(older)
+            return await get(run_id, listener)
+
+        engine.get = overtaken
+        assert (await client.get(run.id)).status == "completed"

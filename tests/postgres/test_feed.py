@@ -10,6 +10,7 @@ import pytest
 
 from osprotocol._postgres.neighbours import Neighbours
 from osprotocol._postgres.store import Store
+from osprotocol._postgres.transaction import PostgresTransaction
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.postgres.stores import commit, noting, start, stores
@@ -80,17 +81,17 @@ async def test_what_happens_before_a_process_listens_is_found(server: Server, mo
             assert [event.type for event in late.inbox.take()[key].events] == ["callback.error"]
 
 
-async def test_what_a_process_did_not_live_to_tell_is_found(server: Server) -> None:
+async def test_what_a_process_did_not_live_to_tell_is_found(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     """It was killed between its commit and the notification: a watched run changed, and another waits for a worker."""
     with stores(f"{server.url}?schema={new_schema()}", 2) as [killed, other]:
         key = start(killed, "watched")
         await until(lambda: key in other.inbox.take())
-        killed._neighbours.tell = lambda news: None  # type: ignore[method-assign]
-        other.has_ready = False
+        monkeypatch.setattr(PostgresTransaction, "news", lambda self, me: None)
+        other.ready = 0
 
         def is_found() -> bool:
             commit(killed, noting(key))
             return key in other.inbox.take()
 
         await until(is_found)
-        assert other.has_ready
+        assert other.ready

@@ -48,8 +48,7 @@ def statements(monkeypatch: pytest.MonkeyPatch) -> list[str]:
         monkeypatch.setattr(owner, name, noted)
 
     wrap(PostgresTransaction, "__init__", lambda _, connection: writers.add(connection))
-    for name in ("execute", "change_many"):
-        wrap(Connection, name, lambda connection, sql: sent.extend([sql] * (connection in writers)))
+    wrap(Connection, "_exchange", lambda connection, calls: sent.extend([calls[0].sql] * (connection in writers)))
     return sent
 
 

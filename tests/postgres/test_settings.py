@@ -100,7 +100,7 @@ def test_other_clients_keep_the_settings_of_the_role(role: Role) -> None:
     role.set(UNUSUAL)
     names = ["search_path", "default_transaction_isolation", "default_transaction_read_only", "array_nulls"]
     with role.connection() as connection, psycopg.connect(role.database) as other:
-        connection.rows("time_now")
+        connection.rows("count_connections")
         found = [other.execute(f"SHOW {name}").fetchall()[0][0] for name in names]
     assert found == [UNUSUAL[name] for name in names]
 

@@ -178,15 +178,13 @@ class EmbeddedEngine:
         self.store.after = partial(self._before_commit, admit)
         if worker:
             self._unattend = self._machine.attend(self.worker, log_level)
-            self._membership = Membership(
-                self.store, self.writer, self.readers, self.worker, self.clock, self.ids, self._look_at_schedules
-            )
-            # Also when it joins again: what came due, or was parked, meanwhile has told nobody.
+            self._membership = Membership(self.store, self.writer, self.worker, self.clock, self.ids, self._look_around)
+            # Also when it joins again, or has new workflows: what came due, or was parked, meanwhile has told nobody.
             self.worker.on_joined = self.timers.sweep
             await self._membership.join()
         else:
             with contextlib.suppress(OSProtocolError):  # who only reads may not be able to write
-                await bury_dead(self.store, self.writer, self.readers, None)
+                await bury_dead(self.store, self.writer, None)
         self._poll.ensure()
 
     def _before_commit(self, admit: Callable[[Transaction], None], transaction: Transaction) -> None:
@@ -220,6 +218,8 @@ class EmbeddedEngine:
         if self.store.news != self._news:
             self._news = self.store.news
             self.wake_readers()
+            if self._membership is not None:
+                self._membership.notice()
         self._take_up()
         if not changes:
             return
@@ -499,11 +499,11 @@ class EmbeddedEngine:
             lambda transaction: schedules.backfill(transaction, self.worker, name, start, end, by, who), human=True
         )
 
-    async def _look_at_schedules(self) -> None:
-        """Other processes may have made some."""
-        await self._reporter.look()
-        now = self.clock.now()
-        self.timers.note(await self.readers.look(lambda reading: schedules.next_due(reading.rows, now)))
+    async def _look_around(self, is_oldest: bool) -> None:
+        if is_oldest:
+            await self._reporter.look()
+        if self.store.is_near:  # a file does not tell of the schedules that other processes make
+            self.timers.note(schedules.next_due(self.store.here.rows, self.clock.now()))
 
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
         await self._take_turn()

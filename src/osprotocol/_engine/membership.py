@@ -23,7 +23,7 @@ from osprotocol._error_log import is_outage
 from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.commits import FunctionOperation
-from osprotocol._runtime.versions import Definition, Peer, definitions_in
+from osprotocol._runtime.versions import Definition, Peer
 from osprotocol.engine import acting
 from osprotocol.errors import AmbiguousRunIdError, WorkerNotFoundError
 
@@ -36,22 +36,20 @@ class Membership:
     """This process as a worker among others: registered, alive while its lock is held, heir of the dead.
 
     Args:
-        on_look: called each time that it has looked after the others.
+        on_look: called each time that it has looked after the others, with whether it is the oldest of them.
     """
 
     def __init__(
         self,
         store: Store,
         writer: Writer,
-        readers: Readers,
         worker: Worker,
         clock: Clock,
         ids: Ids,
-        on_look: Callable[[], Awaitable[None]],
+        on_look: Callable[[bool], Awaitable[None]],
     ) -> None:
         self._store = store
         self._writer = writer
-        self._readers = readers
         self._worker = worker
         self._clock = clock
         self._ids = ids
@@ -63,9 +61,10 @@ class Membership:
         self._abandoned = 0
         self._definitions: dict[str, Definition] = {}
         self._neighbours: list[Any] = []
-        self._has_neighbours = True
+        self._living: list[tuple[Any, ...]] = []
+        self._revision: int | None = None
+        self._is_looking = False
         self._limits = DeployedLimits(writer)
-        self._is_rolling = False
         self._stopped = False
         worker.on_evicted = self._evicted
 
@@ -90,8 +89,9 @@ class Membership:
 
         try:
             self._worker.key = self._store.owner = await self._writer.execute(register)
+            self._revision = None
             await self._bury_dead()
-            if await self._readers.look(lambda reading: reading.rows("find_setting", (restored.MARK,))):
+            if await _ask(self._store, self._writer, "find_setting", restored.MARK):
                 while await self._writer.execute(restored.hold_back):
                     pass
         except BaseException:
@@ -112,11 +112,18 @@ class Membership:
         if not self._stopped:
             if self._handle is not None:
                 self._handle.cancel()
-            wait_s = _TAKEOVER_S if self._has_neighbours else _ALONE_S
+            wait_s = _ALONE_S if len(self._living) == 1 else _TAKEOVER_S
             self._handle = asyncio.get_running_loop().call_later(wait_s, self._look)
 
+    def notice(self) -> None:
+        """Other processes have told of something: if it is about workers, look now."""
+        if self._store.living.revision != self._revision and self._worker.accepts and not self._stopped:
+            self._look()
+
     def _look(self) -> None:
-        self._worker.spawn(self._look_once())
+        if not self._is_looking:
+            self._is_looking = True
+            self._worker.spawn(self._look_once())
 
     async def _look_once(self) -> None:
         try:
@@ -125,10 +132,11 @@ class Membership:
             self._describe()
             with self._worker.errors.guard("cannot take over the runs of dead workers"):
                 await self._bury_dead()
-            await self._on_look()
+            await self._on_look(bool(self._living) and self._living[0][0] == self._worker.key)
         except Exception as error:  # noqa: BLE001 - we look again
             self._worker.errors.report("cannot look for other workers and schedules", error)
         finally:
+            self._is_looking = False
             self._next()
 
     def _beat(self) -> None:
@@ -146,6 +154,7 @@ class Membership:
             self._definitions = definitions
             self._write("describe_worker", *columns_for(definitions, self._worker.selected))
             self._worker.claims.look()
+            self._worker.on_joined()
             reconsider(self._worker)
 
     def _write(self, query: str, *values: int | str) -> None:
@@ -153,24 +162,20 @@ class Membership:
         self._writer.put(FunctionOperation(lambda transaction: transaction.change(query, key, *values)))
 
     async def _bury_dead(self) -> None:
-        living = await bury_dead(self._store, self._writer, self._readers, self._worker.key)
-        self._has_neighbours = len(living) > 1
-        now = self._clock.now()
+        revision = self._store.living.revision
+        if revision is None or revision != self._revision:
+            self._note_living(await bury_dead(self._store, self._writer, self._worker.key))
+            self._revision = revision
+        if self._worker.key is not None and not self._stopped:
+            await self._limits.update(self._worker.key, [(row[0], row[3]) for row in self._living])
+
+    def _note_living(self, living: list[tuple[Any, ...]]) -> None:
+        self._living, now = living, self._clock.now()
         peers = [peer for peer in map(Peer._make, living) if peer.key != self._worker.key]
         neighbours = [(peer.key, peer.workflows, peer.accepts, peer.takes_runs(now)) for peer in peers]
         if neighbours != self._neighbours:
             self._neighbours = neighbours
-            self._is_rolling = any(self._has_other_versions(peer) for peer in peers)
             self._worker.claims.others_changed([peer for peer in peers if peer.takes_runs(now)])
-        elif self._is_rolling:
-            # A run that we skipped because another worker had locked it may have been left to us, without a commit.
-            self._worker.claims.look()
-        if self._worker.key is not None and not self._stopped:
-            await self._limits.update(self._worker.key, [(row[0], row[3]) for row in living])
-
-    def _has_other_versions(self, peer: Peer) -> bool:
-        theirs = definitions_in(peer.workflows, peer.accepts)[1]
-        return any(one.version != theirs[name].version for name, one in self._definitions.items() if name in theirs)
 
     def before_start(self, workflow: str) -> None:
         """A limit that was defined after the last look applies to the run that this process starts now."""
@@ -212,12 +217,19 @@ class Membership:
         self._dismiss()
 
 
-async def bury_dead(store: Store, writer: Writer, readers: Readers, me: int | None) -> list[tuple[Any, ...]]:
+async def _ask(store: Store, writer: Writer, query: str, *arguments: object) -> list[tuple[Any, ...]]:
+    """The rows of a query. A server is asked through the writer: a worker may never need a connection for reading."""
+    if store.is_near:
+        return store.here.shown(query, arguments)
+    return await writer.execute(lambda transaction: transaction.rows(query, *arguments))
+
+
+async def bury_dead(store: Store, writer: Writer, me: int | None) -> list[tuple[Any, ...]]:
     """Find the workers whose process is gone, and make their runs claimable; `me` is this process's own.
 
     Gives the rows of those who live.
     """
-    orphans, workers = await readers.look(lambda reading: (reading.rows("orphans"), reading.shown("living_workers")))
+    orphans, workers = await _ask(store, writer, "orphans"), await _ask(store, writer, "living_workers")
     living, dead = [], [(key, 0) for (key,) in orphans]
     for row in workers:
         if row[0] == me or store.living.is_alive(row[0]):

@@ -62,6 +62,10 @@ class Living(Protocol):
     def is_late(self) -> bool:
         """Whether others may take this process for dead."""
 
+    @property
+    def revision(self) -> int | None:
+        """Changes when workers have come, changed or died. None where only a look at their rows tells."""
+
     def enlist(self, worker: int) -> None:
         """This process is that worker, until it ends or says otherwise."""
 

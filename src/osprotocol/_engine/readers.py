@@ -22,7 +22,7 @@ class Readers:
     """Answers the questions of one event loop, at most `_MOST` at once and the others in their order.
 
     Args:
-        store: gives one more connection for each thread.
+        store: gives one more connection for each question that is answered at the same time.
         new_thread: gives so many threads.
     """
 
@@ -30,6 +30,7 @@ class Readers:
         self._store = store
         self._threads = new_thread(_MOST)
         self._own = threading.local()
+        self._free: list[Reading] = []
         self._asked: set[asyncio.Future[Any]] = set()
         self._closed = False
         self._errors = ErrorLog()
@@ -95,19 +96,26 @@ class Readers:
 
     def _read(self, question: Callable[[Reading], T], answer: asyncio.Future[T]) -> tuple[T | None, Exception | None]:
         """Answer a question, on a thread with a connection of its own; gives up when nobody waits for it any more."""
-        own = self._own
-        own.answer = answer
+        self._own.answer, reading = answer, None
         try:
-            if not hasattr(own, "reading"):
-                own.reading = self._store.open_reading(self._is_unwanted)
+            reading = self._take_reading()
             if answer.done():
                 return None, None
-            with own.reading.as_of_one_commit():
-                return question(own.reading), None
+            with reading.as_of_one_commit():
+                return question(reading), None
         except Exception as error:  # noqa: BLE001 - it goes to who asked
             return None, error
         finally:
-            own.answer = None  # nothing keeps it until the next question
+            self._own.answer = None  # nothing keeps it until the next question
+            if reading is not None:
+                self._free.append(reading)
+
+    def _take_reading(self) -> Reading:
+        """The one that was used last, so that questions that come one at a time need one connection."""
+        try:
+            return self._free.pop()
+        except IndexError:
+            return self._store.open_reading(self._is_unwanted)
 
     def _is_unwanted(self) -> bool:
         """Whether nobody waits any more for what this thread reads."""

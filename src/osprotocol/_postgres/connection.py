@@ -22,8 +22,10 @@ from psycopg.types.string import StrDumper
 from osprotocol._clock import monotonic_s
 from osprotocol._postgres.address import Address
 from osprotocol._postgres.arrays import NO_NUL, Numbers, NumbersDumper, Texts, TextsDumper
+from osprotocol._postgres.pipeline import Call, Dumped, Pipeline, Result
 from osprotocol._postgres.queries import Queries
 from osprotocol._postgres.settings import (
+    KEPT_PLANS,
     NO_TIMEOUTS,
     REQUIRED,
     TRANSACTION_DEFAULTS,
@@ -43,7 +45,7 @@ _SETTINGS: dict[str, Any] = {
     "fallback_application_name": "osprotocol",
 }
 """Unless the URL says something else."""
-_PREPARE_AFTER = 2
+_COMMIT = Call("COMMIT")
 _WHO = """
 SELECT pg_backend_pid(), pg_postmaster_start_time()::text, pg_is_in_recovery(),
        current_setting('default_transaction_read_only')::boolean
@@ -97,6 +99,8 @@ class Connection:
         self.is_pooled = True  # until the server says otherwise
         self._queries = queries
         self._mode = "READ COMMITTED"
+        self._unsent: list[Dumped] = []
+        self._keeps_plans = False
         try:
             where = make_conninfo(**(_SETTINGS | conninfo_to_dict(url or address.url) | {"client_encoding": "utf8"}))
             self.session = psycopg.connect(
@@ -110,6 +114,7 @@ class Connection:
         adapters.register_dumper(str, StrDumper)
         adapters.register_dumper(Numbers, NumbersDumper)
         adapters.register_dumper(Texts, TextsDumper)
+        self._pipeline = Pipeline(self.session)
         try:
             with translated(self.shown):
                 self._look_at_server()
@@ -125,7 +130,7 @@ class Connection:
         encoding = info.parameter_status("server_encoding")
         if encoding not in (None, "UTF8"):
             raise EngineError(self.shown, f"the database has the encoding {encoding}; create it with ENCODING 'UTF8'")
-        [(backend, server, is_standby, is_read_only)] = self.execute(_WHO).fetchall()
+        [(backend, server, is_standby, is_read_only)] = self.execute(_WHO).rows
         if is_standby:
             raise StoreError(self.shown, _ONLY_READS)
         self.backend: int = backend
@@ -133,64 +138,103 @@ class Connection:
         self.is_pooled = self.backend != info.backend_pid
         if not self.is_pooled:
             self.execute(set_config(REQUIRED | TRANSACTION_DEFAULTS, is_local=False))
-            self.session.prepare_threshold = _PREPARE_AFTER
+            self._pipeline.prepares = True
         elif is_read_only:  # only then: a standby rejects it, and a pooler may lead to one during a failover
             self._mode += " READ WRITE"
 
-    def execute(self, sql: str, arguments: Sequence[object] | None = ()) -> psycopg.Cursor[tuple[Any, ...]]:
-        """Execute translated SQL. Outside a transaction, a cancelled statement is repeated without timeouts."""
-        with self._waiting():
-            if self.in_transaction:
-                return self.session.execute(sql, arguments)
-            try:
-                return self._alone(sql, arguments, {}) if self.is_pooled else self.session.execute(sql, arguments)
-            except CANCELLED as error:
-                log_repeat(self.shown, "statement", error)
-                return self._alone(sql, arguments, NO_TIMEOUTS)
+    def keep_plans(self) -> None:
+        """Plan each statement once, for a connection on which all of them find a few rows by an index."""
+        if not self.is_pooled and not self._keeps_plans:
+            self.execute(set_config(KEPT_PLANS, is_local=False))
+            self._keeps_plans = True
 
-    @contextlib.contextmanager
-    def _waiting(self) -> Iterator[None]:
+    def execute(self, sql: str, arguments: Sequence[object] = ()) -> Result:
+        """Execute one statement of translated SQL."""
+        return self.execute_all(Call(sql, arguments))[0]
+
+    def execute_all(self, *calls: Call) -> list[Result]:
+        """Execute statements in one round trip.
+
+        Outside a transaction they are one of their own, which is repeated without timeouts if it is cancelled.
+        """
+        if self.in_transaction:
+            return self._exchange(calls)
+        try:
+            return self._alone(calls, {}) if self.is_pooled else self._exchange(calls)
+        except CANCELLED as error:
+            log_repeat(self.shown, "statement", error)
+            return self._alone(calls, NO_TIMEOUTS)
+
+    def defer(self, *calls: Call) -> None:
+        """Add statements whose answers nobody needs to a transaction. They go with its next one, and may fail that."""
+        self.begin()
+        self._unsent += [self._pipeline.dump(call) for call in calls]
+
+    def _exchange(self, calls: Sequence[Call], optional: int = 0) -> list[Result]:
+        """Send statements after those that were deferred. The last few may be `optional`, and fail."""
+        dumped = [self._pipeline.dump(call) for call in calls]
+        deferred, self._unsent = self._unsent, []
         self.asked_at = monotonic_s()
         try:
-            yield
+            results, error = self._pipeline.exchange(deferred + dumped)
         finally:
             self.asked_at = inf
+        if error is not None and len(results) < len(deferred) + len(calls) - optional:
+            raise error
+        return results[len(deferred) :]
 
-    def _alone(
-        self, sql: str, arguments: Sequence[object] | None, settings: dict[str, str]
-    ) -> psycopg.Cursor[tuple[Any, ...]]:
-        """Execute one statement in a transaction with these settings, in one round trip."""
-        failures: list[Exception] = []
-        cursor = self.session.cursor()
+    def _alone(self, calls: Sequence[Call], settings: dict[str, str]) -> list[Result]:
+        """Execute statements in a transaction with these settings, in one round trip."""
+        self._unsent = self._opening(self._mode, settings)
         try:
-            with self.session.pipeline():
-                try:
-                    for opening in self._opening(self._mode, settings):
-                        self.session.execute(opening, prepare=False)
-                    cursor.execute(sql, arguments, prepare=False)
-                    self.session.execute("COMMIT", prepare=False)
-                except Exception as error:  # noqa: BLE001 - raised below; here psycopg would log the aborted rest
-                    failures.append(error)
-        except psycopg.Error as error:
-            failures.append(error)
-        if failures:
+            return self._exchange([*calls, _COMMIT])[:-1]
+        except Exception:
             with contextlib.suppress(psycopg.OperationalError):  # the next statement notices a lost connection
                 self.end("ROLLBACK")
-            raise failures[0]
-        return cursor
+            raise
 
-    def _opening(self, mode: str, settings: dict[str, str]) -> list[str]:
+    def commit(self, last: Call | None, then: Call | None = None) -> bool:
+        """Execute the last statement of a transaction, commit, and execute another one, all in one round trip.
+
+        Returns whether that other one was executed. Its failure raises nothing: the commit stands.
+        """
+        if last is not None and then is None and not self.in_transaction:
+            self.execute(*last)
+        elif last is None and then is None:
+            self.end("COMMIT")
+        else:
+            self.begin()
+            committing, after = [_COMMIT] if last is None else [last, _COMMIT], [] if then is None else [then]
+            return len(self._exchange([*committing, *after], optional=len(after))) > len(committing)
+        return False
+
+    def run_script(self, sql: str) -> None:
+        """Execute any number of statements without arguments."""
+        self._send_deferred()
+        self.session.execute(sql.encode())
+
+    def _send_deferred(self) -> None:
+        if self._unsent:
+            self._exchange(())
+
+    def _opening(self, mode: str, settings: dict[str, str]) -> list[Dumped]:
         """The statements that begin a transaction with these settings, besides the required ones."""
         local = REQUIRED | settings if self.is_pooled else settings
-        return [f"BEGIN ISOLATION LEVEL {mode}", *([set_config(local, is_local=True)] if local else [])]
+        opening = [f"BEGIN ISOLATION LEVEL {mode}", *([set_config(local, is_local=True)] if local else [])]
+        return [self._pipeline.dump(Call(sql)) for sql in opening]
 
     def rows(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
         """The rows of a named query, or of SQL made by `pages`."""
-        return self.execute(self._queries[query], arguments).fetchall()
+        return self.execute_all(Call(self._queries[query], arguments))[0].rows
+
+    def call(self, query: str, *arguments: object) -> Call:
+        """A named query, for `execute_all`."""
+        return Call(self._queries[query], arguments)
 
     @contextlib.contextmanager
     def stream(self, query: str, at_once: int) -> Iterator[Iterator[tuple[Any, ...]]]:
         """The rows of a named query, so many at a time; only between `begin` and `end`."""
+        self._send_deferred()
         with self.session.cursor("stream") as cursor:
             cursor.itersize = at_once
             cursor.execute(self._queries[query])
@@ -198,20 +242,13 @@ class Connection:
 
     def change(self, query: str, arguments: Sequence[object]) -> int:
         """Do what a named query says; gives how many rows it changed."""
-        return self.execute(self._queries[query], arguments).rowcount
-
-    def change_many(self, query: str, rows: Sequence[Sequence[object]]) -> None:
-        """Do what a named query says for each of many rows, in one round trip; only between `begin` and `end`."""
-        if len(rows) == 1:
-            self.change(query, rows[0])
-            return
-        with self._waiting():
-            self.session.cursor().executemany(self._queries[query], rows)
+        return self.execute(self._queries[query], arguments).changed
 
     def fill(self, schema: str, table: str, columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> None:
         """Put many rows into a table, as they come."""
         names = sql.SQL(", ").join(map(sql.Identifier, columns))
         into = sql.SQL("COPY {} ({}) FROM STDIN").format(sql.Identifier(schema, table), names)
+        self._send_deferred()
         with self.session.cursor().copy(into) as copying:
             for row in rows:
                 copying.write_row([one.replace("\0", NO_NUL) if isinstance(one, str) else one for one in row])
@@ -219,16 +256,16 @@ class Connection:
     @property
     def in_transaction(self) -> bool:
         """Whether a transaction was begun and has not ended."""
-        return self.session.pgconn.transaction_status != TransactionStatus.IDLE
+        return bool(self._unsent) or self.session.pgconn.transaction_status != TransactionStatus.IDLE
 
     def begin(self, *, has_timeouts: bool = True) -> None:
-        """Let what follows be one transaction, if it is not yet.
+        """Let what follows be one transaction, if it is not yet. The server is told with its first statement.
 
         Args:
             has_timeouts: whether the inherited ``statement_timeout`` and ``lock_timeout`` apply.
         """
         if not self.in_transaction:
-            self._begin(self._mode, {} if has_timeouts else NO_TIMEOUTS)
+            self._unsent = self._opening(self._mode, {} if has_timeouts else NO_TIMEOUTS)
 
     def begin_long(self, *, is_snapshot: bool = False) -> None:
         """Begin a transaction that no inherited timeout ends, such as a migration or a copy of everything.
@@ -237,16 +274,34 @@ class Connection:
             is_snapshot: it only reads, and sees the database as of one commit.
         """
         mode = "REPEATABLE READ READ ONLY" if is_snapshot else self._mode
-        self._begin(mode, NO_TIMEOUTS | no_session_timeouts(self.session.info.server_version))
-
-    def _begin(self, mode: str, settings: dict[str, str]) -> None:
-        with self._waiting():
-            self.session.execute("; ".join(self._opening(mode, settings)), prepare=False)
+        self._unsent = self._opening(mode, NO_TIMEOUTS | no_session_timeouts(self.session.info.server_version))
 
     def end(self, how: str) -> None:
         """``COMMIT`` or ``ROLLBACK`` what was begun."""
+        if how == "ROLLBACK":
+            self._unsent = []
         if self.in_transaction:
-            self.execute(how, None)
+            self.execute(how)
+
+    @contextlib.contextmanager
+    def savepoint(self) -> Iterator[None]:
+        """What is written inside is taken back if it raises."""
+        self.begin()
+        self.execute("SAVEPOINT inner_part")
+        try:
+            yield
+            self.execute("RELEASE inner_part")
+        except BaseException:
+            self._unsent = []
+            if not self.is_lost:
+                self.execute_all(Call("ROLLBACK TO inner_part"), Call("RELEASE inner_part"))
+            raise
+
+    def notifications(self) -> Iterator[tuple[int, str]]:
+        """Those that have come since the last time, each with the backend that sent it."""
+        self.session.pgconn.consume_input()
+        while notified := self.session.pgconn.notifies():
+            yield notified.be_pid, notified.extra.decode()
 
     @property
     def is_lost(self) -> bool:

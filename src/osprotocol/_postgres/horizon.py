@@ -46,9 +46,8 @@ class Horizon:
             if connection.number > self._newest:
                 self._newest, self._seen = connection.number, 0
                 self._marks.clear()
-            [(last,)] = connection.rows("last_event")
-            if last > self._seen:
-                [(number,)] = connection.rows("own_transaction")
+            [(last, number)] = connection.rows("horizon_mark", (self._seen,))
+            if number is not None:
                 self._marks.append((number, last))
                 self._seen = last
             if self._marks:
@@ -60,8 +59,7 @@ class Horizon:
 
 def newest_event(connection: Connection) -> int:
     """The last event, once the commits that are under way have ended: what is committed from now on comes after it."""
-    [(last,)] = connection.rows("last_event")
-    [(number,)] = connection.rows("own_transaction")
+    [(last, number)] = connection.rows("horizon_mark", (-1,))
     until = monotonic_s() + _COMMIT_S
     while True:
         [(oldest, committed)] = connection.rows("oldest_transaction")

@@ -93,7 +93,7 @@ def _migrate_when_unlocked(connection: Connection, address: Address, deadline: f
             return
         except (errors.LockNotAvailable, errors.DeadlockDetected) as error:
             connection.execute("ROLLBACK TO unlocked")
-            pids = [str(pid) for (pid,) in connection.execute(_BLOCKERS, (f'"{address.schema}"',)).fetchall()]
+            pids = [str(pid) for (pid,) in connection.execute(_BLOCKERS, (f'"{address.schema}"',)).rows]
             blockers = f"open transactions on its tables (backend pid {', '.join(pids) or 'unknown'})"
             if monotonic_s() >= deadline:
                 advice = "end them, or wait for a running pg_dump, and try again"
@@ -116,12 +116,12 @@ def _migrate(connection: Connection, address: Address) -> None:
         # Now, not between the migrations: a worker that has read it and waits to write would then block us every time.
         connection.execute(f'LOCK TABLE "{address.schema}".runs IN ACCESS EXCLUSIVE MODE')
     for number in range(version + 1, SCHEMA_VERSION + 1):
-        connection.session.execute(MIGRATIONS[number].replace("{schema}", f'"{address.schema}"'), prepare=False)
+        connection.run_script(MIGRATIONS[number].replace("{schema}", f'"{address.schema}"'))
         connection.execute(
             f'INSERT INTO "{address.schema}".migrations (version, oldest) VALUES ($1, $2)',  # noqa: S608 - a plain name
             (number, OLDEST[number]),
         )
-    for (role,) in connection.execute(_WHO_WORKS, (address.schema,)).fetchall() if version else ():
+    for (role,) in connection.execute(_WHO_WORKS, (address.schema,)).rows if version else ():
         _grant(connection, address, role)  # the triggers of older code write into new tables as well
 
 
@@ -143,16 +143,16 @@ def prepare(url: str, roles: Sequence[str]) -> int:
 def _grant(connection: Connection, address: Address, role: str) -> None:
     for rights in _RIGHTS:
         names = {"schema": sql.Identifier(address.schema), "role": sql.Identifier(role)}
-        connection.execute(sql.SQL(rights).format(**names).as_string(connection.session), None)
+        connection.execute(sql.SQL(rights).format(**names).as_string(connection.session))
 
 
 def version_of(connection: Connection, address: Address) -> int:
     """The version of the schema; 0 where there is none."""
     table = f'"{address.schema}".migrations'
-    if connection.execute("SELECT to_regclass($1)", (table,)).fetchall() == [(None,)]:
+    if connection.execute("SELECT to_regclass($1)", (table,)).rows == [(None,)]:
         return 0
     newest = connection.execute(f"SELECT version, oldest FROM {table} ORDER BY version DESC LIMIT 1")  # noqa: S608
-    version, oldest = newest.fetchall()[0]
+    version, oldest = newest.rows[0]
     if oldest > SCHEMA_VERSION:
         raise SchemaTooNewError(address.shown, version, SCHEMA_VERSION)
     return int(version)
@@ -160,7 +160,7 @@ def version_of(connection: Connection, address: Address) -> int:
 
 def _tables(connection: Connection, address: Address) -> list[str]:
     """The names of a schema's tables, quoted for SQL."""
-    return [name for (name,) in connection.execute(_TABLES, (f'"{address.schema}"',)).fetchall()]
+    return [name for (name,) in connection.execute(_TABLES, (f'"{address.schema}"',)).rows]
 
 
 def _make_schema(connection: Connection, address: Address) -> None:
@@ -168,5 +168,5 @@ def _make_schema(connection: Connection, address: Address) -> None:
         problem = f"schema {address.schema} has tables of another program; use another schema with ?schema=NAME"
         raise EngineError(address.shown, problem)
     # IF NOT EXISTS needs the right to create schemas even where the schema exists.
-    if connection.execute("SELECT to_regnamespace($1)", (f'"{address.schema}"',)).fetchall() == [(None,)]:
+    if connection.execute("SELECT to_regnamespace($1)", (f'"{address.schema}"',)).rows == [(None,)]:
         connection.execute(f'CREATE SCHEMA "{address.schema}"')

@@ -1,8 +1,8 @@
 """`Neighbours`: what this process and the others tell each other, on a thread and a connection of its own.
 
-A commit is never told in itself: notifications make the server commit one after another. They are a doorbell. What has
-happened is read from the journal, by the numbers of events that are known; and where no bell can be heard, behind a
-pooler, it is looked for now and then.
+A notification is never part of a commit: it would make the server sync one commit after another. It is a doorbell.
+What has happened is read from the journal, by the numbers of events that are known; and where no bell can be heard,
+behind a pooler, it is looked for now and then.
 """
 
 from __future__ import annotations
@@ -25,12 +25,14 @@ if TYPE_CHECKING:
     from osprotocol._postgres.store import Store
 
 _RING_EVERY_S: Final = 0.002
+_GATHER_S: Final = 0.02
+"""What is not urgent is told so often. A quick run ends before, and those who watch it read it once."""
 _LOOK_EVERY_S: Final = 0.5
 """Without a bell."""
 _CHECK_EVERY_S: Final = 5.0
 """With one: whoever commits may be killed before it rings."""
 _FOLLOW_EVERY_S: Final = 0.005
-"""While events wait for an older transaction to end."""
+"""While events wait for an older transaction to end; less often the longer that stays open."""
 _AGAIN_S: Final = 0.5
 
 
@@ -51,13 +53,14 @@ class Neighbours:
         self._may_listen = may_listen
         self._lock = threading.Lock()
         self._untold: News | None = None
-        self._heard: list[str] = []
         self._connection: Connection | None = None
         self._hears = False
         self._closing = False
         self._errors = ErrorLog()
         self._bell = Bell()
-        self._rung_at = self._looked_at = self._beaten_at = 0.0
+        self._rung_at = self._looked_at = self._beaten_at = self._told_at = 0.0
+        self._followed_at, self._follow_s = 0.0, _FOLLOW_EVERY_S
+        self._gather_until: float | None = None
         store.pulse.on_leaving = self._bell.ring
         self._thread = threading.Thread(target=self._work, name="osprotocol-neighbours", daemon=True)
         self._thread.start()
@@ -65,13 +68,24 @@ class Neighbours:
     # -------------------------------------------------------------- any thread
 
     def tell(self, news: News) -> None:
-        """Let the others know."""
+        """Let the others know what the writer has not told them itself."""
         with self._lock:
             if self._untold is None:
                 self._untold = news
             else:
                 self._untold.add(news)
-        self._bell.ring()
+            now = self._told_at = monotonic_s()
+            must_wake = news.is_urgent or self._gather_until is None
+            if self._gather_until is None:
+                self._gather_until = now + _GATHER_S
+        if must_wake:
+            self._bell.ring()
+
+    def take_untold(self) -> News | None:
+        """What has not been told yet, for somebody who rings now."""
+        with self._lock:
+            news, self._untold = self._untold, None
+        return news
 
     def close(self) -> None:
         """Tell what is left, and end the thread."""
@@ -110,48 +124,44 @@ class Neighbours:
             self._beaten_at = now
             if pulse.is_leaving:
                 self.tell(News(has_workers=True))
-            self._store.keep_time(connection)
-            if not pulse.beat(connection):
-                self._store.others_wrote = True
+            self._store.beat(connection)
         self._ring(connection, now)
-        news = self._listen(connection)
-        if news is not None and news.has_workers:
-            self._beaten_at = 0.0
-        if news is not None:
-            self._store.look(connection, news)
         if now - self._looked_at >= self._look_every_s:
             self._looked_at = now
             self._store.look(connection, None)
-        if horizon.is_behind:
-            before = horizon.event
-            if horizon.look(connection) != before:
+        if not horizon.is_behind:
+            self._follow_s = _FOLLOW_EVERY_S
+        elif now - self._followed_at >= self._follow_s:
+            before, self._followed_at = horizon.event, now
+            has_moved = horizon.look(connection) != before
+            self._follow_s = _FOLLOW_EVERY_S if has_moved else min(2 * self._follow_s, _LOOK_EVERY_S)
+            if has_moved:
                 self._store.tell_readers()
-        self._wait((self._bell.fileno(), connection.session.fileno()), self._pause_s())
+        # Last, because any statement takes notifications off the socket.
+        news = self._listen(connection)
+        if news is None:
+            self._wait((self._bell.fileno(), connection.session.fileno()), self._pause_s())
+            return
+        if news.has_workers:
+            self._beaten_at = 0.0
+        self._store.look(connection, news)
 
     def _open(self) -> Connection:
         connection = self._connection = self._connect()
+        connection.keep_plans()
         self._hears = self._may_listen and not connection.is_pooled
         if self._hears:
-            connection.session.add_notify_handler(self._hear)
             connection.execute(f'LISTEN "{self._channel}"')
         self._looked_at = monotonic_s()
         self._store.look(connection, None)  # what was rung before
         return connection
 
-    def _hear(self, notified: psycopg.Notify) -> None:
-        assert self._connection is not None
-        if notified.pid != self._connection.backend:
-            self._heard.append(notified.payload)
-
     def _listen(self, connection: Connection) -> News | None:
         """What others rang since the last time."""
-        connection.session.pgconn.consume_input()
-        while notified := connection.session.pgconn.notifies():
-            if notified.be_pid != connection.backend:
-                self._heard.append(notified.extra.decode())
-        if not self._heard:
+        own = connection.backend, self._store.ringing_backend
+        heard = [text for backend, text in connection.notifications() if backend not in own]
+        if not heard:
             return None
-        heard, self._heard = self._heard, []
         news = News()
         for text in heard:
             with self._errors.guard("ignoring a notification that is not from osprotocol"):
@@ -159,10 +169,15 @@ class Neighbours:
         return news
 
     def _ring(self, connection: Connection, now: float) -> None:
-        if self._untold is None or (now - self._rung_at < _RING_EVERY_S and not self._closing):
-            return
         with self._lock:
-            news, self._untold = self._untold, None
+            is_time = self._gather_until is not None and now >= self._gather_until
+            if is_time:  # while commits keep coming, none has to wake this thread
+                self._gather_until = now + _GATHER_S if now - self._told_at < _GATHER_S else None
+            news = self._untold
+            is_urgent = news is not None and news.is_urgent and now - self._rung_at >= _RING_EVERY_S
+            if news is None or not (is_time or is_urgent or self._closing):
+                return
+            self._untold = None
         self._rung_at = now
         try:
             connection.rows("ring", (self._channel, list(news.texts())))
@@ -178,10 +193,13 @@ class Neighbours:
         """How long nothing has to be done unless something happens."""
         now = monotonic_s()
         pauses = [self._beaten_at + BEAT_S - now, self._looked_at + self._look_every_s - now]
-        if self._untold is not None:
-            pauses.append(self._rung_at + _RING_EVERY_S - now)
+        with self._lock:
+            if self._gather_until is not None:
+                pauses.append(self._gather_until - now)
+            if self._untold is not None and self._untold.is_urgent:
+                pauses.append(self._rung_at + _RING_EVERY_S - now)
         if self._store.horizon.is_behind:
-            pauses.append(_FOLLOW_EVERY_S)
+            pauses.append(self._followed_at + self._follow_s - now)
         return max(0.0, min(pauses))
 
     def _wait(self, descriptors: Iterable[int], seconds: float) -> None:

@@ -18,10 +18,11 @@ class News:
 
     Attributes:
         first_by_run: the runs that changed, with the number of the first event that is new.
-        ready: how many of them wait for a worker.
+        ready: how many of them wait for a worker, or became ready with those that do.
         due_at: the earliest instant at which something of them is due.
         has_deleted: runs were deleted.
-        has_workers: workers came or went.
+        has_workers: workers came, changed or went.
+        is_urgent: somebody may wait for it. Else it is only about how a worker's runs go on, and is told with more.
     """
 
     first_by_run: dict[int, int] = field(default_factory=dict)
@@ -29,6 +30,7 @@ class News:
     due_at: int | None = None
     has_deleted: bool = False
     has_workers: bool = False
+    is_urgent: bool = True
 
     def note(self, state: RunState, first: int) -> None:
         """A run changed."""
@@ -48,6 +50,7 @@ class News:
         self._is_due(more.due_at)
         self.has_deleted = self.has_deleted or more.has_deleted
         self.has_workers = self.has_workers or more.has_workers
+        self.is_urgent = self.is_urgent or more.is_urgent
 
     def texts(self) -> Iterator[str]:
         """As notifications."""

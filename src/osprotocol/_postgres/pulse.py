@@ -6,8 +6,11 @@ import threading
 from collections.abc import Callable
 from typing import Final
 
-from osprotocol._clock import monotonic_s
+from osprotocol._clock import Clock, monotonic_s
+from osprotocol._postgres.arrays import numbers
+from osprotocol._postgres.clock import ServerClock
 from osprotocol._postgres.connection import Connection
+from osprotocol._runtime.versions import silent_since
 
 BEAT_S: Final = 1.5
 SILENT_S: Final = 10.0
@@ -32,6 +35,8 @@ class Pulse:
         self._own: set[int] = set()
         self._leaving: set[int] = set()
         self._seen: dict[int, tuple[int, float]] = {}
+        self._described: list[tuple[int, int, bool]] = []
+        self.revision = 0
         self._looked_at = -SILENT_S
         self.beaten_at = monotonic_s()
         self.on_leaving: Callable[[], None] = lambda: None
@@ -68,15 +73,19 @@ class Pulse:
         """Whether somebody has to be told that a worker is no more."""
         return bool(self._leaving)
 
-    def beat(self, connection: Connection) -> bool:
+    def beat(self, connection: Connection, clock: Clock) -> bool:
         """Show that this process lives, and look who else does; False if others have given a worker of it up."""
         began = monotonic_s()
         with self._lock:
             own, leaving = list(self._own), list(self._leaving)
         if leaving:
             connection.change("stop_beating", (GONE, leaving))
-        beaten = connection.change("beat", (own,)) if own else 0
-        counts = connection.rows("beats")
+        asked_at = clock.own() if isinstance(clock, ServerClock) else 0
+        rows = connection.rows("beat", (numbers(own),))
+        server_time, beaten, has_orphans = rows[0][:3]
+        if isinstance(clock, ServerClock):
+            clock.correct(asked_at, server_time, clock.own())
+        workers = [row[3:] for row in rows if row[3] is not None]
         with self._lock:
             now = monotonic_s()
             if now - self._looked_at > 2 * BEAT_S + 1.0:
@@ -84,9 +93,13 @@ class Pulse:
             before, self._looked_at = self._seen, now
             self._seen = {
                 worker: (count, before[worker][1] if before.get(worker, (None,))[0] == count else now)
-                for worker, count in counts
+                for worker, count, _, _ in workers
             }
             self._leaving.difference_update(leaving)
             if beaten == len(own):
                 self.beaten_at = began  # it may have been frozen since
-        return beaten == len(own)
+        described = [(key, digest, silent_since(at, None, clock.now()) is None) for key, _, at, digest in workers]
+        if has_orphans or described != self._described or not all(self.is_alive(key) for key, *_ in workers):
+            self._described = described
+            self.revision += 1
+        return bool(beaten == len(own))

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import contextlib
+import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
 import psycopg
 
+from osprotocol._clock import monotonic_s
 from osprotocol._engine.reading import Reading
 from osprotocol._engine.transaction import run_of_row
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS, RequestState, RunState
@@ -17,6 +19,7 @@ from osprotocol._postgres.horizon import Horizon
 _IN_ORDER = ("events_since", "newest_events", "heads_since")
 """What reads all events, and takes as its last argument how far their order is final."""
 _ROWS_AT_ONCE = 1_000
+_IDLE_S = 3.0
 _OPEN_REQUESTS, _RUN = RUN_COLUMNS.index("open_requests"), REQUEST_COLUMNS.index("run")
 
 
@@ -39,6 +42,8 @@ class PostgresReading(Reading):
         self._check = check
         self._reader: Connection | None = None
         self._as_of: int | None = None
+        self._in_use = threading.RLock()
+        self.used_at = 0.0
         self._known: dict[tuple[str, tuple[object, ...]], list[tuple[Any, ...]]] = {}
 
     def _connected(self) -> Connection:
@@ -97,7 +102,7 @@ class PostgresReading(Reading):
     @contextlib.contextmanager
     def as_of_one_commit(self) -> Iterator[None]:
         self._check()
-        with translated(self._shown):
+        with self._in_use, translated(self._shown):
             # Looked at before the snapshot, which then has all events up to there.
             [(self._as_of,)] = self._again_if_cut(lambda: [(self._horizon.look(self._connected()),)])
             reader = self._connected()
@@ -105,10 +110,18 @@ class PostgresReading(Reading):
                 reader.begin_long(is_snapshot=True)
                 yield
             finally:
-                self._as_of = None
+                self._as_of, self.used_at = None, monotonic_s()
                 self._known.clear()
                 if not reader.is_lost:
                     reader.end("ROLLBACK")
+
+    def release_if_idle(self) -> None:
+        """Let go of the connection if no question has come for a while; the next one opens another. From any thread."""
+        if monotonic_s() - self.used_at > _IDLE_S and self._in_use.acquire(blocking=False):
+            try:
+                self.release()
+            finally:
+                self._in_use.release()
 
     def release(self) -> None:
         """Let go of the connection."""
@@ -123,11 +136,11 @@ def _can_be_stored(text: str) -> bool:
         return False
 
 
-def states_of(connection: Connection, keys: list[int]) -> dict[int, RunState]:
-    """Many runs at once, with their open requests."""
-    states = {state.key: state for state in map(run_of_row, connection.rows("states", (keys,)))}
+def with_requests(connection: Connection, runs: Iterable[tuple[Any, ...]]) -> dict[int, RunState]:
+    """Rows of ``runs`` as states, with their open requests."""
+    states = {state.key: state for state in map(run_of_row, runs)}
     asking = [key for key, state in states.items() if state.open_requests]
     requests: dict[int, list[RequestState]] = {}
     for request in map(RequestState._make, connection.rows("requests_of_runs", (asking,)) if asking else ()):
         requests.setdefault(request.run, []).append(request)
-    return {key: state.but(requests=tuple(requests.get(key, ()))) for key, state in states.items()}
+    return states | {key: states[key].but(requests=tuple(found)) for key, found in requests.items()}

@@ -21,6 +21,14 @@ TRANSACTION_DEFAULTS: Final = {
     "default_transaction_read_only": "off",
 }
 """For a session of our own. Behind a pooler, ``BEGIN`` says the same."""
+KEPT_PLANS: Final = {
+    "plan_cache_mode": "force_generic_plan",
+    # A plan that was made while a table was small would read all of it, until the server next analyzes the table.
+    "enable_seqscan": "off",
+    "enable_bitmapscan": "off",  # it also never marks the dead entries of an index, which a queue is full of
+    "jit": "off",  # tables without an index now seem costly enough to compile for
+}
+"""To plan a commit or a claim takes longer than to execute it."""
 NO_TIMEOUTS: Final = {"statement_timeout": "0", "lock_timeout": "0"}
 """For work that a timeout has cancelled once, or that cannot be repeated."""
 

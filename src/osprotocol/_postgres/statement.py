@@ -2,14 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import cache
+from operator import attrgetter
 from typing import Any, NamedTuple, get_args, get_type_hints
 
 from osprotocol._engine.queries import read_queries
-from osprotocol._engine.transaction import LogRow
-from osprotocol._lifecycle.state import MUTABLE_COLUMNS, REQUEST_COLUMNS, RUN_COLUMNS, Event, RequestState, RunState
+from osprotocol._engine.transaction import Altered, LogRow
+from osprotocol._lifecycle.state import (
+    MUTABLE_COLUMNS,
+    REQUEST_COLUMNS,
+    RUN_COLUMNS,
+    Event,
+    RequestState,
+    RunState,
+    reader_of,
+)
 from osprotocol._postgres.arrays import numbers, texts
+from osprotocol._postgres.pipeline import Call
 from osprotocol._postgres.queries import with_schema
 
 _SQL = read_queries("_postgres", "commit.sql")
@@ -31,73 +41,116 @@ class _Reply(NamedTuple):
     at: int
 
 
-def _are_numbers(columns: Sequence[str], *rows: type) -> tuple[bool, ...]:
-    """For each column whether it holds numbers; else it holds texts."""
-    hints = {name: hint for row in rows for name, hint in get_type_hints(row).items()}
-    return tuple(bool({int, bool} & {hints[column], *get_args(hints[column])}) for column in columns)
+_RARE = (
+    *("pause_at", "pause_settled_at", "pause_by", "pause_reason", "paused_us", "timed_out", "wake_at", "retry_at"),
+    *("cancel", "cancel_at", "cancel_deadline", "cancel_by", "cancel_reason", "successor", "error", "policy"),
+    *("progress_current", "progress_total", "progress_message", "line", "placed_at", "limit_source", "chapter"),
+    *("children_moving", "children_waiting", "deaths"),
+)
+"""Columns of runs that most commits leave alone. Each column that is sent costs both sides about as much as a row."""
+_OPTIONAL = tuple(
+    column
+    for column in (*_RARE, "parent", "parent_id", "position", "origin", "idempotency_key", "when_full")
+    if getattr(RunState(), column) is None
+)
+"""Columns that are null in most new runs."""
+_rare_of, _optional_of = reader_of(_RARE), reader_of(_OPTIONAL)
+_ALL_NULL = (None,) * len(_OPTIONAL)
 
 
-_EVENTS = ("run", *Event._fields, "checksum")
-_CHANGED = (*MUTABLE_COLUMNS, "key")
-_COLUMNS = {
-    "changed": (_CHANGED, _are_numbers(_CHANGED, RunState)),
-    "made": (RUN_COLUMNS, _are_numbers(RUN_COLUMNS, RunState)),
-    "events": (_EVENTS, _are_numbers(_EVENTS, Event, _Numbered)),
-    "requests": (REQUEST_COLUMNS, _are_numbers(REQUEST_COLUMNS, RequestState)),
-    "logs": (LogRow._fields, _are_numbers(LogRow._fields, LogRow)),
-    "replies": (_Reply._fields, _are_numbers(_Reply._fields, _Reply)),
+class _Part:
+    """Rows for one of the queries in ``commit.sql``, and which of their columns hold numbers; the others hold texts."""
+
+    def __init__(self, name: str, columns: Sequence[str], *rows: type) -> None:
+        hints = {name: hint for row in rows for name, hint in get_type_hints(row).items()}
+        self.name, self.columns = name, tuple(columns)
+        self.are_numbers = [bool({int, bool} & {hints[column], *get_args(hints[column])}) for column in columns]
+        self.row_of = reader_of(self.columns)
+
+
+_CHANGED = _Part("changed", (*MUTABLE_COLUMNS, "key"), RunState)
+_CHANGED_AS_USUAL = _Part("changed", [column for column in _CHANGED.columns if column not in _RARE], RunState)
+_MADE = _Part("made", RUN_COLUMNS, RunState)
+_MADE_AS_USUAL = _Part("made", [column for column in RUN_COLUMNS if column not in _OPTIONAL], RunState)
+_OTHERS = {
+    "events": _Part("events", ("run", *Event._fields, "checksum"), Event, _Numbered),
+    "requests": _Part("requests", REQUEST_COLUMNS, RequestState),
+    "logs": _Part("logs", LogRow._fields, LogRow),
+    "replies": _Part("replies", _Reply._fields, _Reply),
 }
-"""Of each part of the statement."""
 
 
 class Statement:
-    """Collects rows and gives SQL and arguments for all of them."""
+    """Collects rows and gives SQL and arguments for all of them.
 
-    def __init__(self) -> None:
-        self._names: list[str] = []
+    Args:
+        runs: all that the commit has altered.
+    """
+
+    def __init__(self, runs: Iterable[Altered]) -> None:
+        self._parts: list[_Part] = []
         self._arguments: list[Any] = []
+        made: list[RunState] = []
+        changed: list[RunState] = []
+        self._still: list[int] = []  # they get events, although their rows stay as they are
+        are_usual = True
+        for run in runs:
+            if run.is_new:
+                made.append(run.state)
+            elif not run.events and run.before == run.state.but(updated_at=run.before and run.before.updated_at):
+                continue  # without an event to collide, it would undo what another process commits meanwhile
+            elif run.before is None or _rare_of(run.state) != _rare_of(run.before):
+                changed.append(run.state)
+                are_usual = False
+            elif run.is_rewritten:
+                changed.append(run.state)
+            else:
+                self._still.append(run.state.key)
+        self._known = len(changed) + len(self._still)
+        changed.sort(key=attrgetter("key"))
+        self._add_runs(_CHANGED_AS_USUAL if are_usual else _CHANGED, changed)
+        self._add_runs(_MADE_AS_USUAL if set(map(_optional_of, made)) <= {_ALL_NULL} else _MADE, made)
+
+    def _add_runs(self, part: _Part, runs: list[RunState]) -> None:
+        self._add(part, list(map(part.row_of, runs)))
 
     def add(self, name: str, rows: Sequence[Sequence[Any]]) -> None:
-        """Rows of one part; those that change runs come first."""
+        """Rows of ``events``, ``requests``, ``logs`` or ``replies``."""
+        self._add(_OTHERS[name], rows)
+
+    def _add(self, part: _Part, rows: Sequence[Sequence[Any]]) -> None:
         if rows:
-            self._names.append(name)
-            kinds = zip(zip(*rows, strict=True), _COLUMNS[name][1], strict=True)
+            self._parts.append(part)
+            kinds = zip(zip(*rows, strict=True), part.are_numbers, strict=True)
             self._arguments += [numbers(column) if is_number else texts(column) for column, is_number in kinds]
 
     @property
     def is_empty(self) -> bool:
         """Nothing was added."""
-        return not self._names
+        return not self._parts
 
-    def finished(self, schema: str, still: Sequence[int], changed: int, is_synced: bool) -> tuple[str, list[Any]]:
-        """SQL and arguments.
-
-        Args:
-            schema: where the tables are.
-            still: runs that get events although their rows stay as they are.
-            changed: how many rows of runs are changed.
-            is_synced: whether the commit waits until it is on the disk.
-        """
-        sql = _sql_of(tuple(self._names), schema, is_synced)
-        return sql, [*self._arguments, numbers(still), changed + len(still)]
+    def finished(self, schema: str, *, is_synced: bool) -> Call:
+        """The statement for the tables of a schema. `is_synced`: the commit waits until it is on the disk."""
+        sql = _sql_of(tuple(self._parts), schema, is_synced)
+        return Call(sql, [*self._arguments, numbers(self._still), self._known])
 
 
 @cache
-def _sql_of(names: tuple[str, ...], schema: str, is_synced: bool) -> str:
+def _sql_of(chosen: tuple[_Part, ...], schema: str, is_synced: bool) -> str:
     parts, used = [], 0
-    for name in names:
-        columns, are_numbers = _COLUMNS[name]
-        arrays = (f"${used + n}::{'bigint' if is_number else 'text'}[]" for n, is_number in enumerate(are_numbers, 1))
+    for part in chosen:
+        name, columns, kinds = part.name, part.columns, enumerate(part.are_numbers, used + 1)
+        arrays = (f"${number}::{'bigint' if is_number else 'text'}[]" for number, is_number in kinds)
         marks = {
             "{rows}": f"unnest({', '.join(arrays)}) AS d ({', '.join(columns)})",
             "{columns}": ", ".join(columns),
             "{schema}": f'"{schema}"',
-            "{runs_taken}": ", ".join(f"{column} = d.{column}" for column in MUTABLE_COLUMNS),
+            "{runs_taken}": ", ".join(f"{column} = d.{column}" for column in columns if column != "key"),
             "{requests_taken}": ", ".join(f"{column} = excluded.{column}" for column in REQUEST_COLUMNS[1:]),
         }
         parts.append(f"{name} AS ({_filled(name, marks)})")
         used += len(columns)
-    changed = "(SELECT count(*) FROM changed)" if "changed" in names else "0"
+    changed = "(SELECT count(*) FROM changed)" if chosen[0].name == "changed" else "0"
     only_if = {"{changed}": changed, "{still}": f"${used + 1}", "{meant}": f"${used + 2}"}
     durable = "" if is_synced else ", set_config('synchronous_commit', 'off', true)"
     sql = f"WITH {', '.join(parts)} {_filled('only_if_all_are_there', only_if)}{durable}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import threading
 from collections.abc import Callable
+from operator import attrgetter
 from pathlib import Path
 from typing import Any, Final
 
@@ -21,7 +22,7 @@ from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._postgres.address import Address
-from osprotocol._postgres.clock import ServerClock
+from osprotocol._postgres.arrays import numbers, texts
 from osprotocol._postgres.connection import CANCELLED, Connection, failure_of, log_repeat
 from osprotocol._postgres.enlisted import add_starters, asking, find_joined, store_start
 from osprotocol._postgres.horizon import Horizon, newest_event
@@ -33,7 +34,7 @@ from osprotocol._postgres.news import News
 from osprotocol._postgres.patience import Patience
 from osprotocol._postgres.pulse import Pulse
 from osprotocol._postgres.queries import WORDS, Queries
-from osprotocol._postgres.reading import PostgresReading, states_of
+from osprotocol._postgres.reading import PostgresReading, with_requests
 from osprotocol._postgres.transaction import OutdatedError, PostgresTransaction
 from osprotocol._runtime.commits import Operation
 from osprotocol.errors import EngineClosedError, OSProtocolError, StoreError
@@ -76,6 +77,7 @@ class Store:
         self.others_wrote = True
         self.ready = 0
         self.due_at: int | None = None
+        self.ringing_backend = 0
         self.news = self.deletions = self.commits = 0
         self.pulse = Pulse()
         self.horizon = Horizon()
@@ -94,7 +96,7 @@ class Store:
         try:
             migrate(self._writer, address)
             self._keys = Keys(self._writer.backend)
-            self.pulse.beat(self._writer)  # whoever joins takes over at once what nobody holds any more
+            self.pulse.beat(self._writer, clock)  # whoever joins takes over at once what nobody holds any more
             self._looked_to = newest_event(self._writer)  # what happens before we listen is looked for from here
             if address.bell not in ("", "off"):
                 self._new_bell().close()  # a wrong URL is told now
@@ -194,6 +196,7 @@ class Store:
                 )
                 is_sent = False
                 try:
+                    connection.keep_plans()
                     if was_cancelled:
                         connection.begin(has_timeouts=False)
                     for operation in operations:
@@ -203,12 +206,11 @@ class Store:
                     if committed is not None:
                         connection.end("ROLLBACK")
                         transaction = committed.restored()
+                        untold = transaction.news(self.owner)
                     else:
                         self._check_proven(connection, transaction)
                         is_sent = True
-                        if transaction.has_rows():
-                            transaction.write(is_synced=self._is_synced)
-                        connection.end("COMMIT")
+                        untold = self._send(connection, transaction)
                 except (*_COLLISIONS, *CANCELLED) as error:
                     if isinstance(error, CANCELLED):
                         log_repeat(self.address.shown, "commit", error)
@@ -226,11 +228,33 @@ class Store:
                         doubtful.append(_Sent(transaction, operations))
                     self.owned.clear()
                 else:
-                    self._succeed(group, transaction)
+                    self._succeed(group, transaction, untold)
                     return None
             raise StoreError(self.address.shown, f"{_TRIES} tries in a row conflicted with other processes")
         except Exception as error:  # noqa: BLE001 - whatever fails fails this group, never the thread that commits
             return self._fail(group, transaction, error)
+
+    def _send(self, connection: Connection, transaction: PostgresTransaction) -> News | None:
+        """Commit, and tell the others in the same round trip. Returns what remains to be told."""
+        if transaction.has_rows():
+            transaction.write()
+        news, last = transaction.news(self.owner), transaction.last_statement(is_synced=self._is_synced)
+        if news is None:
+            connection.commit(last)
+            return None
+        # Behind a pooler we could not tell our own notifications from those of others.
+        if not news.is_urgent or connection.is_pooled:
+            connection.commit(last)
+            return news
+        self.ringing_backend, earlier, is_told = connection.backend, self._neighbours.take_untold(), False
+        try:
+            if earlier is not None:
+                news.add(earlier)
+            is_told = connection.commit(last, then=connection.call("ring", self._channel, texts([*news.texts()])))
+        finally:
+            if earlier is not None and not is_told:
+                self._neighbours.tell(earlier)
+        return None if is_told else news
 
     def _connected(self) -> Connection:
         self.check_usable()
@@ -256,12 +280,11 @@ class Store:
             operation.error = failure
         return failure
 
-    def _succeed(self, group: Group, transaction: PostgresTransaction) -> None:
+    def _succeed(self, group: Group, transaction: PostgresTransaction, untold: News | None) -> None:
         self.commits += 1
         group.changes = transaction.committed()
         group.claimed = transaction.claims()
         self._fill_gaps(group, transaction)
-        news = transaction.news()
         for key, (state, events) in group.changes.items():
             if state.owner is not None and state.owner == self.owner:
                 self.owned[key] = state
@@ -269,10 +292,10 @@ class Store:
                 self.owned.pop(key, None)
             if events or key in group.changed_elsewhere:
                 self._remember(state)
-        if news is not None:
-            if news.has_deleted:
-                self._newest_told = 0, 0
-            self._neighbours.tell(news)
+        if transaction.has_deleted:
+            self._newest_told = 0, 0
+        if untold is not None:
+            self._neighbours.tell(untold)
 
     def _remember(self, state: RunState) -> None:
         """Everything up to this event of the run is told here."""
@@ -291,8 +314,8 @@ class Store:
         if not missed:
             return
         with self._errors.guard("cannot read what other processes did before a commit"):
-            events = self._events_beyond(self._connected(), {key: gaps[key] for key in missed})
-            for key, happened in events.items():
+            rows = self._connected().rows("events_beyond", (list(missed), [gaps[key] for key in missed]))
+            for key, happened in _by_run(rows).items():
                 first, before = firsts[key], transaction.before(key)
                 if before is not None:
                     group.changed_elsewhere[key] = Change(before, [event for event in happened if event.number < first])
@@ -329,19 +352,29 @@ class Store:
         if news is not None and news.has_deleted:
             self._newest_told = 0, 0  # it may be gone
         wanted = self.concerned(set(touched)) | (touched.keys() & self.owned.keys())
-        states = states_of(connection, list(wanted)) if wanted else {}
-        known = {key: self._told.get(key, touched[key] - 1) for key in states}
-        events = self._events_beyond(connection, known) if states else {}
+        states, events = self._read_on(connection, {key: self._told.get(key, touched[key] - 1) for key in wanted})
+        ready, due = connection.rows("work_left")[0] if news is None else (news.ready, news.due_at)
         with self.lock:
             for key, state in states.items():
                 self._take(state, events.get(key, []))
-            self.ready += 1 if news is None else news.ready
-            due = connection.rows("next_due", (0,))[0][0] if news is None else news.due_at
+            self.ready += ready
             self.due_at = min((at for at in (self.due_at, due) if at is not None), default=None)
             self.deletions += (news is not None and news.has_deleted) or len(states) < len(wanted)
             self.others_wrote = self.others_wrote or news is None or news.has_workers
         self._looked_to = max(settled, self._looked_to)
         self.tell_readers()
+
+    def _read_on(
+        self, connection: Connection, known: dict[int, int]
+    ) -> tuple[dict[int, RunState], dict[int, list[Event]]]:
+        """Some runs as they are now, and their events after those that are known."""
+        if not known:
+            return {}, {}
+        keys = numbers(list(known))
+        runs, events = connection.execute_all(
+            connection.call("states", keys), connection.call("events_beyond", keys, numbers(list(known.values())))
+        )
+        return with_requests(connection, runs.rows), _by_run(events.rows)
 
     def _missed(self, connection: Connection) -> dict[int, int]:
         """The runs that changed since the last look and were not told here, each with its first new event."""
@@ -367,18 +400,16 @@ class Store:
         self.news += 1
         self.inbox.tell()
 
-    def keep_time(self, connection: Connection) -> None:
-        """Ask the server what time it is."""
-        if isinstance(self.clock, ServerClock):
-            before = self.clock.own()
-            [(server,)] = connection.rows("time_now")
-            self.clock.correct(before, server, self.clock.own())
-
-    def _events_beyond(self, connection: Connection, known: dict[int, int]) -> dict[int, list[Event]]:
-        events: dict[int, list[Event]] = {}
-        for run, *columns in connection.rows("events_beyond", (list(known), list(known.values()))):
-            events.setdefault(run, []).append(event_of_row(tuple(columns)))
-        return events
+    def beat(self, connection: Connection) -> None:
+        """Give a sign of life, see who else lives, and close idle connections. Called by the neighbours' thread."""
+        revision = self.pulse.revision
+        if not self.pulse.beat(connection, self.clock):
+            self.others_wrote = True
+        if self.pulse.revision != revision and self.owner is not None:
+            self.tell_readers()
+        used = sorted((one for one in self._readings if one is not self.here), key=attrgetter("used_at"))
+        for reading in used[:-1]:
+            reading.release_if_idle()
 
     def poll(self) -> dict[int, Change] | None:
         """What other processes did; None while a commit is under way."""
@@ -414,6 +445,13 @@ class Store:
         """Copy everything into a new file, as of one commit."""
         assert self._save is not None, "whoever makes a client of it gives it"
         self._save(self.address, target, now)
+
+
+def _by_run(rows: list[tuple[Any, ...]]) -> dict[int, list[Event]]:
+    events: dict[int, list[Event]] = {}
+    for row in rows:
+        events.setdefault(row[0], []).append(event_of_row(row[1:]))
+    return events
 
 
 class _Sent:

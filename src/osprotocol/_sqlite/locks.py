@@ -57,6 +57,7 @@ class FileLocks:
     is_late = False
     """A lock lasts as long as its process, frozen or not."""
     ends_with_process = True
+    revision = None
 
     def __init__(self, path: str) -> None:
         self.path = path

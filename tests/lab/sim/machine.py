@@ -93,6 +93,7 @@ class SimLocks(FileLocks):
         yield
 
     released = reading
+    revision = None
 
     def enlist(self, worker: int) -> None:
         self._alive[worker] += 1

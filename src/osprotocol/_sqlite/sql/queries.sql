@@ -67,8 +67,9 @@ AND EXISTS (
   SELECT 1 FROM above WHERE workflow IN (SELECT value FROM json_each(?6))
 );
 
+-- A batch of ready runs is counted with those that other workers have taken already.
 -- name: left_to_do
-SELECT count(ready_at), min(due_at) FROM runs WHERE key IN (SELECT value FROM json_each(?));
+SELECT iif(count(ready_at), count(ready_at) + count(owner), 0), min(due_at) FROM runs WHERE key IN (SELECT value FROM json_each(?));
 
 -- name: events_of_run_since
 SELECT number, at, type, status, position, name, digest, started_at, value, title FROM journal WHERE run = ? AND id > ?

@@ -1,0 +1,267 @@
+"""What a worker sends to PostgreSQL: for a run, for a claim, and while it has nothing to do."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections import defaultdict
+
+import psycopg
+import pytest
+
+from osprotocol import Context, connect, step, workflow
+from osprotocol._engine.queries import ALL_ROWS
+from osprotocol._lifecycle import commands as c
+from osprotocol._postgres import neighbours, pulse
+from osprotocol._postgres.address import read_address
+from osprotocol._postgres.connection import Connection
+from osprotocol._postgres.news import News, read_news
+from osprotocol._postgres.pipeline import Call, Pipeline
+from osprotocol._postgres.queries import Queries
+from tests.engine.test_sharing import BATCHES, check_shares
+from tests.lifecycle.situations import start_command
+from tests.postgres.harness import empty_databases
+from tests.postgres.stores import commit, noting, start, stores
+from tests.processes.waiting import until
+
+pytestmark = pytest.mark.postgres
+
+
+@pytest.fixture(scope="module")
+def database(server):
+    return empty_databases(server.url)
+
+
+@pytest.fixture
+def url(database):
+    with database() as made:
+        yield made
+
+
+@pytest.fixture
+def trips(monkeypatch):
+    """For each application name, the statements of each round trip."""
+    sent, exchange = defaultdict(list), Pipeline.exchange
+
+    def noted(self, statements):
+        name = self._wire.parameter_status(b"application_name").decode()
+        sent[name].append([form[0] for form, _, _ in statements])
+        return exchange(self, statements)
+
+    monkeypatch.setattr(Pipeline, "exchange", noted)
+    return sent
+
+
+@pytest.fixture
+def only_when_told(monkeypatch):
+    """Nothing is sent because time passes."""
+    for module, name in ((neighbours, "BEAT_S"), (neighbours, "_CHECK_EVERY_S"), (pulse, "_LATE_S")):
+        monkeypatch.setattr(module, name, 3_600.0)
+
+
+@step
+async def act() -> int:
+    return 1
+
+
+@workflow(name="traffic")
+async def traffic(ctx: Context) -> int:
+    return await ctx.step(act)
+
+
+def define(count):
+    for number in range(count):
+
+        @workflow(name=f"traffic-unused-{number}")
+        async def unused(ctx: Context) -> None: ...
+
+
+@pytest.mark.usefixtures("only_when_told")
+@pytest.mark.parametrize("workflows", [5, 50])
+async def test_a_run_takes_a_worker_at_most_six_round_trips(url, trips, workflows):
+    define(workflows)
+    async with connect(f"{url}&application_name=worker"), connect(url, worker=False) as client:
+        counts = []
+        for _ in range(20):  # some meet what the worker does besides
+            trips.clear()
+            assert await (await client.start(traffic)).result == 1
+            counts.append(len(trips["worker"]))
+    assert 0 < min(counts[1:]) <= 6
+
+
+async def test_an_idle_worker_has_two_connections_and_sends_under_two_statements_a_second(
+    url, trips, server, monkeypatch
+):
+    beat_s, check_s = neighbours.BEAT_S, neighbours._CHECK_EVERY_S
+    for name in ("BEAT_S", "_CHECK_EVERY_S"):
+        monkeypatch.setattr(neighbours, name, 3_600.0)
+    async with connect(url), connect(f"{url}&application_name=idle") as client:
+        engine = client._engine
+        store, membership = engine.store, engine._membership
+        await engine.writer.drain()
+        membership.rest()
+        store.beat(store._writer)
+        await membership._look_once()
+        await until(lambda: engine.writer.is_idle and not engine.worker._tasks and not store.horizon.is_behind)
+
+        def statements():
+            return sum(map(len, trips.pop("idle", [])))
+
+        statements()
+        store.beat(store._writer)
+        per_beat = statements()
+        store.look(store._writer, None)
+        await membership._look_once()
+        await engine.writer.drain()
+        per_check = statements()
+        with psycopg.connect(server.url) as owner:
+            count = owner.execute("SELECT count(*) FROM pg_stat_activity WHERE application_name = 'idle'").fetchall()
+    assert count == [(2,)]
+    assert 0 < per_beat / beat_s + per_check / check_s < 2
+
+
+def waiting(store, count, workflows=("a", "b", "c")):
+    """Start runs of some workflows in turn; returns their keys."""
+
+    def accept(transaction):
+        keys = []
+        for number in range(count):
+            keys.append(transaction.next_run_key())
+            transaction.now += 1
+            name = workflows[number % len(workflows)]
+            transaction.apply(None, start_command(key=keys[-1], id=str(keys[-1]), workflow=name))
+        return keys
+
+    return commit(store, accept).operations[0].result
+
+
+def search(connection, most):
+    connection.begin()
+    [(runs, has_more, _)] = connection.rows("ready_runs", ('["a", "b"]', 0, 0, "[]", most))
+    return sorted(key for _, key in json.loads(runs)), has_more
+
+
+def test_a_claim_reads_as_many_rows_of_a_long_backlog_as_of_a_short_one(url):
+    """Also with the plan that was made while the table was small."""
+    read = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_all_tables WHERE relid = ?::text::regclass"
+
+    def rows_read(transaction):
+        table = f"{store.address.schema}.runs"
+        transaction.connection.begin()
+        [(before,)] = transaction.rows(read, table)
+        transaction.rows("ready_runs", '["a", "b"]', 0, 0, "[]", 4)
+        transaction.apply(transaction._locked[0], c.Claim(1))
+        transaction.connection.execute(*transaction.last_statement(is_synced=False))
+        [(after,)] = transaction.rows(read, table)
+        transaction.drop()
+        transaction.connection.end("ROLLBACK")
+        return after - before
+
+    with stores(url, 1) as [store]:
+        counts = []
+        for more in (30, 0, 270):
+            waiting(store, more)
+            counts.append(commit(store, rows_read).operations[0].result)
+    assert 0 < counts[2] <= counts[1], counts
+
+
+def test_a_search_locks_only_the_oldest_runs_that_it_returns(url):
+    with stores(url, 2) as [first, second]:
+        keys = [key for number, key in enumerate(waiting(first, 9)) if number % 3 < 2]
+        assert search(first._writer, 3) == (keys[:3], True)
+        assert search(second._writer, ALL_ROWS - 1)[0] == keys[3:]
+
+
+def test_a_search_goes_on_to_other_workflows_if_the_oldest_runs_are_locked(url):
+    with stores(url, 2) as [frozen, other]:
+        oldest, newer = waiting(frozen, 2, ["a"]), waiting(frozen, 1, ["b"])
+        assert search(frozen._writer, 2)[0] == oldest
+        assert search(other._writer, 1)[0] == newer
+
+
+@pytest.mark.usefixtures("only_when_told")
+async def test_runs_that_were_locked_and_not_claimed_are_announced_again(url):
+    with stores(url, 2) as [first, second]:
+        await until(lambda: second.news > 0)
+        waiting(first, 3)
+        await until(lambda: second.ready >= 3)
+        before = second.ready
+        commit(first, lambda transaction: transaction.rows("ready_runs", '["a", "b"]', 0, 0, "[]", 9))
+        await until(lambda: second.ready == before + 2)
+
+
+@pytest.mark.usefixtures("only_when_told")
+async def test_the_steps_of_a_run_that_goes_on_reach_those_who_watch(url):
+    with stores(url, 2) as [worker, watcher]:
+        worker.owner = 1
+        key, events = start(worker, "run", owner=1), []
+        for count in (3, 4):
+            commit(worker, noting(key))
+
+            def has_heard(count=count):
+                with watcher.lock:
+                    events.extend(event.number for change in watcher.inbox.take().values() for event in change.events)
+                return len(events) == count
+
+            await until(has_heard)
+    assert events == [1, 2, 3, 4]
+
+
+def test_a_command_without_effect_undoes_nothing_that_another_process_commits(url):
+    with stores(url, 2) as [first, second]:
+        key, other = start(first, "run"), start(first, "other")
+
+        def overtaken(transaction):
+            assert transaction.apply(key, c.TimerDue()).events == []
+            commit(second, lambda later: later.apply(key, c.Claim(7)))
+
+        commit(first, overtaken, noting(other))
+        assert first.here.load(key).owner == 7
+
+
+def test_the_notifications_of_62416b8_count_their_runs_as_ready():
+    assert read_news(["[true,null,false,false,[[1,1],[2,1]]]", "[false,null,false,false,[[3,1]]]"]).ready == 2
+
+
+def test_a_long_notification_counts_its_ready_runs_once():
+    assert read_news(News(dict.fromkeys(range(600), 1), ready=600).texts()).ready == 600
+
+
+@pytest.fixture
+def connection(server):
+    with contextlib.closing(Connection(read_address(server.url), Queries("pg_temp"))) as opened:
+        opened.execute("CREATE TEMP TABLE notes (note text)")
+        yield opened
+
+
+ADD, FAIL = Call("INSERT INTO notes VALUES ($1)", ("kept",)), Call("SELECT 1 / 0")
+
+
+def test_a_commit_stands_if_what_follows_it_fails(connection):
+    assert connection.commit(ADD, then=FAIL) is False
+    assert connection.execute("SELECT note FROM notes").rows == [("kept",)]
+
+
+def test_a_statement_that_was_skipped_after_an_error_can_be_sent_again(connection):
+    connection.execute(*ADD)
+    with pytest.raises(psycopg.errors.DivisionByZero):
+        connection.execute_all(FAIL, ADD)  # it would have been prepared now
+    assert [connection.execute(*ADD).changed for _ in range(2)] == [1, 1]
+
+
+def test_a_rejected_argument_leaves_the_transaction_as_it_was(connection):
+    connection.defer(ADD)
+    with pytest.raises(psycopg.DataError):
+        connection.execute(ADD.sql, ("\0",))
+    connection.end("COMMIT")
+    assert connection.execute("SELECT note FROM notes").rows == [("kept",)]
+
+
+def test_more_than_the_sockets_hold_goes_both_ways_in_one_round_trip(connection):
+    text = "é" * 2_000_000
+    assert [one.rows for one in connection.execute_all(*[Call("SELECT $1", (text,))] * 4)] == [[(text,)]] * 4
+
+
+@pytest.mark.parametrize("batch", BATCHES)
+async def test_each_worker_takes_about_its_share(url, batch, monkeypatch):
+    await check_shares(url, batch, monkeypatch)
