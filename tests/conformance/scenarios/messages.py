@@ -417,6 +417,26 @@ async def an_id_counts_for_each_key_and_each_run(h: Harness) -> None:
 
 
 @scenario(7)
+async def a_fork_keeps_the_messages_before_its_step(h: Harness) -> None:
+    """A fork after a step has the messages that its source had before it, and waits for its own after it."""
+
+    async def noted(word: str) -> str:
+        return word
+
+    @h.workflow
+    async def flow(ctx: Context) -> list[str]:
+        first = await ctx.step(noted, await ctx.wait_for_message("word", str))
+        return [first, await ctx.wait_for_message("more", str)]
+
+    source = await h.start(flow)
+    await source.send("word", "one")
+    await h.status(source)
+    fork = await source.fork(after_step="2")
+    await fork.send("more", "two")
+    assert await h.result(fork) == ["one", "two"]
+
+
+@scenario(7)
 async def a_retry_and_a_fork_know_the_ids_of_their_source(h: Harness) -> None:
     """They get its messages before their own, each once, also after the source is deleted."""
 
