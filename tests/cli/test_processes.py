@@ -306,17 +306,12 @@ def test_a_command_tells_of_its_run_once(folder: Path) -> None:
 
 @pytest.mark.slow
 def test_a_command_imports_neither_other_commands_nor_what_executes_steps(tmp_path: Path) -> None:
-    code = (
-        "import sys; from osprotocol.cli.app import invoke; invoke(['--db', sys.argv[1], '--json', 'list']);"
-        "unused = {'osprotocol.cli.accounts', 'osprotocol.cli.serve', 'osprotocol._http.engine',"
-        " 'osprotocol._runtime.steps'};"
-        "assert 'osprotocol.cli.runs' in sys.modules and not unused & set(sys.modules)"
-    )
+    code = "import sys; from osprotocol.cli import main\ntry: main()\nfinally: print(*sys.modules)"
     open_store(tmp_path / "runs.db").close()
-    said = subprocess.run(
-        [sys.executable, "-c", code, tmp_path / "runs.db"], capture_output=True, text=True, check=False
-    )
-    assert (said.returncode, said.stderr) == (0, "")
+    command = [sys.executable, "-c", code, "--db", str(tmp_path / "runs.db"), "--json", "list"]
+    said = subprocess.run(command, capture_output=True, text=True, check=True)
+    loaded = {name.removeprefix("osprotocol.") for name in said.stdout.split()}
+    assert loaded & {"cli.runs", "cli.accounts", "cli.serve", "_http.engine", "_runtime.steps"} == {"cli.runs"}
 
 
 def test_each_command_is_loaded_from_the_module_that_defines_it() -> None:

@@ -12,6 +12,7 @@ from typing import Any
 from typer import Typer
 from typer.exceptions import Abort, TyperException
 
+from osprotocol._exit import process_exit
 from osprotocol.cli import command
 from osprotocol.cli.exits import CommandError, ExitCode, PipeClosedError, exit_code_of
 from osprotocol.cli.output import clean, say, to_json
@@ -76,7 +77,10 @@ def invoke(arguments: list[str]) -> int:
             _tell("usage", f"argument {clean(argument)!r} is not valid UTF-8", as_json)
             return ExitCode.USAGE
     try:
-        code = load(_command_in(arguments))(args=arguments, prog_name="osp", standalone_mode=False)
+        # Another program's process may run further commands, and keep what Typer has built.
+        code = load(_command_in(arguments) if process_exit.is_ours else None)(
+            args=arguments, prog_name="osp", standalone_mode=False
+        )
         if sys.stdout is not None:
             sys.stdout.flush()
         return int(code or 0)
