@@ -18,6 +18,8 @@ PYTEST_ARGS ?= -n $(WORKERS) --dist worksteal
 BUDGET_S ?= 300
 # For example --only power_loss simulation, or --scale 0.01 to see it work.
 LAB_ARGS ?=
+# For example --parts queues shapes.
+BENCH_ARGS ?=
 # Where `make serve` listens.
 PORT ?= 8321
 
@@ -25,7 +27,7 @@ PORT ?= 8321
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help setup check test test-slow test-all test-long test-postgres test-agents test-agents-newest test-sign-in chaos-postgres test-wheel add-release lab lab-long publish-lab run serve bench bench-server bench-postgres bench-growth bench-many bench-processes bench-agents docs pictures format lock clean
+.PHONY: help setup check test test-slow test-all test-long test-postgres test-agents test-agents-newest test-sign-in chaos-postgres test-wheel add-release lab lab-long publish-lab run serve bench bench-server bench-growth bench-many bench-processes bench-agents docs pictures format lock clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' Makefile
@@ -109,14 +111,11 @@ serve: setup ## Start the console with sample runs: make serve [PORT=8321]
 	@$(BIN)/python examples/console_samples.py
 	@exec $(BIN)/osp serve --db .osp/console/runs.db --port $(PORT) examples/console_samples.py examples/release_notes.py
 
-bench: setup ## Run the benchmarks
-	$(BIN)/python benchmarks/run.py
+bench: setup ## Measure beside peers and at two sizes (13 minutes), and write docs/performance.md
+	$(BIN)/python benchmarks/run.py --write $(BENCH_ARGS)
 
 bench-server: setup ## Load one server: streams, starts, reads, votes in a browser
 	$(BIN)/python benchmarks/server/load.py
-
-bench-postgres: setup ## Measure runs in PostgreSQL, beside DBOS on the same server
-	$(BIN)/python benchmarks/postgres.py
 
 bench-growth: setup ## Measure PostgreSQL with a million runs, beside one with a hundred
 	$(BIN)/python benchmarks/growth.py

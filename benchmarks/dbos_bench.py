@@ -1,14 +1,12 @@
-"""DBOS Transact on SQLite, or on PostgreSQL.
+"""DBOS Transact on SQLite.
 
 Variants: `shipped` is its defaults; `wal` has the write-ahead log turned on by hand; `tuned` also polls
-every 10 ms and has a small connection pool: fastest while few workflows wait, slowest when thousands do. `postgres` is
-its defaults on a server.
+every 10 ms and has a small connection pool: fastest while few workflows wait, slowest when thousands do.
 """
 
 from __future__ import annotations
 
 import asyncio
-import os
 import random
 import sqlite3
 import time
@@ -56,7 +54,6 @@ class Dbos(Contender):
     can_park = False
 
     def __init__(self, variant: str) -> None:
-        self._is_shared = variant == "postgres"
         self._write_ahead_log = variant in ("wal", "tuned")
         self._tuned = variant == "tuned"
         self._poll_s = TUNED_POLL_S if self._tuned else DEFAULT_POLL_S
@@ -69,7 +66,7 @@ class Dbos(Contender):
                 connection.execute("PRAGMA journal_mode = WAL")
         config: DBOSConfig = {
             "name": "benchmark",
-            "system_database_url": self._url(directory),
+            "system_database_url": f"sqlite:///{self._file}",
             "application_version": "benchmark",
             "log_level": "ERROR",
             "notification_listener_polling_interval_sec": self._poll_s,
@@ -78,11 +75,6 @@ class Dbos(Contender):
             config["sys_db_pool_size"] = TUNED_POOL_SIZE
         DBOS(config=config)
         DBOS.launch()
-
-    def _url(self, directory: Path) -> str:
-        if self._is_shared:
-            return f"{os.environ['BENCH_POSTGRES'].rpartition('/')[0]}/dbos_{directory.name}"
-        return f"sqlite:///{self._file}"
 
     async def close(self) -> None:
         """Nothing: the process ends here, and waiting workflows go on at the next launch."""
@@ -139,7 +131,7 @@ class Dbos(Contender):
 
 def environment() -> dict[str, str]:
     """The versions that were used."""
-    return {"dbos": version("dbos"), "sqlite": sqlite3.sqlite_version, "json": "pickle, DBOS's default"}
+    return {"dbos": version("dbos"), "SQLite of Python": sqlite3.sqlite_version}
 
 
 if __name__ == "__main__":

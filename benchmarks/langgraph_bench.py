@@ -102,8 +102,7 @@ def environment() -> dict[str, str]:
     return {
         "langgraph": version("langgraph"),
         "langgraph-checkpoint-sqlite": version("langgraph-checkpoint-sqlite"),
-        "sqlite": sqlite3.sqlite_version,
-        "json": "msgpack, LangGraph's default",
+        "SQLite of Python": sqlite3.sqlite_version,
     }
 
 

@@ -1,9 +1,8 @@
-"""osprotocol on its embedded engine, at its default durability, which is full: in a file, or in PostgreSQL."""
+"""osprotocol on its embedded engine, at its default durability, which is full."""
 
 from __future__ import annotations
 
 import asyncio
-import os
 from collections.abc import Iterable
 from contextlib import AsyncExitStack
 from importlib.metadata import version
@@ -46,14 +45,13 @@ class Osp(Contender):
     """One client that also works on its runs."""
 
     def __init__(self, variant: str) -> None:
-        self._is_shared = variant != "full"
-        self._works = variant != "apart"
+        self._durability = variant
         self._lingering: dict[str, Execution[str]] = {}
 
     async def open(self, directory: Path) -> None:
         self._stack = AsyncExitStack()
-        url = f"{os.environ['BENCH_POSTGRES']}?schema={directory.name}" if self._is_shared else directory / "runs.db"
-        self._client = await self._stack.enter_async_context(connect(url, worker=self._works, concurrency=CONCURRENCY))
+        client = connect(directory / "runs.db", concurrency=CONCURRENCY, durability=self._durability)
+        self._client = await self._stack.enter_async_context(client)
 
     async def close(self) -> None:
         await self._stack.aclose()
@@ -87,7 +85,7 @@ class Osp(Contender):
 
 def environment() -> dict[str, str]:
     """The versions that were used."""
-    return {"osprotocol": version("osprotocol"), "sqlite": apsw.sqlite_lib_version(), "json": "pydantic_core"}
+    return {"osprotocol": version("osprotocol"), "SQLite of apsw": apsw.sqlite_lib_version()}
 
 
 if __name__ == "__main__":

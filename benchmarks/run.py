@@ -1,110 +1,89 @@
-"""Measure the floor, osprotocol and its peers in one run, and print one table.
-
-python benchmarks/run.py [--quick] [--only NAME,...] [--phases NAME,...] [--rounds N] [--json FILE]
-                         [--dir DIRECTORY] [--write-readme]
-"""
+"""Measure osprotocol beside its peers, and at two sizes; print the tables of docs/performance.md."""
 
 from __future__ import annotations
 
 import argparse
 import json
+import signal
 import subprocess
 import sys
-from collections.abc import Sequence
+import tempfile
 from datetime import UTC, datetime
 from pathlib import Path
 
-from suite import environments, machine, readme, report, rounds
-from suite.contenders import CONTENDERS, Contender, chosen
-from suite.figures import PHASES
-from suite.places import DATA, README, WORK
-from suite.results import Results
+sys.path.insert(1, str(Path(__file__).resolve().parent.parent))
 
+from suite import machine, page, queues_part, shapes_part, sqlite_part
+from suite.part import Plan
+from suite.places import CHECKOUT, DATA, PAGE, README, WORK
+
+PARTS = {"queues": queues_part, "shapes": shapes_part, "sqlite": sqlite_part}
 ROUNDS = {"full": 3, "quick": 1}
 
 
 def main() -> int:
-    """Run the benchmark; 1 if a phase of any contender failed."""
+    """Run the benchmark; 1 if any measurement failed."""
     options = _options()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the servers are stopped
     scale = "quick" if options.quick else "full"
-    data: Path = options.dir
-    data.mkdir(parents=True, exist_ok=True)
-    if machine.file_system(data) in machine.MEMORY_ONLY:
-        print(
-            f"{data} is in memory only, where a sync costs nothing: name a directory on a disk",
-            file=sys.stderr,
+    tempfile.tempdir = str(options.dir)
+    WORK.mkdir(exist_ok=True)
+    commit, has_failures = _commit(), False
+    for name in options.parts:
+        hardware, began = ", ".join(machine.describe(options.dir).values()), datetime.now(UTC)
+        with tempfile.TemporaryDirectory() as folder:
+            plan = Plan(scale, options.rounds or ROUNDS[scale], Path(folder), frozenset(options.only))
+            section = PARTS[name].measure(plan)
+        rounds = "One round" if plan.rounds == 1 else f"Medians of {plan.rounds} rounds"
+        facts = (
+            f"{rounds}{' at the small sizes of `--quick`' if options.quick else ''}, of {commit} on {began:%Y-%m-%d}, "
+            f"in {(datetime.now(UTC) - began).total_seconds():.0f} s. {hardware}."
         )
-        return 2
-    contenders: list[Contender] = options.only
-    pythons = {name: environments.ensure(name) for name in dict.fromkeys(c.environment for c in contenders)}
-    began = datetime.now(UTC)
-    facts = {
-        "began": began.isoformat(timespec="seconds"),
-        "commit": _commit(),
-        "scale": scale,
-        **machine.describe(data),
-    }
-    results = Results()
-    count: int = options.rounds or ROUNDS[scale]
-    rounds.work(list(rounds.plan(contenders, options.phases, count)), pythons, data, scale, results)
-    facts["took"] = f"{(datetime.now(UTC) - began).total_seconds():.0f} s, {count} round{'s' if count > 1 else ''}"
-    text = _text(facts, results, [contender.name for contender in contenders], count)
-    print(text)
-    file: Path = options.json
-    file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text(json.dumps({"facts": facts, **results.as_json()}, indent=2) + "\n", encoding="utf-8")
-    if options.write_readme:
-        readme.replace_results(README, text)
-    return 1 if results.failures else 0
+        print(f"## {name}\n\n{facts}\n\n{section.text}\n", flush=True)
+        (WORK / f"{name}.json").write_text(json.dumps({"facts": facts, "rounds": section.values}, indent=2) + "\n")
+        if options.write:
+            page.replace(PAGE, name, f"{facts}\n\n{section.text}")
+            if section.headline is not None:
+                page.replace(README, name, section.headline)
+        has_failures |= section.has_failures
+    return int(has_failures)
 
 
 def _commit() -> str:
-    command = ["git", "describe", "--always", "--dirty"]
-    return subprocess.run(command, cwd=README.parent, capture_output=True, text=True).stdout.strip() or "unknown"
+    def git(*arguments: str) -> str:
+        return subprocess.run(["git", *arguments], cwd=CHECKOUT, capture_output=True, text=True).stdout.strip()
 
-
-def _text(facts: dict[str, str], results: Results, contenders: Sequence[str], round_count: int) -> str:
-    lines = [f"- {name}: {fact}" for name, fact in facts.items()]
-    for contender, versions in results.environments.items():
-        lines.append(f"- {contender}: {', '.join(f'{name} {version}' for name, version in versions.items())}")
-    parts = ["\n".join(lines), report.tables(results.medians(), contenders, round_count)]
-    for title, by_contender in (("Cannot", results.notes), ("FAILED", results.failures)):
-        parts += [
-            f"{title}: {contender}, {phase}: {text}"
-            for contender, by_phase in by_contender.items()
-            for phase, text in by_phase.items()
-        ]
-    return "\n\n".join(parts)
+    is_changed = git("status", "--porcelain", "src", "benchmarks")
+    return (git("rev-parse", "--short", "HEAD") or "an unknown commit") + (" with changes" if is_changed else "")
 
 
 def _options() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(description="Measure the floor, osprotocol and its peers in one run.")
-    names = ", ".join(contender.name for contender in CONTENDERS)
-    parser.add_argument("--quick", action="store_true", help="one short round, under three minutes")
-    parser.add_argument("--only", default=[], type=_contenders, metavar="NAME,...", help=f"of {names}")
-    parser.add_argument("--phases", default=list(PHASES), type=_phases, metavar="NAME,...", help=", ".join(PHASES))
+    parser = argparse.ArgumentParser(description=__doc__)
+    names = [name for part in PARTS.values() for name in part.NAMES]
+    parser.add_argument("--parts", nargs="+", choices=PARTS, default=list(PARTS))
+    parser.add_argument("--quick", action="store_true", help="one round at small sizes")
     parser.add_argument("--rounds", type=int, metavar="N", help="3, or 1 with --quick")
-    parser.add_argument("--json", type=Path, default=WORK / "results.json", metavar="FILE", help="all values")
-    parser.add_argument("--dir", type=Path, default=DATA, metavar="DIRECTORY", help="where the files are, on a disk")
-    parser.add_argument("--write-readme", action="store_true", help="put the tables into README.md")
+    parser.add_argument("--dir", type=Path, metavar="DIRECTORY", help="where the databases are, on a disk")
+    either = parser.add_mutually_exclusive_group()
+    either.add_argument("--only", nargs="+", choices=names, default=[], metavar="NAME", help=f"of {', '.join(names)}")
+    either.add_argument("--write", action="store_true", help="replace these parts' tables in the documents")
     options = parser.parse_args()
-    options.only = options.only or list(CONTENDERS)
+    if options.rounds is not None and options.rounds < 1:
+        parser.error("--rounds must be at least 1")
+    if options.only:
+        options.parts = [name for name in options.parts if set(PARTS[name].NAMES) & set(options.only)]
+        if not options.parts:
+            parser.error("these --parts have nothing that --only names")
+    temporary = Path(tempfile.gettempdir())
+    options.dir = (options.dir or (DATA if _is_in_memory(temporary) else temporary)).resolve()
+    options.dir.mkdir(parents=True, exist_ok=True)
+    if _is_in_memory(options.dir):
+        parser.error(f"{options.dir} is in memory only, where a sync costs nothing: name a --dir on a disk")
     return options
 
 
-def _contenders(text: str) -> list[Contender]:
-    try:
-        return chosen(text.split(","))
-    except ValueError as error:
-        raise argparse.ArgumentTypeError(str(error)) from error
-
-
-def _phases(text: str) -> list[str]:
-    names = text.split(",")
-    unknown = sorted(set(names) - set(PHASES))
-    if unknown:
-        raise argparse.ArgumentTypeError(f"no phase is called {', '.join(unknown)}")
-    return [phase for phase in PHASES if phase in names]
+def _is_in_memory(directory: Path) -> bool:
+    return machine.file_system(directory) in machine.MEMORY_ONLY
 
 
 if __name__ == "__main__":

@@ -119,26 +119,7 @@ def engines() -> str:
     return table(["", "Embedded", "Over HTTP"], rows)
 
 
-_COMPARED = {
-    "start → 1 step → result, p50, ms": "Start a run of one step and get its result, ms",
-    "1-step runs/s, 100 at once": "Runs of one step, 100 at the same time, per second",
-    "one run of 1,000 steps, steps/s": "Steps of one long run, per second",
-}
-
-
-def speed() -> str:
-    """What the benchmarks measured of the peers, from the tables that they write."""
-    results = (ROOT / "benchmarks" / "README.md").read_text(encoding="utf-8").partition("<!-- results: begin -->")[2]
-    cells = [[cell.strip() for cell in line.strip("|").split("|")] for line in results.splitlines()]
-    head = next(row for row in cells if "osp" in row)
-    chosen = [head.index(name) for name in ("osp", "dbos", "dbos-wal", "langgraph")]
-    value_by_name = {row[0]: row for row in reversed(cells)}  # the first table has the values, later ones ratios
-    rows = [[words, *(value_by_name[name][column] for column in chosen)] for name, words in _COMPARED.items()]
-    return table(["", "osprotocol", "DBOS", "DBOS, write-ahead log", "LangGraph"], rows)
-
-
 PARTS: dict[str, Callable[[], str]] = {
-    "speed": speed,
     "people": lambda: commands(list(PEOPLE)),
     "engine": lambda: commands([name for name in ENGINE if name in _SHOWN]),
     "diagram": diagram,

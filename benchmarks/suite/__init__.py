@@ -1,1 +1,1 @@
-"""The driver: environments, rounds, tables. Standard library only."""
+"""The driver: environments, servers, rounds, tables."""

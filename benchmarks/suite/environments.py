@@ -1,4 +1,4 @@
-"""One virtual environment per contender, made once and again when its pinned versions change."""
+"""The peers' virtual environments, made once and again when their pinned versions change."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ import sys
 import venv
 from pathlib import Path
 
-from suite.contenders import OUR_ENVIRONMENT
 from suite.places import BENCHMARKS, CHECKOUT, ENVIRONMENTS
 
-CONSTRAINTS = CHECKOUT / "constraints.txt"
+OUR_ENVIRONMENT = "osp"
+"""The one that runs the benchmark."""
 
 
 def ensure(name: str) -> Path:
@@ -21,16 +21,18 @@ def ensure(name: str) -> Path:
     Raises:
         subprocess.CalledProcessError: pip could not install it.
     """
-    folder = ENVIRONMENTS / name
+    if name == OUR_ENVIRONMENT:
+        return Path(sys.executable)
+    folder = ENVIRONMENTS.resolve() / name
     python = folder / "bin" / "python"
-    arguments, sources = _what_to_install(name)
-    fingerprint = hashlib.sha256(sys.version.encode() + b"".join(s.read_bytes() for s in sources)).hexdigest()
+    requirements = BENCHMARKS / f"requirements-{name}.txt"
+    fingerprint = hashlib.sha256(sys.version.encode() + requirements.read_bytes()).hexdigest()
     stamp = folder / "installed"
     if not (stamp.exists() and stamp.read_text() == fingerprint and python.exists()):
-        print(f"installing the environment of {name}", file=sys.stderr, flush=True)
+        print(f"installing the environment {name}", file=sys.stderr, flush=True)
         venv.create(folder, with_pip=True, clear=True)
         subprocess.run(
-            [python, "-m", "pip", "install", "-qq", "--disable-pip-version-check", *arguments],
+            [python, "-m", "pip", "install", "-qq", "--disable-pip-version-check", "-r", requirements],
             check=True,
             stdout=sys.stderr,
             env=clean_environment(),
@@ -40,20 +42,7 @@ def ensure(name: str) -> Path:
 
 
 def clean_environment() -> dict[str, str]:
-    """This process's variables without those that would change what a contender does."""
-    variables = {k: v for k, v in os.environ.items() if not k.startswith(("OSP_", "DBOS", "LANG"))}
-    variables.pop("PYTHONPATH", None)
-    variables.pop("VIRTUAL_ENV", None)
-    return variables
-
-
-def _what_to_install(name: str) -> tuple[list[str], list[Path]]:
-    if name != OUR_ENVIRONMENT:
-        requirements = BENCHMARKS / f"requirements-{name}.txt"
-        return ["-r", str(requirements)], [requirements]
-    arguments = ["-e", f"{CHECKOUT}[postgres]"]
-    sources = [CHECKOUT / "pyproject.toml"]
-    if CONSTRAINTS.exists():
-        arguments += ["-c", str(CONSTRAINTS)]
-        sources.append(CONSTRAINTS)
-    return arguments, sources
+    """This process's variables without those that would change what a contender does; osprotocol is this checkout's."""
+    unwanted = ("OSP_", "DBOS", "LANG", "CELERY", "TEMPORAL", "VIRTUAL_ENV", "PYTHONDONTWRITEBYTECODE")
+    variables = {name: value for name, value in os.environ.items() if not name.startswith(unwanted)}
+    return variables | {"PYTHONPATH": str(CHECKOUT / "src"), "DO_NOT_TRACK": "1"}

@@ -29,7 +29,7 @@ def file_system(directory: Path) -> str:
 
 def sync_ms(directory: Path) -> float:
     """The median time to overwrite one page of an existing file and make it durable."""
-    path = directory / "sync-probe"
+    path = directory / f"sync-probe-{os.getpid()}"
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT)
     sync = getattr(os, "fdatasync", os.fsync)
     try:

@@ -1,21 +1,23 @@
-"""One phase of one contender, in processes of its own."""
+"""One measurement of one contender, in processes of its own."""
 
 from __future__ import annotations
 
+import contextlib
 import json
-import statistics
+import os
+import signal
 import subprocess
+import sys
 import tempfile
 import time
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from suite.contenders import OURS, Contender
+from suite.contenders import Contender
 from suite.environments import clean_environment
 from suite.places import BENCHMARKS
 
 LIMIT_S = 150.0
-STARTUP_SAMPLES = {"full": 5, "quick": 3}
 FLEET_PHASES = ("fill_fleet", "restart_fleet")
 
 
@@ -39,50 +41,67 @@ def run(contender: Contender, python: Path, phase: str, directory: Path, scale: 
     """
     variant = contender.fleet_variant if phase in FLEET_PHASES else contender.variant
     command = [str(python), contender.script, phase, str(directory), scale, variant]
-    report = _json_of(command)
+    report = json_of(command)
     note = report["notes"].get(phase)
     return Outcome(report["figures"], note, report.get("environment", {}))
 
 
 def startup(contender: Contender, python: Path, directory: Path, scale: str) -> Outcome:
     """Import times in fresh interpreters, and from process start to the first result on a new file."""
-    samples = STARTUP_SAMPLES[scale]
-    figures = {"import_s": _import_s(python, contender.modules, samples)}
-    if contender.name == OURS:
-        figures["import_pydantic_s"] = _import_s(python, "pydantic", samples)
+    figures = {"import_s": _import_s(python, contender.modules)}
     times_s = []
-    for _ in range(samples + 1):
+    for _ in range(2):
         with tempfile.TemporaryDirectory(dir=directory) as new:
             command = [str(python), contender.script, "first_result", new, scale, contender.variant]
             times_s.append(_first_line_s(command))
-    figures["process_to_first_result_s"] = statistics.median(times_s[1:])  # The first fills the file cache.
+    figures["process_to_first_result_s"] = times_s[-1]  # The first fills the file cache.
     return Outcome(figures, None, {})
 
 
-def _json_of(command: list[str]) -> Any:
-    try:
-        ended = subprocess.run(
-            command, cwd=BENCHMARKS, env=clean_environment(), capture_output=True, text=True, timeout=LIMIT_S
+def json_of(command: list[str], limit_s: float = LIMIT_S) -> Any:
+    """What a command prints last. The processes that it starts end with it.
+
+    Raises:
+        PhaseFailedError: It ended with an error, or not in time.
+    """
+    with tempfile.TemporaryFile("w+") as output, tempfile.TemporaryFile("w+") as errors:
+        process = subprocess.Popen(
+            command,
+            cwd=BENCHMARKS,
+            env=clean_environment(),
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=errors,
+            process_group=0,
         )
-    except subprocess.TimeoutExpired:
-        raise PhaseFailedError(f"did not end within {LIMIT_S:.0f} s") from None
-    if ended.returncode != 0:
-        lines = ended.stderr.strip().splitlines() or [f"exit code {ended.returncode}"]
-        raise PhaseFailedError(lines[-1])
-    return json.loads(ended.stdout.strip().splitlines()[-1])
+        try:
+            process.wait(limit_s)
+        except subprocess.TimeoutExpired:
+            raise PhaseFailedError(f"did not end within {limit_s:.0f} s") from None
+        finally:
+            with contextlib.suppress(ProcessLookupError, PermissionError):  # macOS says the latter of an ended group
+                os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
+        output.seek(0)
+        errors.seek(0)
+        if process.returncode != 0:
+            text = errors.read().strip() or f"exit code {process.returncode}"
+            print(text, file=sys.stderr)
+            raise PhaseFailedError(text.splitlines()[-1])
+        return json.loads(output.read().strip().splitlines()[-1])
 
 
-def _import_s(python: Path, modules: str, samples: int) -> float:
+def _import_s(python: Path, modules: str) -> float:
     code = f"import time; b = time.perf_counter(); import {modules}; print(time.perf_counter() - b)"
     times_s = []
-    for _ in range(samples + 1):
+    for _ in range(2):
         ended = subprocess.run(
             [python, "-c", code], env=clean_environment(), capture_output=True, text=True, timeout=LIMIT_S
         )
         if ended.returncode != 0:
             raise PhaseFailedError(ended.stderr.strip().splitlines()[-1])
         times_s.append(float(ended.stdout))
-    return statistics.median(times_s[1:])  # The first one may compile.
+    return times_s[-1]  # The first one may compile.
 
 
 def _first_line_s(command: list[str]) -> float:

@@ -9,4 +9,5 @@ CHECKOUT = BENCHMARKS.parent
 WORK = CHECKOUT / ".bench"
 ENVIRONMENTS = WORK / "environments"
 DATA = WORK / "data"
-README = BENCHMARKS / "README.md"
+PAGE = CHECKOUT / "docs" / "performance.md"
+README = CHECKOUT / "README.md"

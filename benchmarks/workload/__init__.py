@@ -1,1 +1,1 @@
-"""The work that every contender does and how it is measured, with the standard library only."""
+"""The work that every contender does and how it is measured."""

@@ -19,18 +19,21 @@ Figures = dict[str, float]
 
 CONCURRENCY = 100
 WARM_UP_CONCURRENCY = 20
+LEAST_RUNS = 20
+LONG_RUN_STEPS = 1_000
 
 
 async def warm_up(contender: Contender, scale: Scale) -> None:
     """Run for a fixed time, so that code, caches and the write-ahead log are in their steady state."""
-    await _closed_loop(lambda: contender.run(1), WARM_UP_CONCURRENCY, math.inf, scale.warm_up_s)
+    await closed_loop(lambda: contender.run(1), WARM_UP_CONCURRENCY, math.inf, scale.warm_up_s)
 
 
 async def latency(contender: Contender, scale: Scale) -> Figures:
     """One-step runs, one after the other."""
     await warm_up(contender, scale)
     times_ms = []
-    for _ in range(scale.sequential_runs):
+    deadline = time.perf_counter() + scale.latency_limit_s
+    while len(times_ms) < LEAST_RUNS or time.perf_counter() < deadline:
         began = time.perf_counter()
         await contender.run(1)
         times_ms.append((time.perf_counter() - began) * 1000)
@@ -45,9 +48,9 @@ async def throughput(contender: Contender, scale: Scale) -> Figures:
     await warm_up(contender, scale)
     limit_s = scale.throughput_limit_s
     cpu_began = time.process_time()
-    runs, elapsed_s = await _closed_loop(lambda: contender.run(1), CONCURRENCY, scale.one_step_runs, limit_s)
+    runs, elapsed_s = await closed_loop(lambda: contender.run(1), CONCURRENCY, scale.one_step_runs, limit_s)
     cpu_s = time.process_time() - cpu_began
-    ten_step_runs, ten_step_elapsed_s = await _closed_loop(
+    ten_step_runs, ten_step_elapsed_s = await closed_loop(
         lambda: contender.run(10), CONCURRENCY, scale.ten_step_runs, limit_s
     )
     return {
@@ -60,12 +63,9 @@ async def throughput(contender: Contender, scale: Scale) -> Figures:
 async def long_runs(contender: Contender, scale: Scale) -> Figures:
     """One run of many steps with nothing else under way."""
     await warm_up(contender, scale)
-    figures = {}
-    for steps in scale.long_runs:
-        began = time.perf_counter()
-        await contender.run(steps)
-        figures[f"one_run_{steps}_steps_per_s"] = steps / (time.perf_counter() - began)
-    return figures
+    began = time.perf_counter()
+    await contender.run(LONG_RUN_STEPS)
+    return {f"one_run_{LONG_RUN_STEPS}_steps_per_s": LONG_RUN_STEPS / (time.perf_counter() - began)}
 
 
 async def votes_in_memory(contender: Contender, scale: Scale) -> Figures:
@@ -145,7 +145,7 @@ async def _fill(contender: Contender, scale: Scale, ids: IO[str], count: int, li
     async def ask() -> None:
         ids.write(await contender.ask(linger=False) + "\n")
 
-    runs, _ = await _closed_loop(ask, CONCURRENCY, count, limit_s)
+    runs, _ = await closed_loop(ask, CONCURRENCY, count, limit_s)
     ids.flush()
     if contender.can_park:
         with open(ids.name) as started:
@@ -167,8 +167,8 @@ async def _timed_vote_ms(contender: Contender, run_id: str) -> float:
     return (time.perf_counter() - began) * 1000
 
 
-async def _closed_loop(
-    operation: Callable[[], Awaitable[None]], tasks: int, count: float, limit_s: float
+async def closed_loop(
+    operation: Callable[[], Awaitable[object]], tasks: int, count: float, limit_s: float
 ) -> tuple[int, float]:
     """Run `operation` in so many tasks until count or time is reached; return what was done, and seconds."""
     started = finished = 0

@@ -1,6 +1,6 @@
 """The command line of a contender's script: one phase in one process, one JSON object on standard output.
 
-    python floor_bench.py PHASE DIRECTORY SCALE VARIANT
+    python osp_bench.py PHASE DIRECTORY SCALE VARIANT
 
 The first phase imports nothing that a plain program would not need, because its process start is timed.
 """

@@ -59,6 +59,7 @@ def test_a_stated_limit_is_the_real_one(path, statement):
 
 
 def test_the_headline_figures_are_those_of_the_benchmarks():
-    figures = {one for pair in re.findall(r"([\d.]+) ms; ([\d,]+)", text_of("README.md")) for one in pair}
+    headline = text_of("README.md").partition("<!-- measured: queues -->")[2].partition("<!-- end")[0]
+    figures = re.findall(r"(?<=\| )[\d.,]+(?= \|)", headline)
     assert len(figures) == 8
-    assert figures <= {cell.strip() for cell in text_of("benchmarks/README.md").split("|")}
+    assert set(figures) <= {cell.strip() for cell in text_of("docs/performance.md").split("|")}

@@ -1,0 +1,137 @@
+"""osprotocol on PostgreSQL beside job queues and workflow engines, without and with network delay."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+from typing import NamedTuple
+
+from suite import environments, phases, relay, report, servers
+from suite.figures import Figure
+from suite.part import Plan, Section, in_turn, progress
+from suite.results import Results
+from suite.servers import POSTGRES, REDIS, TEMPORAL
+
+DELAY_MS = 2
+DELAYS = {0: "no delay", DELAY_MS: f"{DELAY_MS} ms delay"}
+THROUGHPUT_TARGET = 5
+
+
+class Contender(NamedTuple):
+    """One row of the tables: its name on the command line, its title, and its module in `queues`."""
+
+    name: str
+    title: str
+    module: str
+    server: str
+    has_worker: bool = True
+    workflows: int = 1
+
+    @property
+    def is_ours(self) -> bool:
+        return self.module == "with_osprotocol"
+
+
+OURS = Contender("osp-50", "osprotocol, 50 workflows", "with_osprotocol", POSTGRES, workflows=50)
+PROCRASTINATE = Contender("procrastinate", "Procrastinate", "with_procrastinate", POSTGRES)
+CELERY = Contender("celery", "Celery on Redis", "with_celery", REDIS)
+DBOS_QUEUE = Contender("dbos-queue", "DBOS queue", "with_dbos", POSTGRES)
+OURS_ALONE = Contender("osp-alone", "osprotocol, one process", "with_osprotocol", POSTGRES, has_worker=False)
+CONTENDERS = (
+    Contender("osp-1", "osprotocol, 1 workflow", "with_osprotocol", POSTGRES),
+    OURS,
+    PROCRASTINATE,
+    CELERY,
+    DBOS_QUEUE,
+    Contender("temporal", "Temporal's development server", "with_temporal", TEMPORAL),
+    OURS_ALONE,
+    Contender("dbos-alone", "DBOS, one process", "with_dbos", POSTGRES, has_worker=False),
+)
+NAMES = tuple(contender.name for contender in CONTENDERS)
+FIGURES = (
+    Figure("latency_1", "1 step, start to result, ms", "latency", False),
+    Figure("latency_10", "10 steps, start to result, ms", "latency", False),
+    Figure("rate_1", "1-step runs/s", "throughput", True),
+    Figure("rate_10", "10-step runs/s", "throughput", True),
+)
+
+
+def measure(plan: Plan) -> Section:
+    """All rounds, and their tables."""
+    chosen = [one for one in CONTENDERS if plan.includes(one.name)]
+    present = [one for one in chosen if servers.is_installed(one.server)]
+    results = Results()
+    with servers.Servers() as stores:
+        for number in range(plan.rounds):
+            for delay_ms, phase in DELAYS.items():
+                for contender in in_turn(present, number):
+                    with progress(f"round {number + 1}, {phase}, {contender.name}"):
+                        try:
+                            results.add(contender.title, phase, _run(plan, stores, contender, delay_ms))
+                        except phases.PhaseFailedError as failure:
+                            results.fail(contender.title, phase, str(failure))
+        results.environments["servers"] = stores.versions
+    paragraphs = [
+        *tables(results, present),
+        *(f"Left out: {one.title}, because `{one.server}` is not installed." for one in chosen if one not in present),
+        f"A round trip through the relay took {report.number(relay.measured_round_trip_ms(DELAY_MS))} ms.",
+        *results.remarks(),
+    ]
+    return Section("\n\n".join(paragraphs), results.values, bool(results.failures), _headline(results))
+
+
+def tables(results: Results, contenders: list[Contender]) -> list[str]:
+    """The figures for each delay, the ratios beside their targets, and the peers' wins."""
+    by_delay = [
+        report.table(
+            [words.capitalize(), *(figure.label for figure in FIGURES)],
+            [[one.title, *(_cell(results, one, figure, delay_ms) for figure in FIGURES)] for one in contenders],
+        )
+        for delay_ms, words in DELAYS.items()
+    ]
+    peers = [one for one in contenders if not one.is_ours]
+    targets = [row for delay_ms in DELAYS for row in _targets(results, peers, delay_ms)]
+    figures = [
+        figure._replace(name=f"{figure.name}@{delay_ms}", label=f"{figure.label}, {words}")
+        for delay_ms, words in DELAYS.items()
+        for figure in FIGURES
+    ]
+    pairs = [((OURS if peer.has_worker else OURS_ALONE).title, peer.title) for peer in peers]
+    return [*by_delay, report.table([OURS.title, "Ratio", "Target", ""], targets), report.wins(results, figures, pairs)]
+
+
+def _run(plan: Plan, stores: servers.Servers, contender: Contender, delay_ms: int) -> phases.Outcome:
+    python = environments.ensure(environments.OUR_ENVIRONMENT if contender.is_ours else "peers")
+    with stores.empty(contender.server) as address, ExitStack() as stack:
+        port = stack.enter_context(relay.Relay(address.port, delay_ms)).port if delay_ms else address.port
+        role = "client" if contender.has_worker else "alone"
+        arguments = [role, address.template.format(port), plan.scale, str(contender.workflows)]
+        found = phases.json_of([str(python), "-m", f"queues.{contender.module}", *arguments])
+    figures = {f"{name}@{delay_ms}": value for name, value in found["figures"].items()}
+    return phases.Outcome(figures, None, found["versions"])
+
+
+def _targets(results: Results, peers: list[Contender], delay_ms: int) -> list[list[str]]:
+    rows, words = [], DELAYS[delay_ms]
+    latency, rate = f"latency_1@{delay_ms}", f"rate_1@{delay_ms}"
+    for peer, target in ((PROCRASTINATE, "at most 1 ×"), (CELERY, "aim: 1 ×")):
+        ours, theirs = results.median(OURS.title, latency), results.median(peer.title, latency)
+        if ours and theirs:
+            what = f"1-step latency against {peer.title}, {words}"
+            rows.append([what, f"{report.number(ours / theirs)} ×", target, report.verdict(ours <= theirs)])
+    rates = {peer.title: results.median(peer.title, rate) or 0 for peer in peers if peer.has_worker}
+    if (ours := results.median(OURS.title, rate)) and any(rates.values()):
+        best = max(rates, key=rates.__getitem__)
+        what, ratio = f"1-step runs/s against the best peer ({best}), {words}", ours / rates[best]
+        target = f"at least {THROUGHPUT_TARGET} ×"
+        rows.append([what, f"{report.number(ratio)} ×", target, report.verdict(ratio >= THROUGHPUT_TARGET)])
+    return rows
+
+
+def _headline(results: Results) -> str:
+    shown = (OURS, PROCRASTINATE, CELERY, DBOS_QUEUE)
+    rows = [[one.label, *(_cell(results, who, one, 0) for who in shown)] for one in FIGURES if one.name.endswith("_1")]
+    return report.table(["", "osprotocol", *(one.title for one in shown[1:])], rows)
+
+
+def _cell(results: Results, contender: Contender, figure: Figure, delay_ms: int) -> str:
+    return report.number(results.median(contender.title, f"{figure.name}@{delay_ms}"))

@@ -1,0 +1,129 @@
+"""The benchmark's own arithmetic: what the relay counts, and what the tables say."""
+
+import socket
+import time
+from pathlib import Path
+
+import pytest
+
+from tests.patience import PATIENCE_S
+
+with pytest.MonkeyPatch.context() as patch:
+    patch.syspath_prepend(Path(__file__).parent.parent / "benchmarks")
+    from shapes.shape import Row
+    from suite import page, queues_part, report, servers, shapes_part
+    from suite.figures import Figure
+    from suite.part import Plan, in_turn
+    from suite.phases import Outcome
+    from suite.relay import HOST, Relay
+    from suite.results import Results
+
+DELAY_MS = 4
+
+
+@pytest.fixture
+def relayed():
+    with (
+        socket.create_server((HOST, 0)) as listener,
+        Relay(listener.getsockname()[1], DELAY_MS, is_postgres=True) as relay,
+        socket.create_connection((HOST, relay.port), PATIENCE_S) as client,
+        listener.accept()[0] as server,
+    ):
+        server.settimeout(PATIENCE_S)
+        yield relay, client, server
+
+
+def pass_on(source, target, data):
+    source.sendall(data)
+    with target.makefile("rb") as received:
+        assert received.read(len(data)) == data
+
+
+def message(kind, body):
+    return kind + (4 + len(body)).to_bytes(4) + body
+
+
+def results_of(figures_by_contender):
+    results = Results()
+    for contender, figures in figures_by_contender.items():
+        results.add(contender, "phase", Outcome(figures, None, {}))
+    return results
+
+
+def test_a_round_trip_takes_at_least_the_delay(relayed):
+    _, client, server = relayed
+    began = time.perf_counter()
+    pass_on(client, server, b"?")
+    pass_on(server, client, b"!")
+    assert time.perf_counter() - began >= DELAY_MS / 1_000
+
+
+def test_what_is_sent_before_an_answer_is_one_round_trip(relayed):
+    relay, client, server = relayed
+    for _ in range(2):
+        pass_on(client, server, b"one")
+        pass_on(client, server, b"two")
+        pass_on(server, client, message(b"Z", b"I"))
+    assert relay.round_trips == 2
+
+
+def test_every_completed_statement_counts_wherever_the_stream_is_cut(relayed):
+    relay, client, server = relayed
+    stream = message(b"C", b"BEGIN\0") + message(b"D", b"CCCCC") + message(b"C", b"SELECT 1\0") + message(b"Z", b"T")
+    for start in range(0, len(stream), 3):
+        pass_on(server, client, stream[start : start + 3])
+    assert relay.statements == 2
+
+
+def test_the_relay_delivers_what_was_sent_before_a_close(relayed):
+    _, client, server = relayed
+    client.sendall(b"bye")
+    client.close()
+    with server.makefile("rb") as received:
+        assert received.read() == b"bye"
+
+
+def test_each_round_begins_with_another_contender():
+    assert ["".join(in_turn("abc", number)) for number in range(3)] == ["abc", "bca", "cab"]
+
+
+def test_a_peer_wins_whichever_way_the_figure_goes():
+    figures = [Figure("ms", "time", "", False), Figure("rate", "rate", "", True)]
+    results = results_of({"we": {"ms": 4, "rate": 10}, "quick": {"ms": 2, "rate": 5}, "busy": {"ms": 8, "rate": 30}})
+    assert report.wins(results, figures, [("we", "quick"), ("we", "busy")]).splitlines()[2:] == [
+        "| time | quick | we | 2.00 × |",
+        "| rate | busy | we | 3.00 × |",
+    ]
+
+
+def test_throughput_is_compared_with_the_best_peer():
+    contenders = [queues_part.OURS, queues_part.PROCRASTINATE, queues_part.CELERY]
+    results = results_of({one.title: {"rate_1@0": rate} for one, rate in zip(contenders, (900, 100, 300), strict=True)})
+    text = "\n".join(queues_part.tables(results, contenders))
+    assert "(Celery on Redis), no delay | 3.00 × | at least 5 × | **missed** |" in text
+
+
+def test_a_peer_without_its_server_is_named_as_left_out(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    section = queues_part.measure(Plan("quick", 1, tmp_path, frozenset({"celery"})))
+    assert f"Left out: Celery on Redis, because `{servers.REDIS}` is not installed." in section.text
+
+
+@pytest.mark.parametrize(
+    ("row", "cells"),
+    [
+        (Row("a", "ms", 1.5, [3, 90, 2], [2, 2, 1]), ["a", "3 ms", "2 ms", "1.50 ×", "1.5 ×", "met"]),
+        (Row("a", "ms", 1.3, [3], [2]), ["a", "3 ms", "2 ms", "1.50 ×", "1.3 ×", "**missed**"]),
+        (Row("a", "", 6, [6.5]), ["a", "6.50", "", "", "6", "**missed**"]),
+    ],
+)
+def test_the_medians_of_a_shape_are_held_against_its_target(row, cells):
+    assert shapes_part.cells(row) == cells
+
+
+def test_a_part_replaces_only_its_own_section(tmp_path):
+    document = tmp_path / "page.md"
+    other = "<!-- measured: b -->\nkept\n<!-- end of b -->\n"
+    document.write_text(f"<!-- measured: a -->\nold\n<!-- end of a -->\n{other}")
+    page.replace(document, "a", "new")
+    assert document.read_text() == f"<!-- measured: a -->\n\nnew\n\n<!-- end of a -->\n{other}"
