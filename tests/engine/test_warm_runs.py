@@ -433,6 +433,12 @@ BLOCKS = {
     "try: await wait\nexcept: raise": True,
     "try: await wait\nexcept KeyError: pass\nexcept BaseException: raise": True,
     "async for _ in guarded(wait): pass": True,
+    "for _ in rows():\n await wait": True,
+    "for _ in enumerate(zip([1], rows())):\n await wait": True,
+    "for _ in (row for row in rows()):\n await wait": True,
+    "for _ in (row for row in [1]):\n await wait": False,
+    "async for _ in guarded(ready()):\n await wait": True,
+    "unread = rows()\nawait wait": False,
 }
 
 
@@ -452,7 +458,20 @@ def test_cleanup_is_found_where_code_waits(block, expected):
         with contextlib.ExitStack():
             yield await wait
 
-    names = {"asyncio": asyncio, "contextlib": contextlib, "InputExpiredError": InputExpiredError}
+    async def ready():
+        pass
+
+    def rows():
+        with contextlib.ExitStack():
+            yield
+
+    names = {
+        "rows": rows,
+        "ready": ready,
+        "asyncio": asyncio,
+        "contextlib": contextlib,
+        "InputExpiredError": InputExpiredError,
+    }
     names |= {"lock": contextlib.ExitStack, "lines": lines, "guarded": guarded}
     exec("async def code(wait):\n " + block.replace("\n", "\n "), names)
     code = names["code"](Suspended())

@@ -23,7 +23,7 @@ from osprotocol._engine.membership import Membership
 from osprotocol._engine.shutdown import Shutdown
 from osprotocol._engine.worker import Worker
 from osprotocol._engine.writer import Writer
-from osprotocol._runtime import children, steps
+from osprotocol._runtime import child_outcomes, children, steps
 from osprotocol._runtime.attempt import Attempt
 from osprotocol._runtime.outbox import Outbox
 from osprotocol._sqlite import backup, store
@@ -68,7 +68,7 @@ CALLS = (
     Call("a command is queued", Outbox, "send"),
     Call("a retry of a step is judged", steps, "_tries_again"),
     Call("a child is started", children, "_start"),
-    Call("a child's outcome is read", children, "_final_outcome"),
+    Call("a child's outcome is read", child_outcomes, "read_outcomes"),
     Call("the logs are flushed", RunLogs, "flush"),
     # Commits
     Call("a group is committed", Store, "commit"),

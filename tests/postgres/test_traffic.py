@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 from collections import defaultdict
+from datetime import timedelta
 
 import psycopg
 import pytest
@@ -207,6 +208,30 @@ async def test_the_steps_of_a_run_that_goes_on_reach_those_who_watch(url):
     assert events == [1, 2, 3, 4]
 
 
+@pytest.mark.usefixtures("only_when_told")
+async def test_a_commit_tells_of_all_changes_of_others_before_it_whether_they_were_heard_of_or_not(url, monkeypatch):
+    with stores(url, 2) as [first, second]:
+        key = start(first, "run")
+        commit(second, noting(key))
+        await until(lambda: first._told[key] == 2)
+        monkeypatch.setattr(first, "_take", lambda state, events: None)  # the next notification is late
+        commit(second, noting(key))
+        group = commit(first, noting(key))
+    assert [event.number for event in group.changed_elsewhere[key].events] == [2, 3]
+
+
+async def test_a_due_run_that_another_transaction_has_locked_holds_up_no_other(url, server):
+    async with connect(url, worker=False) as client:
+        locked, other = [await traffic.with_options(start_at=timedelta(milliseconds=n)).start() for n in (1, 2)]
+        with psycopg.connect(server.url) as owner:
+            owner.execute(
+                f"SELECT FROM {client._engine.store.address.schema}.runs WHERE id = %s FOR UPDATE", [locked.id]
+            )
+            async with connect(url):
+                assert await other.result == 1
+                owner.rollback()
+
+
 def test_a_command_without_effect_undoes_nothing_that_another_process_commits(url):
     with stores(url, 2) as [first, second]:
         key, other = start(first, "run"), start(first, "other")
@@ -247,6 +272,11 @@ def test_a_statement_that_was_skipped_after_an_error_can_be_sent_again(connectio
     with pytest.raises(psycopg.errors.DivisionByZero):
         connection.execute_all(FAIL, ADD)  # it would have been prepared now
     assert [connection.execute(*ADD).changed for _ in range(2)] == [1, 1]
+
+
+def test_a_statement_is_prepared_once_however_often_a_round_trip_has_it(connection):
+    connection.execute_all(*[ADD] * 5)
+    assert connection.execute("SELECT statement FROM pg_prepared_statements").rows == [(ADD.sql,)]
 
 
 def test_a_rejected_argument_leaves_the_transaction_as_it_was(connection):

@@ -147,14 +147,13 @@ class Claims:
             likely = ready[: max(0, self._room_in(transaction))]
             places.prefetch_claims(transaction, likely)
             transaction.preload_journals(likely)
-        costs = self._share.costs
-        credit = len(ready) + (self._credit_in(transaction, is_drained=self._is_drained) if costs else 0)
+        credit = len(ready) + (self._credit_in(transaction, is_drained=self._is_drained) if self._share.costs else 0)
         for run in ready:
             if run.workflow not in known_workflows() or worker.left.get(run.key) == run.event:
                 continue
             if worker.selected is not None and not is_selected(run, worker.selected, transaction.state_if_any):
                 continue
-            cost = costs.get(run.workflow, 0)
+            cost = self._cost_of(run)
             if self._room_in(transaction) > 0 and not run.deaths and (credit > 0 or not cost):
                 if transaction.state(run.key).ready_at is not None:  # the claim of another may have changed it
                     worker.claim(transaction, run.key)
@@ -187,6 +186,10 @@ class Claims:
     def _room_in(self, transaction: Transaction) -> int:
         """How many more this transaction may claim; places are taken when it is committed."""
         return self._room(len(transaction.claimed) + len(transaction.rated_claims))
+
+    def _cost_of(self, run: RunState) -> int:
+        """A run that is warm here is never left to a worker that would have to replay it."""
+        return 0 if run.key in self._worker.warm.copies else self._share.costs.get(run.workflow, 0)
 
     def _credit_in(self, transaction: Transaction, *, is_drained: bool = False) -> float:
         """What the claims of a transaction have left of the credit."""
@@ -235,7 +238,7 @@ class Claims:
         """Claim a run that a search has found, and return what it costs; None if it is left for lack of credit."""
         try:
             run = transaction.state(key)
-            cost, is_rated = self._share.costs.get(run.workflow, 0), run.line is not None and places.is_rated(run)
+            cost, is_rated = self._cost_of(run), run.line is not None and places.is_rated(run)
         except Exception as error:
             if transaction.fails_all_items(error):
                 raise

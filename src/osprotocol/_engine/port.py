@@ -37,14 +37,14 @@ class Group:
                 change = changes.get(state.key)
                 if change is not None:
                     self.claimed[number] = change.state, [*events, *change.events]
-            _add(self.changes, changes)
+            add_changes(self.changes, changes)
         # Whoever could be claimed later had not been claimed by what failed.
         claimed = {state.key for state, _ in later.claimed}
         self.doubtful = [state for state in self.doubtful if state.key not in claimed] + later.doubtful
         self.claimed += later.claimed
 
 
-def _add(known: dict[int, Change], more: dict[int, Change]) -> None:
+def add_changes(known: dict[int, Change], more: dict[int, Change]) -> None:
     """Add later changes to earlier ones of the same runs."""
     for key, change in more.items():
         before = known.get(key)

@@ -46,8 +46,9 @@ class Reporter:
                 if state.status is RunStatus.FAILED and any(event.type == "run.failed" for event in events):
                     error = decode(state.error)
                     self._notices.failed(state.id, state.workflow, error["type"], error["message"])
-                if state.length > _limits.EVENTS_PER_RUN // 2 and any(event.type == NEAR_LIMIT for event in events):
-                    self._notices.near_limit(state.id, state.workflow, state.length, _limits.EVENTS_PER_RUN)
+                if state.length > _limits.EVENTS_PER_RUN // 2:
+                    for told in (decode(event.value) for event in events if event.type == NEAR_LIMIT):
+                        self._notices.near_limit(state.id, state.workflow, told["events"], told["limit"])
                 for request in state.requests:
                     if request.kind == "attention" and request.is_open:
                         self._notices.needs_attention(state.id, request.id, request.prompt)

@@ -70,12 +70,11 @@ class Pipeline:
             wire.finish()  # answers that nobody reads would be taken for those of the next statements
             raise
         results: list[Result] = []
-        for prepared, answer in zip(expected, answers, strict=False):
+        for number, (prepared, answer) in enumerate(zip(expected, answers, strict=False)):
             if answer.status not in (_ROWS, _DONE):
+                self._names |= dict.fromkeys(filter(None, expected[number:]))  # the server has skipped those
                 return results, errors.error_from_result(answer)
-            if prepared is not None:
-                self._names[prepared[0]] = prepared[1]
-            else:
+            if prepared is None:
                 results.append(self._loaded(answer))
         if len(answers) > len(expected):  # the last statement has failed at its commit
             return results[:-1], errors.error_from_result(answers[-1])
@@ -89,10 +88,8 @@ class Pipeline:
         values = converter.dump_sequence(call.arguments, [PyFormat.AUTO] * len(call.arguments))
         return (call.sql, converter.types or ()), values, converter.formats
 
-    def _send(
-        self, form: _Form, values: Sequence[Any], formats: Sequence[int] | None
-    ) -> tuple[tuple[_Form, bytes] | None, ...]:
-        """Queue a statement. Returns its answers to come: a prepared form with its name, or None for the result."""
+    def _send(self, form: _Form, values: Sequence[Any], formats: Sequence[int] | None) -> tuple[_Form | None, ...]:
+        """Queue a statement. Returns its answers to come: a form that is prepared, or None for the result."""
         name = self._names.get(form)
         if name is not None:
             self._wire.send_query_prepared(name, values, formats)
@@ -100,10 +97,10 @@ class Pipeline:
         sql, types = form
         if form in self._names:
             self._prepared += 1
-            name = b"osp%d" % self._prepared
+            name = self._names[form] = b"osp%d" % self._prepared
             self._wire.send_prepare(name, sql.encode(), types)
             self._wire.send_query_prepared(name, values, formats)
-            return (form, name), None
+            return form, None
         if self.prepares and len(self._names) < _MOST_PREPARED:
             self._names[form] = None
         self._wire.send_query_params(sql.encode(), values, types, formats)

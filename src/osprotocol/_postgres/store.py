@@ -14,9 +14,8 @@ from psycopg import errors
 
 from osprotocol._clock import Clock
 from osprotocol._engine.forks import OneProcess
-from osprotocol._engine.port import Group
+from osprotocol._engine.port import Group, add_changes
 from osprotocol._engine.transaction import Change, Transaction, event_of_row
-from osprotocol._error_log import ErrorLog
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.policy import Quota
@@ -88,7 +87,6 @@ class Store:
         self._queries = Queries(address.schema)
         self._channel = f"osprotocol {address.schema}"
         self._closed = False
-        self._errors = ErrorLog()
         self._told: dict[int, int] = {}
         self._newest_told = 0, 0
         self._readings: list[PostgresReading] = []
@@ -206,9 +204,10 @@ class Store:
                     if committed is not None:
                         connection.end("ROLLBACK")
                         transaction = committed.restored()
-                        untold = transaction.news(self.owner)
+                        gaps, untold = self._read_gaps(connection, transaction), transaction.news(self.owner)
                     else:
                         self._check_proven(connection, transaction)
+                        gaps = self._read_gaps(connection, transaction)
                         is_sent = True
                         untold = self._send(connection, transaction)
                 except (*_COLLISIONS, *CANCELLED) as error:
@@ -228,6 +227,7 @@ class Store:
                         doubtful.append(_Sent(transaction, operations))
                     self.owned.clear()
                 else:
+                    add_changes(group.changed_elsewhere, gaps)  # behind those that were heard of
                     self._succeed(group, transaction, untold)
                     return None
             raise StoreError(self.address.shown, f"{_TRIES} tries in a row conflicted with other processes")
@@ -284,7 +284,6 @@ class Store:
         self.commits += 1
         group.changes = transaction.committed()
         group.claimed = transaction.claims()
-        self._fill_gaps(group, transaction)
         for key, (state, events) in group.changes.items():
             if state.owner is not None and state.owner == self.owner:
                 self.owned[key] = state
@@ -305,20 +304,18 @@ class Store:
         if len(self._told) > _REMEMBERED:
             del self._told[next(iter(self._told))]
 
-    def _fill_gaps(self, group: Group, transaction: PostgresTransaction) -> None:
-        """What others did right before these changes, and what nobody here has heard of yet, is told first."""
+    def _read_gaps(self, connection: Connection, transaction: PostgresTransaction) -> dict[int, Change]:
+        """What others did to the runs of a transaction right before it, if nobody here has heard of that yet."""
         # A change without events, such as a repeated vote, may also have seen newer ones.
-        firsts = {key: own[0].number if own else state.event + 1 for key, (state, own) in group.changes.items()}
+        firsts = {run.state.key: run.state.event - len(run.events) + 1 for run in transaction.altered}
         gaps = {key: self._told[key] for key, first in firsts.items() if self._told.get(key, first) < first - 1}
         missed = self.concerned(set(gaps)) | (gaps.keys() & self.owned.keys()) if gaps else set[int]()
-        if not missed:
-            return
-        with self._errors.guard("cannot read what other processes did before a commit"):
-            rows = self._connected().rows("events_beyond", (list(missed), [gaps[key] for key in missed]))
-            for key, happened in _by_run(rows).items():
-                first, before = firsts[key], transaction.before(key)
-                if before is not None:
-                    group.changed_elsewhere[key] = Change(before, [event for event in happened if event.number < first])
+        rows = connection.rows("events_beyond", (list(missed), [gaps[key] for key in missed])) if missed else []
+        return {
+            key: Change(before, [event for event in events if event.number < firsts[key]])
+            for key, events in _by_run(rows).items()
+            if (before := transaction.before(key)) is not None
+        }
 
     async def join_within(self, connection: Any, start: Start, quota: Quota) -> tuple[int, str] | None:
         """Row and id of the run that a start joins, as a connection of the caller sees the line."""

@@ -8,7 +8,7 @@ import gc
 from collections.abc import Iterator
 from functools import lru_cache
 from itertools import takewhile
-from types import AsyncGeneratorType, CodeType, CoroutineType, FrameType, GeneratorType, MethodType
+from types import AsyncGeneratorType, CellType, CodeType, CoroutineType, FrameType, GeneratorType, MethodType
 from typing import Any, NamedTuple
 
 from osprotocol._runtime import hosting
@@ -16,6 +16,8 @@ from osprotocol.context import Context
 
 _RUNTIME = __file__.removesuffix("cleanup.py")
 _PREFIXES = {CoroutineType: ("cr", "await"), GeneratorType: ("gi", "yieldfrom"), AsyncGeneratorType: ("ag", "await")}
+_WRAPPERS, _ZIPPED = 4, 16
+"""How deep iterators are searched for generators, and how many they may combine."""
 _STEP_ASIDE = ("NOP", "EXTENDED_ARG")
 _IDLE_EXITS = (contextlib.suppress.__exit__, contextlib.nullcontext.__exit__, contextlib.nullcontext.__aexit__)
 _OPERATIONS = ("step", "run", "gather", "map", "first", "sleep", "log")
@@ -39,20 +41,39 @@ class _Cleanup(NamedTuple):
 def has_cleanup(awaitable: Any) -> bool:
     """Whether unwinding it would execute more than context operations, which do not work then.
 
-    Code in `ctx.host` always counts: nobody knows what its tasks hold.
+    Code in `ctx.host` always counts: nobody knows what its tasks hold. So does a generator that it has begun to read,
+    if that has cleanup to do.
     """
-    for holder, frame in _frames(awaitable):
-        file = frame.f_code.co_filename
-        if file == hosting.__file__:
-            return True
-        if file.startswith(_RUNTIME):
-            continue
-        managers, contexts, has_other = _cleanup_at(frame.f_code, frame.f_lasti)
-        if has_other or (managers and managers > _idle_managers(holder)):
-            return True
-        if not all(isinstance(frame.f_locals.get(name), Context) for name in contexts):
-            return True
+    pending, seen = [awaitable], set[FrameType]()
+    while pending:
+        for holder, frame in _frames(pending.pop()):
+            file = frame.f_code.co_filename
+            if file == hosting.__file__:
+                return True
+            if file.startswith(_RUNTIME) or frame in seen:
+                continue
+            seen.add(frame)
+            managers, contexts, has_other = _cleanup_at(frame.f_code, frame.f_lasti)
+            if has_other or (managers and managers > _idle_managers(holder)):
+                return True
+            if not all(isinstance(frame.f_locals.get(name), Context) for name in contexts):
+                return True
+            pending += _generators_of(holder, _WRAPPERS)
     return False
+
+
+def _generators_of(holder: Any, depth: int) -> Iterator[Any]:
+    """Those in the variables and loops of a frame, also inside other iterators such as `enumerate` and `zip`."""
+    for held in gc.get_referents(holder):
+        kind = type(held)
+        if kind is GeneratorType or kind is AsyncGeneratorType:
+            yield held
+        elif depth and (kind is CellType or (kind is tuple and len(held) <= _ZIPPED) or _is_iterator(kind)):
+            yield from _generators_of(held, depth - 1)
+
+
+def _is_iterator(kind: type) -> bool:
+    return hasattr(kind, "__next__") or hasattr(kind, "__anext__")
 
 
 def _frames(awaitable: Any) -> Iterator[tuple[Any, FrameType]]:
