@@ -117,7 +117,7 @@ class _Explaining(PostgresReading):
 
     def _ask(self, query: str, arguments: tuple[object, ...]) -> list[tuple[Any, ...]]:
         connection = self._connected()
-        plan = connection.execute(f"EXPLAIN (ANALYZE, COSTS OFF) {connection._queries[query]}", arguments).fetchall()
+        plan = connection.execute(f"EXPLAIN (ANALYZE, COSTS OFF) {connection._queries[query]}", arguments).rows
         print("\n".join(f"    {line[:_WIDTH]}" for (line,) in plan))
         return super()._ask(query, arguments)
 
@@ -127,12 +127,12 @@ def _explain(url: str) -> None:
     queries = Queries(address.schema)
     reading = _Explaining(address.shown, lambda: Connection(address, queries), Horizon(), lambda: None)
     print("\nclaim:\n")
-    reading.rows("ready_runs", ("quick", 100))
+    reading.rows("ready_runs", ('["quick"]', 0, 0, "[]", 100))
     pages: dict[str, RunPage | RequestPage] = {
         "list": RunPage(Filter(), 50, None, WORDS),
         "list of those that wait": RunPage(Filter(status=(RunStatus.AWAITING,)), 50, None, WORDS),
         "list of a workflow": RunPage(Filter(workflow="quick"), 50, None, WORDS),
-        "inbox": RequestPage(RequestFilter(open=True), 50, None),
+        "inbox": RequestPage(RequestFilter(open=True), 50, None, time.time_ns() // 1_000),
     }
     for what, page in pages.items():
         print(f"\n{what}:\n")
