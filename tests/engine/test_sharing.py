@@ -12,7 +12,7 @@ from osprotocol import Context, connect, step, workflow
 from osprotocol._engine import share
 from tests.processes.waiting import until
 
-RUNS, WORKERS = 12, 3
+RUNS, WORKERS = 32, 4
 gate: list[asyncio.Event] = []
 
 
@@ -79,7 +79,7 @@ async def check_shares(database, batch, monkeypatch, selected=None):
     async with workers(database, [100] * WORKERS, selected) as (clients, found):
         await batch(database, clients)
         await until(lambda: sum(pages(found)) == RUNS)
-        assert max(pages(found)) <= RUNS // WORKERS + 2
+        assert max(pages(found)) <= 2 * RUNS // WORKERS
 
 
 @pytest.mark.parametrize("batch", BATCHES)

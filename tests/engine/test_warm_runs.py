@@ -16,6 +16,7 @@ from osprotocol._engine import catching_up, journals
 from osprotocol._engine.reading import Reading
 from osprotocol._runtime.cleanup import has_cleanup
 from osprotocol.errors import InputExpiredError, RunCancelledError, RunFailedError
+from tests.processes.waiting import until
 
 LONG = 25
 """Turns that make a run long enough to be kept."""
@@ -243,6 +244,15 @@ async def test_a_copy_is_dropped_if_another_worker_has_executed_the_run():
         await say(execution, "here", "bye")
         assert await execution.result == ["x"] * LONG + ["there", "here"]
         assert passes[execution.id] == 3
+
+
+async def test_a_copy_is_dropped_if_another_process_ends_the_run():
+    async with testing.connect(autojump=False) as first:
+        run_id, copies = (await parked_chat(first)).id, first._engine.worker.warm.copies
+        first._engine._listeners.end(next(iter(copies)))  # no handle watches it
+        async with testing.connect(beside=first, worker=False) as second:
+            await (await second.get(run_id)).cancel(graceful=False)
+            await until(lambda: not copies)
 
 
 async def test_a_copy_is_dropped_if_the_workflow_was_defined_again():

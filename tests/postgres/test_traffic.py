@@ -19,7 +19,7 @@ from osprotocol._postgres.connection import Connection
 from osprotocol._postgres.news import News, read_news
 from osprotocol._postgres.pipeline import Call, Pipeline
 from osprotocol._postgres.queries import Queries
-from tests.engine.test_sharing import BATCHES, check_shares
+from tests.engine.test_sharing import BATCHES, check_shares, children
 from tests.lifecycle.situations import start_command
 from tests.postgres.harness import empty_databases
 from tests.postgres.stores import commit, noting, start, stores
@@ -295,3 +295,8 @@ def test_more_than_the_sockets_hold_goes_both_ways_in_one_round_trip(connection)
 @pytest.mark.parametrize("batch", BATCHES)
 async def test_each_worker_takes_about_its_share(url, batch, monkeypatch):
     await check_shares(url, batch, monkeypatch)
+
+
+async def test_workers_without_notifications_share_children_too(url, monkeypatch):
+    monkeypatch.setattr(neighbours, "_LOOK_EVERY_S", 0.05)
+    await check_shares(f"{url}&listen=off", children, monkeypatch)

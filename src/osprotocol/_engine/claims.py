@@ -115,7 +115,7 @@ class Claims:
             return
         has_more, has_left = operation.result
         if has_left:
-            self._share.wait()
+            self._share.wait(self._worker.store.lag_s)
         elif not has_more:
             self._share.stop_waiting()
         self.backlog = self.backlog or has_more

@@ -247,7 +247,8 @@ class EmbeddedEngine:
         """Those of which somebody here wants to know what other processes do to them. Called by any thread."""
         if self.callbacks.may_call:
             return runs
-        return {key for key in runs if key in self._listeners or key in self.worker.attempts or key in self.worker.left}
+        attempts, left, warm = self.worker.attempts, self.worker.left, self.worker.warm.copies
+        return {key for key in runs if key in self._listeners or key in attempts or key in left or key in warm}
 
     def ring(self, bell: asyncio.Event) -> Callable[[], None]:
         """Set a bell whenever something was committed, by whatever process; gives what ends it."""
@@ -502,7 +503,7 @@ class EmbeddedEngine:
     async def _look_around(self, is_oldest: bool) -> None:
         if is_oldest:
             await self._reporter.look()
-        if self.store.is_near:  # a file does not tell of the schedules that other processes make
+        if self.store.path is not None:  # a file does not tell of the schedules that other processes make
             self.timers.note(schedules.next_due(self.store.here.rows, self.clock.now()))
 
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:

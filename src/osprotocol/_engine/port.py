@@ -118,6 +118,10 @@ class Store(Protocol):
         """Whether that takes microseconds; else only rare questions are asked `here`."""
 
     @property
+    def lag_s(self) -> float:
+        """How long it takes to notice the commits of other processes, if they cannot tell of them; else zero."""
+
+    @property
     def living(self) -> Living:
         """Which workers live."""
 

@@ -83,10 +83,10 @@ class Share:
         self._credit += cost
         return cost > 0 and self._pause is not None
 
-    def wait(self) -> None:
-        """Runs were left to the others."""
+    def wait(self, lag_s: float) -> None:
+        """Runs were left to the others, who may need `lag_s` to notice them."""
         if self._pause is None:
-            self._pause = self._loop.call_later(self._pause_s, self._double)
+            self._pause = self._loop.call_later(self._pause_s + 2 * lag_s, self._double)
 
     def stop_waiting(self) -> None:
         """No run is left."""

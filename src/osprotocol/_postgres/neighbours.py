@@ -87,6 +87,11 @@ class Neighbours:
             news, self._untold = self._untold, None
         return news
 
+    @property
+    def lag_s(self) -> float:
+        """The time between two looks if no bell can be heard; else zero."""
+        return 0.0 if self._hears else _LOOK_EVERY_S
+
     def close(self) -> None:
         """Tell what is left, and end the thread."""
         self._closing = True
@@ -128,7 +133,7 @@ class Neighbours:
         self._ring(connection, now)
         if now - self._looked_at >= self._look_every_s:
             self._looked_at = now
-            self._store.look(connection, None)
+            self._store.look(connection, None, is_deaf=not self._hears)
         if not horizon.is_behind:
             self._follow_s = _FOLLOW_EVERY_S
         elif now - self._followed_at >= self._follow_s:

@@ -126,6 +126,10 @@ class Store:
         self._patience.hurry(seconds)
 
     @property
+    def lag_s(self) -> float:
+        return self._neighbours.lag_s
+
+    @property
     def living(self) -> Pulse:
         return self.pulse
 
@@ -337,12 +341,13 @@ class Store:
 
     # ------------------------------------------------------------------ others
 
-    def look(self, connection: Connection, news: News | None) -> None:
+    def look(self, connection: Connection, news: News | None, *, is_deaf: bool = False) -> None:
         """Find out what others did. Called by the neighbours' thread.
 
         Args:
             connection: of that thread.
             news: what they told; None to look for what nobody told.
+            is_deaf: no notification reaches this process.
         """
         settled = self._looked_to if news is not None else self.horizon.look(connection)
         touched = self._missed(connection) if news is None else news.first_by_run
@@ -351,6 +356,8 @@ class Store:
         wanted = self.concerned(set(touched)) | (touched.keys() & self.owned.keys())
         states, events = self._read_on(connection, {key: self._told.get(key, touched[key] - 1) for key in wanted})
         ready, due = connection.rows("work_left")[0] if news is None else (news.ready, news.due_at)
+        if ready and news is None and is_deaf:
+            ready = max(1, sum(first == 1 for first in touched.values()))  # nobody tells how many: count the new
         with self.lock:
             for key, state in states.items():
                 self._take(state, events.get(key, []))

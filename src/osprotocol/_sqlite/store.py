@@ -74,6 +74,7 @@ class Store:
 
     words = WORDS
     is_near = True
+    lag_s = 0.0
 
     def __init__(
         self,
