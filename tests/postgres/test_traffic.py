@@ -220,6 +220,22 @@ async def test_a_commit_tells_of_all_changes_of_others_before_it_whether_they_we
     assert [event.number for event in group.changed_elsewhere[key].events] == [2, 3]
 
 
+async def test_a_run_that_ends_with_an_unread_message_ends_once_and_logs_it(url):
+    @workflow(name="traffic-unread")
+    async def unread(ctx: Context) -> None:
+        await ctx.wait_for_approval("Go on?")
+
+    async with connect(url) as client:
+        run = await client.start(unread)
+        await run.send("late")
+        await until(lambda: run.requests)
+        await run.approve()
+        await run.result
+        ends = [event async for event in run.events() if event.type == "run.completed"]
+        lines = [line.message for line in await run.read_logs()]
+    assert (len(ends), lines) == (1, ["ended with unread messages: 1 'late'"])
+
+
 async def test_a_due_run_that_another_transaction_has_locked_holds_up_no_other(url, server):
     async with connect(url, worker=False) as client:
         locked, other = [await traffic.with_options(start_at=timedelta(milliseconds=n)).start() for n in (1, 2)]
@@ -263,7 +279,7 @@ ADD, FAIL = Call("INSERT INTO notes VALUES ($1)", ("kept",)), Call("SELECT 1 / 0
 
 
 def test_a_commit_stands_if_what_follows_it_fails(connection):
-    assert connection.commit(ADD, then=FAIL) is False
+    assert connection.commit(ADD, then=FAIL)[1] is False
     assert connection.execute("SELECT note FROM notes").rows == [("kept",)]
 
 

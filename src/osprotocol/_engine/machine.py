@@ -34,6 +34,7 @@ class Machine(ABC):
         """Watch over the event loop, and collect what the runs log; gives what ends both."""
         # Steps and all else that workflow code calls: not before a process works, and not during its first run.
         import_module("osprotocol._runtime.context")
+        worker.writer.thread.start()  # once a step has used up the memory, there may be none for it
         watchdog, remove_logging = Watchdog(worker), install(worker, log_level)
 
         def end() -> None:

@@ -148,7 +148,7 @@ def log_unread(transaction: Transaction) -> None:
     }
     if not ended:
         return
-    for key in transaction.keys("runs_with_messages", encode(list(ended))):
+    for key in transaction.rare_keys("runs_with_messages", encode(list(ended))):
         state = ended[key]
         with transaction.isolated(f"cannot count the unread messages of run {state.id}"):
             unread = _unread(transaction, state)

@@ -22,6 +22,10 @@ class DatabaseThread:
         self._loop = asyncio.get_running_loop()
         self._executor = ThreadPoolExecutor(max_workers=most, thread_name_prefix="osprotocol-database")
 
+    def start(self) -> None:
+        """Start a thread now, and not with the first job."""
+        self._executor.submit(int)
+
     def do(self, job: Callable[[], T], done: Callable[[T], None]) -> None:
         """Begin a job after those before it; `done` is called on the loop with what came of it. A job may not raise."""
 

@@ -81,7 +81,7 @@ class Writer:
         self._scheduled = False
         self._in_flight = 0
         self._commit_s = 0.0
-        self._thread = thread
+        self.thread = thread
         self._stopping = False
         self._idle: asyncio.Future[None] | None = None
         self.errors = ErrorLog()
@@ -218,7 +218,7 @@ class Writer:
             with self._store.lock:
                 return commit_group(group)
 
-        self._thread.do(commit, self._back)
+        self.thread.do(commit, self._back)
 
     def _back(self, group: Group) -> None:
         self._in_flight -= 1
@@ -229,4 +229,4 @@ class Writer:
         """Commit what is queued and end the thread."""
         await self.drain()
         self._stopping = True
-        await self._thread.close()
+        await self.thread.close()

@@ -193,20 +193,20 @@ class Connection:
                 self.end("ROLLBACK")
             raise
 
-    def commit(self, last: Call | None, then: Call | None = None) -> bool:
+    def commit(self, last: Call | None, then: Call | None = None) -> tuple[Result | None, bool]:
         """Execute the last statement of a transaction, commit, and execute another one, all in one round trip.
 
-        Returns whether that other one was executed. Its failure raises nothing: the commit stands.
+        Returns the result of the first, and whether the other was executed: if that fails, the commit stands.
         """
         if last is not None and then is None and not self.in_transaction:
-            self.execute(*last)
-        elif last is None and then is None:
+            return self.execute(*last), False
+        if last is None and then is None:
             self.end("COMMIT")
-        else:
-            self.begin()
-            committing, after = [_COMMIT] if last is None else [last, _COMMIT], [] if then is None else [then]
-            return len(self._exchange([*committing, *after], optional=len(after))) > len(committing)
-        return False
+            return None, False
+        self.begin()
+        committing, after = [_COMMIT] if last is None else [last, _COMMIT], [] if then is None else [then]
+        results = self._exchange([*committing, *after], optional=len(after))
+        return None if last is None else results[0], len(results) > len(committing)
 
     def run_script(self, sql: str) -> None:
         """Execute any number of statements without arguments."""

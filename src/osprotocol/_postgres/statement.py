@@ -20,7 +20,7 @@ from osprotocol._lifecycle.state import (
 )
 from osprotocol._postgres.arrays import numbers, texts
 from osprotocol._postgres.pipeline import Call
-from osprotocol._postgres.queries import with_schema
+from osprotocol._postgres.queries import QUERIES, with_schema
 
 _SQL = read_queries("_postgres", "commit.sql")
 
@@ -129,20 +129,30 @@ class Statement:
         """Nothing was added."""
         return not self._parts
 
-    def finished(self, schema: str, *, is_synced: bool) -> Call:
-        """The statement for the tables of a schema. `is_synced`: the commit waits until it is on the disk."""
-        sql = _sql_of(tuple(self._parts), schema, is_synced)
-        return Call(sql, [*self._arguments, numbers(self._still), self._known])
+    def finished(self, schema: str, unless: tuple[str, str] | None, *, is_synced: bool) -> Call:
+        """The statement, which returns no row if it has written nothing.
+
+        Args:
+            schema: where the tables are.
+            unless: a query and its argument. If that finds a row, nothing is written.
+            is_synced: whether the commit waits until it is on the disk.
+        """
+        sql = _sql_of(tuple(self._parts), schema, unless and unless[0], is_synced)
+        return Call(sql, [*(unless or ())[1:], *self._arguments, numbers(self._still), self._known])
 
 
 @cache
-def _sql_of(chosen: tuple[_Part, ...], schema: str, is_synced: bool) -> str:
-    parts, used = [], 0
+def _sql_of(chosen: tuple[_Part, ...], schema: str, unless: str | None, is_synced: bool) -> str:
+    parts, used, condition = [], 0, ""
+    if unless is not None:
+        parts, used = [f"obstacles AS MATERIALIZED ({QUERIES[unless].replace('?', '$1')})"], 1
+        condition = " WHERE NOT EXISTS (SELECT FROM obstacles)"
     for part in chosen:
         name, columns, kinds = part.name, part.columns, enumerate(part.are_numbers, used + 1)
         arrays = (f"${number}::{'bigint' if is_number else 'text'}[]" for number, is_number in kinds)
+        rows = f"unnest({', '.join(arrays)}) AS d ({', '.join(columns)})"
         marks = {
-            "{rows}": f"unnest({', '.join(arrays)}) AS d ({', '.join(columns)})",
+            "{rows}": f"(SELECT * FROM {rows}{condition}) AS d" if condition else rows,  # noqa: S608 - fixed
             "{columns}": ", ".join(columns),
             "{schema}": f'"{schema}"',
             "{runs_taken}": ", ".join(f"{column} = d.{column}" for column in columns if column != "key"),
@@ -153,7 +163,7 @@ def _sql_of(chosen: tuple[_Part, ...], schema: str, is_synced: bool) -> str:
     changed = "(SELECT count(*) FROM changed)" if chosen[0].name == "changed" else "0"
     only_if = {"{changed}": changed, "{still}": f"${used + 1}", "{meant}": f"${used + 2}"}
     durable = "" if is_synced else ", set_config('synchronous_commit', 'off', true)"
-    sql = f"WITH {', '.join(parts)} {_filled('only_if_all_are_there', only_if)}{durable}"
+    sql = f"WITH {', '.join(parts)} {_filled('only_if_all_are_there', only_if)}{durable}{condition}"
     return with_schema(sql, schema)
 
 

@@ -31,10 +31,11 @@ from osprotocol._postgres.migrations import migrate
 from osprotocol._postgres.neighbours import Neighbours
 from osprotocol._postgres.news import News
 from osprotocol._postgres.patience import Patience
+from osprotocol._postgres.pipeline import Call, Result
 from osprotocol._postgres.pulse import Pulse
 from osprotocol._postgres.queries import WORDS, Queries
 from osprotocol._postgres.reading import PostgresReading, with_requests
-from osprotocol._postgres.transaction import OutdatedError, PostgresTransaction
+from osprotocol._postgres.transaction import OutdatedError, PostgresTransaction, WrongAssumptionError
 from osprotocol._runtime.commits import Operation
 from osprotocol.errors import EngineClosedError, OSProtocolError, StoreError
 
@@ -189,14 +190,14 @@ class Store:
         operations = group.operations
         doubtful: list[_Sent] = []
         transaction: PostgresTransaction | None = None
-        was_cancelled = False
+        was_cancelled, may_assume = False, True
         try:
             for _ in range(_TRIES):
                 connection = self._connected()
                 transaction = PostgresTransaction(
                     connection, self.address.schema, self._keys, self.owned, self.clock.now()
                 )
-                is_sent = False
+                transaction.may_assume, is_sent = may_assume, False
                 try:
                     connection.keep_plans()
                     if was_cancelled:
@@ -214,6 +215,8 @@ class Store:
                         gaps = self._read_gaps(connection, transaction)
                         is_sent = True
                         untold = self._send(connection, transaction)
+                except WrongAssumptionError:
+                    may_assume = False
                 except (*_COLLISIONS, *CANCELLED) as error:
                     if isinstance(error, CANCELLED):
                         log_repeat(self.address.shown, "commit", error)
@@ -243,22 +246,25 @@ class Store:
         if transaction.has_rows():
             transaction.write()
         news, last = transaction.news(self.owner), transaction.last_statement(is_synced=self._is_synced)
-        if news is None:
-            connection.commit(last)
-            return None
         # Behind a pooler we could not tell our own notifications from those of others.
-        if not news.is_urgent or connection.is_pooled:
-            connection.commit(last)
-            return news
+        if news is None or not news.is_urgent or connection.is_pooled:
+            written, is_told = connection.commit(last)
+        else:
+            written, is_told = self._commit_and_ring(connection, last, news)
+        if written is not None and not written.rows:
+            raise WrongAssumptionError()
+        return None if is_told else news
+
+    def _commit_and_ring(self, connection: Connection, last: Call | None, news: News) -> tuple[Result | None, bool]:
         self.ringing_backend, earlier, is_told = connection.backend, self._neighbours.take_untold(), False
         try:
             if earlier is not None:
                 news.add(earlier)
-            is_told = connection.commit(last, then=connection.call("ring", self._channel, texts([*news.texts()])))
+            written, is_told = connection.commit(last, connection.call("ring", self._channel, texts([*news.texts()])))
         finally:
             if earlier is not None and not is_told:
                 self._neighbours.tell(earlier)
-        return None if is_told else news
+        return written, is_told
 
     def _connected(self) -> Connection:
         self.check_usable()

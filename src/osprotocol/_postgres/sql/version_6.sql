@@ -85,3 +85,25 @@ CREATE INDEX requests_open ON {schema}.requests (run, key, opened_at, expires_at
 
 -- Where a deadlock can begin.
 CREATE INDEX runs_holding ON {schema}.runs (line) WHERE placed_at IS NOT NULL AND ended_at IS NULL AND children_moving > 0;
+
+-- Most statements end no run and change none that has ended. To see that costs less than to insert nothing.
+CREATE OR REPLACE FUNCTION {schema}.count_ended() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+  IF TG_OP <> 'DELETE' THEN
+    IF EXISTS (SELECT FROM runs_after WHERE ended_at IS NOT NULL) THEN
+      INSERT INTO {schema}.ended_runs AS known
+      SELECT workflow, status, (coalesce(successor, '') <> '')::int AS continued, pg_backend_pid() % 64, count(*)
+      FROM runs_after WHERE ended_at IS NOT NULL GROUP BY workflow, status, continued ORDER BY workflow, status, continued
+      ON CONFLICT (workflow, status, continued, part) DO UPDATE SET runs = known.runs + excluded.runs;
+    END IF;
+  END IF;
+  IF TG_OP <> 'INSERT' THEN
+    IF EXISTS (SELECT FROM runs_before WHERE ended_at IS NOT NULL) THEN
+      INSERT INTO {schema}.ended_runs AS known
+      SELECT workflow, status, (coalesce(successor, '') <> '')::int AS continued, pg_backend_pid() % 64, -count(*)
+      FROM runs_before WHERE ended_at IS NOT NULL GROUP BY workflow, status, continued ORDER BY workflow, status, continued
+      ON CONFLICT (workflow, status, continued, part) DO UPDATE SET runs = known.runs + excluded.runs;
+    END IF;
+  END IF;
+  RETURN NULL;
+END $$;
