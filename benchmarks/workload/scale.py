@@ -35,7 +35,7 @@ FULL = Scale(
     fleet_runs=10_000,
     fleet_fill_limit_s=4.0,
     fleet_vote_limit_s=6.0,
-    settle_s=0.7,
+    settle_s=1.5,  # longer than a waiting run lingers, or its parking counts as idle time
     idle_s=2.0,
 )
 

@@ -180,7 +180,7 @@ class Life:
         await engine.readers.close()
         writer = engine.writer
         writer._stopping = True
-        await writer._thread.close()
+        await writer.thread.close()
         engine.worker.threads.shutdown(wait=False)
         engine._closed = True
         engine.store.close()

@@ -149,10 +149,10 @@ def _sql_of(chosen: tuple[_Part, ...], schema: str, unless: str | None, is_synce
         condition = " WHERE NOT EXISTS (SELECT FROM obstacles)"
     for part in chosen:
         name, columns, kinds = part.name, part.columns, enumerate(part.are_numbers, used + 1)
-        arrays = (f"${number}::{'bigint' if is_number else 'text'}[]" for number, is_number in kinds)
-        rows = f"unnest({', '.join(arrays)}) AS d ({', '.join(columns)})"
+        # Not in FROM, where the server would first copy each array into a table.
+        arrays = (f"unnest(${number}::{'bigint' if is_number else 'text'}[])" for number, is_number in kinds)
         marks = {
-            "{rows}": f"(SELECT * FROM {rows}{condition}) AS d" if condition else rows,  # noqa: S608 - fixed
+            "{rows}": f"(SELECT {', '.join(arrays)}{condition}) AS d ({', '.join(columns)})",
             "{columns}": ", ".join(columns),
             "{schema}": f'"{schema}"',
             "{runs_taken}": ", ".join(f"{column} = d.{column}" for column in columns if column != "key"),
