@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import sys
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from datetime import datetime, timedelta
 from typing import Any, Generic, TypeVar
+from unittest import mock
 
 from osprotocol._engine.books import Books
 from osprotocol.client import Client
@@ -163,9 +165,10 @@ class Harness(ABC):
     ) -> Workflow[..., Any]:
         """Define a workflow, with settings of `@workflow`; the same name again is changed code."""
         name = name or "-".join(function.__qualname__.split(".<locals>."))
-        known_workflows().pop(name, None)
         self._defined.add(name)
-        return register(Workflow(function, name=name, **settings))
+        # Any function may replace another. To forget that one first would let a commit's thread find neither.
+        with mock.patch.object(sys.modules[register.__module__], "_origin", return_value=name):
+            return register(Workflow(function, name=name, **settings))
 
     def forget(self, workflow: Workflow[..., Any]) -> None:
         """No process knows the workflow any more."""
