@@ -22,13 +22,13 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 import psycopg
 
 from osprotocol import Client, Context, connect, workflow
-from osprotocol._engine.pages import RequestPage, RunPage
+from osprotocol._engine.views.lists import RequestPage, RunPage
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS
 from osprotocol._postgres.address import read_address
 from osprotocol._postgres.connection import Connection
-from osprotocol._postgres.horizon import Horizon
 from osprotocol._postgres.queries import WORDS, Queries
-from osprotocol._postgres.reading import PostgresReading
+from osprotocol._postgres.reader import PostgresReading
+from osprotocol._postgres.watermark import Horizon
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.protocol.run import RunStatus
 from tests.postgres.server import Server, find_binaries

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from tests.wire.event_samples import SAMPLES
+from tests.protocol.event_samples import SAMPLES
 
 
 def reference() -> str:

@@ -22,7 +22,7 @@ from osprotocol.errors import OSProtocolError  # noqa: E402
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus  # noqa: E402
 from tests.lab import guarantees  # noqa: E402
 from tests.lifecycle.situations import COMMANDS, ENGINE, PEOPLE, SITUATIONS, outcome  # noqa: E402
-from tests.wire.error_samples import SAMPLES  # noqa: E402
+from tests.protocol.error_samples import SAMPLES  # noqa: E402
 
 _PART = re.compile(r"(<!-- generated: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
 _SHOWN = (

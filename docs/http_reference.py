@@ -8,9 +8,9 @@ from typing import Any
 from pydantic_core import to_json
 
 from osprotocol.protocol._camel import to_camel
-from osprotocol.server.access import GRANTS, Permission
 from osprotocol.server.app import api
-from osprotocol.server.openapi import ANYWHERE
+from osprotocol.server.auth.permissions import GRANTS, Permission
+from osprotocol.server.http.openapi import ANYWHERE
 
 _ATTRIBUTE = re.compile(r"^    ([a-z_, ]+): (.*(?:\n {8,}.*)*)", re.MULTILINE)
 _HOST = "http://127.0.0.1:8321"

@@ -7,7 +7,7 @@ import inspect
 from itertools import pairwise
 
 from osprotocol import _limits
-from tests.wire.limit_samples import BEYOND
+from tests.protocol.limit_samples import BEYOND
 
 _YEAR_MS = 365 * 86_400_000
 
@@ -21,7 +21,7 @@ def reference() -> str:
             name = node.target.id
             bounds = ast.get_docstring(ast.Module([after], []))
             assert bounds, f"_limits.{name} needs a docstring"
-            assert name in BEYOND, f"tests/wire/limit_samples.py does not say what happens beyond {name}"
+            assert name in BEYOND, f"tests/protocol/limit_samples.py does not say what happens beyond {name}"
             beyond = BEYOND[name]
             words = beyond if isinstance(beyond, str) else f"[`{beyond.__name__}`](errors.md)"
             text = " ".join(bounds.replace("``", "`").split())

@@ -14,7 +14,7 @@ import pytest
 import typer.main
 from hypothesis import HealthCheck, settings
 
-from osprotocol.server import passwords
+from osprotocol.server.auth import passwords
 from tests.faults import Faults
 from tests.patience import PATIENCE_S
 

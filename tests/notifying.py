@@ -9,14 +9,14 @@ from functools import partial
 from typing import Any
 
 from osprotocol import Context, testing, workflow
-from osprotocol._engine.books import Books
-from osprotocol._engine.notifications import News
-from osprotocol._engine.notifier import Notifier
-from osprotocol._engine.recipients import PUSH, Kind
+from osprotocol._services.notifications.dispatcher import Notifier
+from osprotocol._services.notifications.outbox import News
+from osprotocol._services.notifications.recipients import PUSH, Kind
+from osprotocol._services.services import Books
 from osprotocol.execution import Execution
 from osprotocol.protocol.reach import Address
 from osprotocol.testing.client import VirtualClient
-from tests.books.opening import engine_of, signed_in
+from tests.services.opening import engine_of, signed_in
 
 CHANNELS: dict[str, Kind] = {"mail": "mail", "phone": "address", "chat": "fixed"}
 

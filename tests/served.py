@@ -7,12 +7,12 @@ import socket
 from types import TracebackType
 from typing import Any, Self
 
-from osprotocol._engine.books import Books
 from osprotocol._http.address import Address, Token, read_address
-from osprotocol._lifecycle.people import identity
+from osprotocol._lifecycle.votes import identity
+from osprotocol._services.services import Books
 from osprotocol.client import Client
-from osprotocol.server.access import Role
 from osprotocol.server.app import create_app
+from osprotocol.server.auth.permissions import Role
 from osprotocol.server.serve import stop_accepting
 from osprotocol.server.settings import ServerSettings
 

@@ -46,7 +46,7 @@ NOT_PURE = {
 
 # A dependency stays behind its door: the paths or folders in src/osprotocol that may import it.
 DOORS = {
-    "apprise": ("server/channels/services.py",),
+    "apprise": ("server/channels/apprise.py",),
     "apsw": ("_sqlite/", "testing/"),
     "psycopg": ("_postgres/",),
     "jsonschema_rs": ("_lifecycle/schema.py", "_lifecycle/schema_errors.py", "_lifecycle/schema_patterns.py"),
@@ -57,16 +57,16 @@ DOORS = {
     "starlette": ("server/",),
     "uvicorn": ("server/", "cli/", "testing/"),
     "httpx2": ("_http/",),
-    "httpcore2": ("_http/",),
+    "httpcore2": ("server/outbound/http.py",),
     "jinja2": ("server/",),
     "joserfc": ("server/sso/",),
     "slack_sdk": ("server/channels/slack/",),
-    "cryptography": ("server/push.py",),
+    "cryptography": ("server/outbound/push.py",),
     "numpy": ("_values/",),
     "pandas": ("_values/",),
     "polars": ("_values/",),
     "pyarrow": ("_values/",),
-    "mcp": ("server/agents/", "cli/mcp.py"),
+    "mcp": ("server/agents/", "cli/commands/mcp.py"),
     "mcp_types": ("server/agents/",),
     "agents": ("agents/",),
     "claude_agent_sdk": ("agents/",),

@@ -2,7 +2,7 @@
 
 import pytest
 
-from osprotocol._runtime.attempt import Attempt
+from osprotocol._runtime.core.attempt import Attempt
 
 
 def keep_all_warm(monkeypatch: pytest.MonkeyPatch) -> list[str]:
@@ -19,5 +19,5 @@ def keep_all_warm(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
     monkeypatch.setattr(Attempt, "park", park_once_asked)
     monkeypatch.setattr(Attempt, "reclaim", note)
-    monkeypatch.setattr("osprotocol._engine.warm._is_worth_keeping", lambda attempt: True)
+    monkeypatch.setattr("osprotocol._engine.worker.warm_runs._is_worth_keeping", lambda attempt: True)
     return reclaimed

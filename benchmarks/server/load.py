@@ -26,7 +26,7 @@ from typing import Any
 import httpx2
 
 from osprotocol import connect
-from osprotocol._engine.books import Books
+from osprotocol._services.services import Books
 
 FLOW = Path(__file__).with_name("flow.py")
 STREAMS_A_PERSON = 6

@@ -11,8 +11,8 @@ from collections.abc import Coroutine
 from workload.workflows import noop, sequence
 
 from osprotocol import Context, Execution, connect, workflow
-from osprotocol._engine import writer
 from osprotocol._limits import LINGER_MS
+from osprotocol._store import writer
 from shapes.shape import Row, Setting
 
 RUNS = 100

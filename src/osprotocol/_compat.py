@@ -427,7 +427,7 @@ async def raise_if_run_ended(error: errors.RequestClosedError, kind: str, engine
 _MISMATCH = {"JournalMismatchError": ("_compat", "client.requests(kind='attention'); this error is never raised")}
 _LEDGER = {"LedgerUnreachableError": ("_compat", "StoreError")}
 _OLD_NAMES: dict[str, Mapping[str, tuple[str, str | None]]] = {
-    "client": {"current_client": ("_connected", "the client that connect() returns")},
+    "client": {"current_client": ("_client.current", "the client that connect() returns")},
     "errors": _MISMATCH | _LEDGER,
     "errors.engine": _LEDGER,
     "errors.run": _MISMATCH,

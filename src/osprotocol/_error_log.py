@@ -12,7 +12,7 @@ from contextlib import contextmanager
 
 from osprotocol._clock import monotonic_s
 from osprotocol._invisible import escape_invisible
-from osprotocol._redaction import MASK, redact_text
+from osprotocol._values.redaction import MASK, redact_text
 from osprotocol.errors import CorruptDatabaseError, EngineClosedError, EngineError, OSProtocolError
 
 _QUIET_S = 600.0

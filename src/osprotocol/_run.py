@@ -6,7 +6,7 @@ import asyncio
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from osprotocol import _compat
-from osprotocol._connected import current_client
+from osprotocol._client.current import current_client
 from osprotocol.protocol.run import RunStatus
 from osprotocol.workflow import Workflow
 

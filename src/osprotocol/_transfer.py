@@ -8,8 +8,6 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from osprotocol._engine.restored import MARK, OFF, told_of
-from osprotocol._json import encode
 from osprotocol._postgres.address import Address
 from osprotocol._postgres.connection import Connection
 from osprotocol._postgres.connection import translated as server_errors
@@ -20,6 +18,8 @@ from osprotocol._sqlite.database import MOVED, give_up, open_alone, open_connect
 from osprotocol._sqlite.database import migrate as prepare_file
 from osprotocol._sqlite.database import translated as file_errors
 from osprotocol._sqlite.queries import QUERIES
+from osprotocol._store.restore import MARK, OFF, told_of
+from osprotocol._values.json import encode
 from osprotocol.errors import EngineError, ReadOnlyError
 
 Tables = Sequence[tuple[str, list[str]]]

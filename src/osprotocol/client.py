@@ -9,10 +9,11 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, ParamSpec, Self, TypeVar, overload
 
-from osprotocol import _compat, _connected, _limits
-from osprotocol._bulk import oldest_first
-from osprotocol._listing import Listing
-from osprotocol._responder import Responder, message_of
+from osprotocol import _compat, _limits
+from osprotocol._client import current
+from osprotocol._client.bulk import oldest_first
+from osprotocol._client.pagination import Listing
+from osprotocol._client.responder import Responder, message_of
 from osprotocol._run import Run
 from osprotocol._schedule import Schedule, new_schedule
 from osprotocol.context import OneArgument
@@ -60,14 +61,14 @@ class Client:
     async def open(self) -> Self:
         """Connect. ``async with`` does this for you."""
         if self._opened is None:
-            _connected.prepare(self)
+            current.prepare(self)
             self._opened = await self._open_engine()
-            _connected.enter(self)
+            current.enter(self)
         return self
 
     async def close(self) -> None:
         """Disconnect. Running steps may finish within the grace time; the other runs are parked, not cancelled."""
-        _connected.leave(self)
+        current.leave(self)
         if self._opened is not None:
             await self._opened.close()
             self._closed(self._opened)

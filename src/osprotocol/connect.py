@@ -22,7 +22,7 @@ from osprotocol.protocol._options import span_ms
 from osprotocol.workflow import Workflow
 
 if TYPE_CHECKING:
-    from osprotocol._engine.machine import Machine
+    from osprotocol._engine.backend import Machine
     from osprotocol.client import Client
     from osprotocol.engine import Engine
 
@@ -147,14 +147,14 @@ def _machine_of(address: str | None, here: Path) -> tuple[str, Path, Machine, Cl
     """What is below the engine, a file or a database that several machines share, and how it is shown to people."""
     if address is not None and is_postgres(address):
         from osprotocol._postgres.address import read_address
+        from osprotocol._postgres.backend import PostgresMachine
         from osprotocol._postgres.clock import ServerClock
-        from osprotocol._postgres.machine import PostgresMachine
         from osprotocol._transfer import save
 
         there = read_address(address)
         return there.shown, Path(), PostgresMachine(there, save), ServerClock()
+    from osprotocol._sqlite.backend import SqliteMachine
     from osprotocol._sqlite.database import find_database
-    from osprotocol._sqlite.machine import SqliteMachine
 
     path = find_database(here) if address is None else here / address.removeprefix("sqlite:")
     return address or str(path), path, SqliteMachine(), SystemClock()

@@ -17,7 +17,7 @@ from typing import Any, Literal, NamedTuple, Protocol, TypeVar, cast
 
 from osprotocol import _limits
 from osprotocol._lifecycle.commands import Command
-from osprotocol._notices import Notices
+from osprotocol._text.alerts import Notices
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._previews import Holder
 from osprotocol.protocol.events import Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo

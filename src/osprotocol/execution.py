@@ -22,11 +22,13 @@ from typing import Any, Generic, Literal, TypeVar, cast, overload
 from pydantic import TypeAdapter
 
 from osprotocol import _compat, _limits
-from osprotocol._attending import Attending
-from osprotocol._json import decode, encode
-from osprotocol._large import found_in, opened
+from osprotocol._client.attend import Attending
+from osprotocol._client.responder import Responder, check_text, execute, message_of
+from osprotocol._client.run_errors import error_of
+from osprotocol._definition.options import approval_config
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.asking import (
+from osprotocol._lifecycle.edits import Editable
+from osprotocol._lifecycle.request_checks import (
     approval_of,
     approval_request,
     approval_text,
@@ -34,11 +36,9 @@ from osprotocol._lifecycle.asking import (
     check_prompt,
     input_request,
 )
-from osprotocol._lifecycle.edits import Editable
-from osprotocol._options import approval_config
-from osprotocol._outcome import error_of
-from osprotocol._responder import Responder, check_text, execute, message_of
 from osprotocol._values.codec import Codec, codec
+from osprotocol._values.json import decode, encode
+from osprotocol._values.large import found_in, opened
 from osprotocol.engine import Engine, Update
 from osprotocol.errors import (
     CancelVetoedError,

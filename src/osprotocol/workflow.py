@@ -28,11 +28,11 @@ from typing import (
 from zlib import crc32
 
 from osprotocol import _compat
-from osprotocol._annotations import Annotations, deferred, parameters_of
-from osprotocol._callables import StepMethod, is_async, is_in_class, is_unique, origin_of, why_not_importable
+from osprotocol._definition.callables import StepMethod, is_async, is_in_class, is_unique, origin_of, why_not_importable
+from osprotocol._definition.code_version import digest_of_source
+from osprotocol._definition.options import StepOptions, run_options, step_options, workflow_settings
 from osprotocol._ids import check_name
-from osprotocol._options import StepOptions, run_options, step_options, workflow_settings
-from osprotocol._source import digest_of_source
+from osprotocol._values.annotations import Annotations, deferred, parameters_of
 from osprotocol.errors import (
     DirectCallError,
     DuplicateWorkflowError,
@@ -46,9 +46,9 @@ from osprotocol.protocol.run import Connection, RunOptions, no_options, refuse_c
 from osprotocol.protocol.timeout import Timeout
 
 if TYPE_CHECKING:
-    from osprotocol._parameters import Parameters
+    from osprotocol._definition.parameters import Parameters
     from osprotocol._run import Run
-    from osprotocol._titles import Title
+    from osprotocol._text.titles import Title
     from osprotocol._values.codec import Codec
     from osprotocol.codec import StepCodec
     from osprotocol.context import Context, CurrentStep
@@ -255,7 +255,7 @@ def _result(annotations: Annotations, what: str) -> Codec[Any]:
 
 def _title(option: str, text: str, function: Callable[..., Any], annotations: Annotations, *, first: int = 0) -> Title:
     """The template that a decorator was given; `first` is the first parameter that it may name."""
-    from osprotocol._titles import Title
+    from osprotocol._text.titles import Title
 
     parameters = parameters_of(function)[first:]
     types = annotations.at_hand(*(one.name for one in parameters))
@@ -289,7 +289,7 @@ def _own_codec(codec: StepCodec[Any], what: str) -> Codec[Any]:
 
 
 def _parameters(owner: str, found: list[inspect.Parameter], types: dict[str, Any]) -> Parameters:
-    from osprotocol._parameters import Parameters
+    from osprotocol._definition.parameters import Parameters
 
     defaults = {one.name: one.default for one in found if one.default is not inspect.Parameter.empty}
     return Parameters(owner, types, defaults, sum(one.kind is inspect.Parameter.POSITIONAL_ONLY for one in found))

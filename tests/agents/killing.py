@@ -24,8 +24,8 @@ from typing import Any
 import apsw
 
 from osprotocol import current_step
-from osprotocol._runtime.commits import Operation
 from osprotocol._sqlite.store import Store
+from osprotocol._store.transaction import Operation
 from tests.patience import PATIENCE_S
 
 DATABASE, EFFECTS, RESULT = Path("runs.db"), Path("effects.txt"), Path("result.json")

@@ -14,9 +14,9 @@ from urllib.parse import urlsplit
 from playwright.async_api import Browser, BrowserContext, ConsoleMessage, Error, Page, Request
 
 from osprotocol import Client, Execution, connect
-from osprotocol._engine.books import Books
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol.server.access import Role
+from osprotocol._services.services import Books
+from osprotocol.server.auth.permissions import Role
 from osprotocol.server.serve import serving
 from osprotocol.server.settings import ServerSettings
 from tests.patience import PATIENCE_S

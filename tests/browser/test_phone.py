@@ -7,7 +7,7 @@ import re
 from playwright.async_api import Page, expect
 
 from tests.browser.desk import Desk
-from tests.server.test_push import AUTH, BROWSER
+from tests.server.outbound.test_push import AUTH, BROWSER
 
 # No push service can be reached here: the browser gives an address as if there were one.
 SUBSCRIBED = f"""

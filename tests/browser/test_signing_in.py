@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from playwright.async_api import Browser, Page, expect
 
-from osprotocol.server.passwords import hash_password
+from osprotocol.server.auth.passwords import hash_password
 from tests.browser import flows
 from tests.browser.desk import EVERY_ROLE, Desk
 

@@ -238,7 +238,7 @@ def test_a_closed_standard_error_leaves_standard_output_clean(folder: Path) -> N
 def test_an_unexpected_error_is_one_line(folder: Path) -> None:
     """No traceback, unless the variable asks for it."""
     code = (
-        "import osprotocol.cli.workers as w, osprotocol.cli as c\n"
+        "import osprotocol.cli.commands.workers as w, osprotocol.cli as c\n"
         "def broken(*_): raise RuntimeError('two\\nlines')\n"
         "w.load_workflows = broken\nc.main(['workflows', 'x'])"
     )

@@ -12,14 +12,14 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any, TypeVar
 
+from osprotocol._client.current import leave
 from osprotocol._clock import Clock
-from osprotocol._connected import leave
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._engine.port import Group
 from osprotocol._ids import Ids
-from osprotocol._runtime.commits import Operation
-from osprotocol._sqlite.machine import SqliteMachine
+from osprotocol._sqlite.backend import SqliteMachine
 from osprotocol._sqlite.store import Store
+from osprotocol._store.interface import Group
+from osprotocol._store.transaction import Operation
 from osprotocol.client import Client
 from osprotocol.engine import Engine
 from tests.crash.clock import ManualClock

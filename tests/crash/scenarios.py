@@ -186,7 +186,7 @@ async def helpful(execution: Execution[Any], ledger: Ledger) -> bool:
     """Answers what the run asks, and what its children ask."""
     if await _answer_open(execution):
         return True
-    from osprotocol._connected import current_client
+    from osprotocol._client.current import current_client
 
     page = await current_client().runs(parent=execution.id, status="awaiting")
     for snapshot in page.items:

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from osprotocol import __version__, _limits
-from osprotocol.server.guard import LARGE_BODY_BYTES
+from osprotocol.server.http.middleware import LARGE_BODY_BYTES
 from osprotocol.server.settings import ServerSettings
 
 ROOT = Path(__file__).resolve().parents[2]

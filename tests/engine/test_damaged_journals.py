@@ -10,7 +10,7 @@ import pytest
 
 from osprotocol import Context, RunStatus, connect, step, workflow
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._engine.transaction import Transaction
+from osprotocol._store.transaction import Transaction
 from osprotocol.client import Client
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import CorruptDatabaseError, StoreError

@@ -11,7 +11,7 @@ import pytest
 
 import osprotocol
 from osprotocol import Context, connect, step, testing, workflow
-from osprotocol._engine.books import Books
+from osprotocol._services.services import Books
 from osprotocol.client import Client
 from osprotocol.errors import NotAnApproverError
 
@@ -142,7 +142,7 @@ async def test_sound_rules_and_people_without_accounts_cause_no_warning(
 
 async def test_checking_a_sound_request_does_not_read_every_user(monkeypatch: pytest.MonkeyPatch) -> None:
     read: list[object] = []
-    monkeypatch.setattr("osprotocol._engine.roster.user_of_row", read.append)
+    monkeypatch.setattr("osprotocol._store.quorum.user_of_row", read.append)
     async with testing.connect() as client:
         for name in ("ann", "bob", "cy"):
             await books_of(client).add_user(name, ["approver"], groups=["Finance"], by="tests")

@@ -10,21 +10,22 @@ import apsw
 import pytest
 
 from osprotocol import Context, RunOptions, connect, current_step, step, testing, workflow
-from osprotocol._engine import due_timers, membership, polling, reporter, versions
-from osprotocol._engine import transaction as transactions
-from osprotocol._engine import worker as workers
 from osprotocol._engine.listeners import Listeners
-from osprotocol._engine.transaction import Transaction
+from osprotocol._engine.worker import alerts, membership, timers, versions
+from osprotocol._engine.worker import worker as workers
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime import running
-from osprotocol._runtime.attempt import Attempt
-from osprotocol._runtime.parts import LiveParts
+from osprotocol._runtime.core import running_steps
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.parts import LiveParts
 from osprotocol._sqlite import store as sqlite_store
 from osprotocol._sqlite.transaction import SqliteTransaction
+from osprotocol._store import change_feed
+from osprotocol._store import transaction as transactions
+from osprotocol._store.transaction import Transaction
 from osprotocol.errors import CorruptDatabaseError, StoreError
-from tests.books.opening import engine_of
 from tests.faults import Faults
 from tests.processes.waiting import until
+from tests.services.opening import engine_of
 
 
 @workflow(name="loops.sleeps")
@@ -44,7 +45,7 @@ def deciding(kind: type, *run_ids: str) -> Callable[..., bool]:
 
 async def test_timers_that_fail_keep_no_other_waiting_and_are_tried_again(faults: Faults, monkeypatch) -> None:
     """Also when they are more than one sweep takes."""
-    monkeypatch.setattr(due_timers, "_DUE_AT_ONCE", 2)
+    monkeypatch.setattr(timers, "_DUE_AT_ONCE", 2)
     async with testing.connect(autojump=False, always_park=True) as client:
         bad, good = [await sleeps.start(5) for _ in range(3)], await sleeps.start(6)
         faults.inject(transactions, "decide", deciding(c.TimerDue, *(one.id for one in bad)))
@@ -175,7 +176,7 @@ async def test_a_run_that_cannot_be_reported_hides_no_other(faults: Faults) -> N
         raise ValueError(text)
 
     async with testing.connect() as client:
-        faults.inject(reporter, "decode", lambda text: "first" in text)
+        faults.inject(alerts, "decode", lambda text: "first" in text)
         _, second = await client.start_many(fails, ["first", "second"])
         await client.clock.settle()
     assert faults.logged == 1
@@ -195,8 +196,8 @@ async def test_a_stopped_run_with_a_bad_payload_does_not_stop_the_search(faults:
 
 
 async def test_steps_whose_parts_or_progress_fail_hide_nothing_of_others(faults: Faults, monkeypatch) -> None:
-    monkeypatch.setattr(running, "_LOOK_S", 0.001)
-    monkeypatch.setattr(running, "_LONG_US", 0)
+    monkeypatch.setattr(running_steps, "_LOOK_S", 0.001)
+    monkeypatch.setattr(running_steps, "_LONG_US", 0)
     done, calls = asyncio.Event(), itertools.count()
 
     @step
@@ -210,12 +211,12 @@ async def test_steps_whose_parts_or_progress_fail_hide_nothing_of_others(faults:
 
     async with testing.connect(autojump=False) as client:
         faults.inject(LiveParts, "_take", lambda _, one: one.run.key == 1)
-        faults.inject(running, "encode", lambda _: not next(calls))
+        faults.inject(running_steps, "encode", lambda _: not next(calls))
         _, good = await client.start_many(talks, [1, 2])
         store = engine_of(client).store
         await until(lambda: store.here.rows("parts_of_run", (2, -1, 1)))
         async for event in (await client.get(good)).events():
-            if event.type == running.STEPS_RUNNING:
+            if event.type == running_steps.STEPS_RUNNING:
                 break
         assert faults.logged == 2
         faults.heal()
@@ -228,7 +229,7 @@ async def test_polling_survives_errors(faults: Faults, tmp_path, error) -> None:
         faults.inject(sqlite_store.Store, "poll", lambda _: faults.raised < 3, error)
         async with connect(tmp_path / "runs.db", worker=False, durability="off"):
             await until(lambda: faults.raised == 3)
-            poll: polling.Poll = engine_of(client)._poll
+            poll: change_feed.Poll = engine_of(client)._poll
             assert poll._handle is not None or poll._asleep
     assert faults.logged == 1
 

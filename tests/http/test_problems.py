@@ -6,8 +6,8 @@ import pytest
 
 from osprotocol._http.problems import error_of
 from osprotocol.errors import EngineError, OSProtocolError
-from osprotocol.server.problems import answer_of
-from tests.wire.error_samples import SAMPLES
+from osprotocol.server.http.problems import answer_of
+from tests.protocol.error_samples import SAMPLES
 
 WHERE = "http://127.0.0.1:8321"
 

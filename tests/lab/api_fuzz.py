@@ -16,7 +16,7 @@ from pathlib import Path
 
 from tests.lab.harness import Harness, Tally, Violation, main
 from tests.lab.memory_disk import folder_in_memory
-from tests.server.api.samples import on_a_port, started
+from tests.server.routes.samples import on_a_port, started
 from tests.server.security.world import world
 
 CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance"

@@ -18,15 +18,15 @@ from typing import Any
 import apsw
 
 from osprotocol._clock import US_PER_S
-from osprotocol._engine import deliveries
-from osprotocol._engine.announcements import types_of
-from osprotocol._engine.courier import Courier, Work
-from osprotocol._engine.deliveries import Answer, Delivery, Webhook
-from osprotocol._engine.port import Reading
 from osprotocol._lifecycle.state import Event
+from osprotocol._services.webhooks import outbox
+from osprotocol._services.webhooks.dispatcher import Courier, Work
+from osprotocol._services.webhooks.outbox import Answer, Delivery, Webhook
+from osprotocol._services.webhooks.payloads import types_of
 from osprotocol._sqlite.queries import QUERIES
-from osprotocol._sqlite.reading import SqliteReading
+from osprotocol._sqlite.reader import SqliteReading
 from osprotocol._sqlite.transaction import Ids, SqliteTransaction
+from osprotocol._store.interface import Reading
 from tests.lab.harness import Harness, Tally, Violation, main
 from tests.lab.tables import opened
 from tests.lifecycle.situations import start_command
@@ -119,16 +119,16 @@ class World:
         what = self.chance.choice(("off", "on", "replay"))
         self.tally.mark(f"a person: {what}")
         if what == "off":
-            self.do(lambda transaction: deliveries.switch_off(transaction, NAME, "by ann"))
+            self.do(lambda transaction: outbox.switch_off(transaction, NAME, "by ann"))
         elif what == "on":
-            self.do(lambda transaction: deliveries.switch_on(transaction, NAME))
+            self.do(lambda transaction: outbox.switch_on(transaction, NAME))
         else:
             place = self.chance.randrange(self.ids.journal + 1)
 
             def replay(transaction: SqliteTransaction) -> None:
-                webhook = deliveries.find_webhook(transaction, NAME)
+                webhook = outbox.find_webhook(transaction, NAME)
                 assert webhook is not None
-                deliveries.move_back(transaction, webhook, place)
+                outbox.move_back(transaction, webhook, place)
 
             self.do(replay)
 
@@ -179,7 +179,7 @@ class World:
                 [(off_at,)] = self.connection.execute("SELECT off_at FROM webhooks")
                 if off_at is not None:
                     self.tally.mark("off in the end")
-                    self.do(lambda transaction: deliveries.switch_on(transaction, NAME))
+                    self.do(lambda transaction: outbox.switch_on(transaction, NAME))
                     self.begin()  # which is accepted, so that the webhook stays on
                 else:
                     coming = [process.due_at for process in self.processes if process.due_at is not None]

@@ -20,7 +20,7 @@ from unittest import mock
 import apsw
 
 from osprotocol import Execution
-from osprotocol._engine import suspects
+from osprotocol._engine.worker import crash_recovery
 from osprotocol._ids import Ids
 from osprotocol.errors import OSProtocolError, RunCancelledError, RunFailedError
 from tests.crash.checks import problems
@@ -219,7 +219,7 @@ def case(number: int, tally: Tally) -> None:
     version, stage = files[number % len(files)]
     turn = number // len(files)
     linger_ms, dies_at = (0, 600_000)[turn % 2], turn // 2
-    with folder_in_memory() as folder, mock.patch.object(suspects, "_PROBATION_S", 0.0):
+    with folder_in_memory() as folder, mock.patch.object(crash_recovery, "_PROBATION_S", 0.0):
         replaying = Replaying(version, stage, folder / "runs.db", linger_ms, dies_at)
         asyncio.run(replaying.replay())
     tally.count("journals replayed")

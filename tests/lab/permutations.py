@@ -16,7 +16,7 @@ from typing import Any
 from unittest import mock
 
 from osprotocol import Context, Execution, step, workflow
-from osprotocol._engine import suspects
+from osprotocol._engine.worker import crash_recovery
 from osprotocol._ids import Ids
 from tests.crash.checks import problems
 from tests.crash.clock import ManualClock
@@ -292,7 +292,7 @@ _START = ManualClock().now()
 def case(number: int, tally: Tally) -> None:
     """One plan from start to end."""
     plan = plan_of(number)
-    with folder_in_memory() as folder, mock.patch.object(suspects, "_PROBATION_S", 0.0):
+    with folder_in_memory() as folder, mock.patch.object(crash_recovery, "_PROBATION_S", 0.0):
         driver = Driver(plan, folder / "runs.db")
         _world[:] = [driver.world]
         asyncio.run(driver.live())

@@ -14,22 +14,24 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from osprotocol._engine import continuing, maintenance, membership, outcome
-from osprotocol._engine.callbacks import Callbacks
-from osprotocol._engine.due_timers import DueTimers
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._engine.logs import RunLogs
-from osprotocol._engine.membership import Membership
-from osprotocol._engine.shutdown import Shutdown
-from osprotocol._engine.worker import Worker
-from osprotocol._engine.writer import Writer
-from osprotocol._runtime import child_outcomes, children, steps
-from osprotocol._runtime.attempt import Attempt
-from osprotocol._runtime.outbox import Outbox
+from osprotocol._engine.runs import retention, retry_fork
+from osprotocol._engine.worker import completer, membership
+from osprotocol._engine.worker.callbacks import Callbacks
+from osprotocol._engine.worker.logs import RunLogs
+from osprotocol._engine.worker.membership import Membership
+from osprotocol._engine.worker.shutdown import Shutdown
+from osprotocol._engine.worker.timers import DueTimers
+from osprotocol._engine.worker.worker import Worker
+from osprotocol._runtime.core import child_outcomes
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.write_buffer import Outbox
+from osprotocol._runtime.operations import children, steps
 from osprotocol._sqlite import backup, store
 from osprotocol._sqlite.locks import FileLocks
 from osprotocol._sqlite.store import Store
 from osprotocol._sqlite.transaction import SqliteTransaction
+from osprotocol._store.writer import Writer
 
 
 @dataclass(frozen=True)
@@ -76,8 +78,8 @@ CALLS = (
     Call("a commit is told", Writer, "_finish"),
     # Waiting
     Call("what is due is done", DueTimers, "_do_due"),
-    Call("a timeout is judged", outcome, "judge_timeout"),
-    Call("a cancel is judged", outcome, "judge_cancel"),
+    Call("a timeout is judged", completer, "judge_timeout"),
+    Call("a cancel is judged", completer, "judge_cancel"),
     Call("a run leaves memory", Attempt, "leave"),
     Call("an answer is handed out", Attempt, "_answer"),
     # Callers and callbacks
@@ -86,9 +88,9 @@ CALLS = (
     Call("a callback's turn is taken", Callbacks, "_claim"),
     Call("a callback is called", Worker, "call_back"),
     # Upkeep
-    Call("a journal is taken over", continuing, "take_over"),
-    Call("a run is deleted", maintenance, "delete"),
-    Call("runs are pruned", maintenance, "prune"),
+    Call("a journal is taken over", retry_fork, "take_over"),
+    Call("a run is deleted", retention, "delete"),
+    Call("runs are pruned", retention, "prune"),
     Call("a backup is made", store, "backup"),
     Call("a backup's file is made", backup, "translated"),
     Call("a backup gets its name", Path, "rename", lambda path, target: path.suffix == ".part"),

@@ -19,12 +19,12 @@ from starlette.types import Message
 
 from osprotocol import Client, Context, Execution, RunOptions, connect, step, workflow
 from osprotocol._engine import engine as engine_module
-from osprotocol._engine import listing as listing_module
-from osprotocol._engine import logs as logs_module
+from osprotocol._engine.views import events as listing_module
+from osprotocol._engine.worker import logs as logs_module
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import RunCancelledError, RunFailedError
-from osprotocol.server.access import Principal, Role
-from osprotocol.server.stream import EventStream
+from osprotocol.server.auth.permissions import Principal, Role
+from osprotocol.server.streaming.stream import EventStream
 from tests.served import Served
 
 _AT_ONCE = 20

@@ -15,7 +15,7 @@ from osprotocol._values.parsing import parse
 from osprotocol.cli.app import invoke
 from osprotocol.context import Context
 from osprotocol.errors import InvalidValueError, LimitExceededError, OSProtocolError
-from tests.server.api.samples import call, started
+from tests.server.routes.samples import call, started
 from tests.server.security.world import world
 
 LONG = "x" * 10_000

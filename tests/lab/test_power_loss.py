@@ -13,7 +13,7 @@ import pytest
 
 from osprotocol import Context, workflow
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._sqlite.machine import SqliteMachine
+from osprotocol._sqlite.backend import SqliteMachine
 from osprotocol.client import Client
 from osprotocol.engine import Engine
 from tests.lab.disk.images import SECTOR, History, Image

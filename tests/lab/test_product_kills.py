@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from osprotocol import Context, connect, step, workflow
-from osprotocol._engine.books import Books
+from osprotocol._services.services import Books
 from osprotocol.connect import connect_hooked
 from osprotocol.server import serve
 from osprotocol.server.settings import ServerSettings

@@ -15,18 +15,17 @@ from typing import Any, NamedTuple
 
 import apsw
 
-from osprotocol._engine.continuing import NewRun, take_over
-from osprotocol._engine.transaction import Transaction
-from osprotocol._engine.users import seat_in
-from osprotocol._json import decode, encode
+from osprotocol._engine.runs.retry_fork import NewRun, take_over
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
+from osprotocol._lifecycle.eligibility import Seat
 from osprotocol._lifecycle.rules import escalates_at
-from osprotocol._lifecycle.seats import Seat
 from osprotocol._lifecycle.state import RequestState
-from osprotocol._runtime.commits import FunctionOperation, Operation
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._sqlite.transaction import Ids, SqliteTransaction
+from osprotocol._store.directory import seat_in
+from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
+from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
 from osprotocol.errors import InvalidOptionError
 from tests.lab.electorate import Answer, Person, Press, Question

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from osprotocol._json import encode
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import Decision, RequestState, RunState
+from osprotocol._values.json import encode
 
 T0 = 1_700_000_000_000_000
 MS = 1_000

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from osprotocol import _limits
-from osprotocol._changes import conversions_between
-from osprotocol._json import decode, encode
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
+from osprotocol._text.changes import conversions_between
+from osprotocol._values.json import decode, encode
 from osprotocol.errors import InvalidAnswerError, LimitExceededError, RequestClosedError, StaleRequestError
 from tests.lifecycle.situations import Story
 

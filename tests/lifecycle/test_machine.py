@@ -7,12 +7,12 @@ from typing import Any
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from osprotocol._json import decode
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.change import timeout_at
-from osprotocol._lifecycle.people import identity
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.state import RequestState, RunState
+from osprotocol._lifecycle.transition import timeout_at
+from osprotocol._lifecycle.votes import identity
+from osprotocol._values.json import decode
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
 from tests.lifecycle.situations import ERROR, MS, WORKER, Story

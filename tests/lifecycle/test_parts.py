@@ -11,10 +11,10 @@ from hypothesis import strategies as st
 from pydantic import BaseModel, Field, TypeAdapter, ValidationError
 
 from osprotocol import _limits
-from osprotocol._json import encode
 from osprotocol._lifecycle.policy import backoff_us, parse_policy, policy_text, step_backoff_us
 from osprotocol._lifecycle.positions import behind, furthest, is_past, parts, repeated
 from osprotocol._lifecycle.schema import Strictness, problems_in, problems_of
+from osprotocol._values.json import encode
 from osprotocol.protocol.budget import Budget
 from osprotocol.protocol.cancel import Cancel
 from osprotocol.protocol.limit import Limit

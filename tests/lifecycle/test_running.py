@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from osprotocol._clock import to_iso
-from osprotocol._json import decode
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.change import timeout_at
 from osprotocol._lifecycle.decide import decide
+from osprotocol._lifecycle.transition import timeout_at
+from osprotocol._values.json import decode
 from osprotocol.errors import FencedError, InvalidTransitionError
 from osprotocol.protocol.events import STEPS_RUNNING
 from osprotocol.protocol.run import RunStatus

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from osprotocol._json import encode
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.spending import account_of, below, continued, used_up
+from osprotocol._values.json import encode
 from osprotocol.errors import InvalidAnswerError, InvalidOptionError
 from osprotocol.protocol.budget import PARTS, Budget, dollars, parts_of
 from osprotocol.protocol.snapshot import Spending

@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._engine.port import Group
-from osprotocol._runtime.commits import Operation
+from osprotocol._store.interface import Group
+from osprotocol._store.transaction import Operation
 from osprotocol.connect import _machine_of
 from osprotocol.engine import Engine
 from tests.crash.clock import ManualClock

@@ -23,7 +23,7 @@ from pathlib import Path
 import psycopg
 
 from osprotocol import Client, Request, connect
-from osprotocol._engine.books import Books as Accounts
+from osprotocol._services.services import Books as Accounts
 from osprotocol.errors import EngineError
 from tests.lab.forked_kills import People
 from tests.lab.kill_ledger import Books, Told, contradictions

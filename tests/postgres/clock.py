@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
-from osprotocol._postgres.news import News
+from osprotocol._postgres.notify_payload import News
 from osprotocol.testing.clock import VirtualClock, Watched
 
 _LOOK_S = 0.000_5

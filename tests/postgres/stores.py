@@ -7,12 +7,11 @@ from contextlib import contextmanager
 from typing import Any
 
 from osprotocol._clock import SystemClock
-from osprotocol._engine.port import Group
-from osprotocol._engine.transaction import Transaction
 from osprotocol._lifecycle import commands as c
 from osprotocol._postgres.address import read_address
 from osprotocol._postgres.store import Store
-from osprotocol._runtime.commits import FunctionOperation
+from osprotocol._store.interface import Group
+from osprotocol._store.transaction import FunctionOperation, Transaction
 from tests.lifecycle.situations import start_command
 
 

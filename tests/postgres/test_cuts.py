@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from osprotocol._clock import SystemClock
-from osprotocol._engine.transaction import Transaction
 from osprotocol._lifecycle import commands as c
 from osprotocol._postgres.address import read_address
 from osprotocol._postgres.store import Store
+from osprotocol._store.transaction import Transaction
 from tests.lifecycle.situations import start_command
 from tests.postgres.harness import new_schema
 from tests.postgres.proxy import Proxy

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import psycopg
 import pytest
 
-from osprotocol._postgres.neighbours import Neighbours
+from osprotocol._postgres.listener import Neighbours
 from osprotocol._postgres.store import Store
 from osprotocol._postgres.transaction import PostgresTransaction
 from tests.postgres.harness import new_schema

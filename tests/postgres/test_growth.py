@@ -11,13 +11,13 @@ import psycopg
 import pytest
 
 from osprotocol import Client, Limit, RunOptions
-from osprotocol._engine import schedules
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._engine.transaction import Transaction
+from osprotocol._engine.runs import schedules
 from osprotocol._lifecycle import commands as c
 from osprotocol._postgres.connection import Connection
 from osprotocol._postgres.queries import QUERIES
 from osprotocol._postgres.transaction import PostgresTransaction
+from osprotocol._store.transaction import Transaction
 from tests.postgres.harness import empty_databases
 from tests.postgres.server import Server
 from tests.store.growth import ask, check_inboxes_have_what_the_judge_allows, growing, keyed, opened, teams

@@ -2,9 +2,9 @@
 
 import pytest
 
+from tests.engine.views.test_labels import found_and_deleted
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
-from tests.store.test_labels import found_and_deleted
 
 pytestmark = pytest.mark.postgres
 

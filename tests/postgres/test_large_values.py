@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from osprotocol import Context, _transfer, connect, step, workflow
-from osprotocol._engine import maintenance
-from osprotocol._engine.transaction import Transaction
-from osprotocol._large import Large, stand_in
+from osprotocol._engine.runs import retention
 from osprotocol._lifecycle import commands as c
 from osprotocol._postgres.address import read_address
 from osprotocol._postgres.doctor import examine
 from osprotocol._postgres.store import Store
+from osprotocol._store.transaction import Transaction
+from osprotocol._values.large import Large, stand_in
 from tests.lifecycle.situations import start_command
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
@@ -66,7 +66,7 @@ def test_a_value_stays_while_anybody_has_it(server: Server) -> None:
                     key = start(store, run, value)
                     if store.here.value(value[12:76]) != value.data:
                         missing.append(run)
-                    group = commit(store, partial(maintenance.delete, key=key, run=run, who=None))
+                    group = commit(store, partial(retention.delete, key=key, run=run, who=None))
                     assert group.operations[0].error is None
             except BaseException as error:  # noqa: BLE001 - told by the test
                 errors.append(error)

@@ -4,7 +4,7 @@ import psycopg
 import pytest
 
 from osprotocol import connect
-from osprotocol._postgres import neighbours, patience
+from osprotocol._postgres import failover, listener
 from tests.engine.test_loop_errors import waits
 from tests.faults import Faults
 from tests.postgres.harness import new_schema
@@ -17,10 +17,10 @@ pytestmark = pytest.mark.postgres
 async def test_a_worker_hears_others_after_errors_and_foreign_notifications(
     server: Server, faults: Faults, monkeypatch
 ) -> None:
-    monkeypatch.setattr(neighbours, "_AGAIN_S", 0)
+    monkeypatch.setattr(listener, "_AGAIN_S", 0)
     schema = new_schema()
     url = f"{server.url}?schema={schema}"
-    faults.inject(neighbours.Neighbours, "_listen", lambda *_: faults.raised < 3)
+    faults.inject(listener.Neighbours, "_listen", lambda *_: faults.raised < 3)
     async with connect(url) as client:
         await until(lambda: faults.raised == 3)
         with psycopg.connect(server.url, autocommit=True) as other:
@@ -37,8 +37,8 @@ async def test_a_worker_hears_others_after_errors_and_foreign_notifications(
 
 
 async def test_the_watch_for_a_failover_survives_errors(faults: Faults, monkeypatch) -> None:
-    monkeypatch.setattr(patience, "_LOOK_S", 0.001)
-    watch = patience.Patience(faults.fail, lambda _: False)
+    monkeypatch.setattr(failover, "_LOOK_S", 0.001)
+    watch = failover.Patience(faults.fail, lambda _: False)
     watch._connections = [type("Hanging", (), {"asked_at": -1e9})()]
     await until(lambda: faults.raised > 2)
     watch.end()

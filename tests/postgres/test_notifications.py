@@ -8,15 +8,15 @@ from functools import partial
 import pytest
 
 from osprotocol import connect
-from osprotocol._engine.books import Books
-from osprotocol._engine.notifications import News
-from osprotocol._engine.notifier import notifying
+from osprotocol._services.notifications.dispatcher import notifying
+from osprotocol._services.notifications.outbox import News
+from osprotocol._services.services import Books
 from osprotocol.protocol.reach import Address
-from tests.books.opening import engine_of
 from tests.notifying import CHANNELS, asking
 from tests.patience import PATIENCE_S
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
+from tests.services.opening import engine_of
 
 pytestmark = pytest.mark.postgres
 

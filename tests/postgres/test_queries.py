@@ -8,13 +8,13 @@ import apsw
 import apsw.ext
 import pytest
 
-from osprotocol._engine.queries import read_queries
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS
 from osprotocol._postgres.address import read_address
 from osprotocol._postgres.queries import QUERIES, Queries
 from osprotocol._postgres.store import Store
 from osprotocol._sqlite import database
 from osprotocol._sqlite.queries import QUERIES as SQLITE_QUERIES
+from osprotocol._store.queries import read_queries
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.postgres.stores import stores

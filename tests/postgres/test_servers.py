@@ -8,8 +8,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from osprotocol import Context, connect, workflow
-from osprotocol._engine.books import Books
-from osprotocol._engine.sign_ons import Account
+from osprotocol._services.accounts.sso import Account
+from osprotocol._services.services import Books
 from osprotocol.client import Client
 from osprotocol.errors import NotPermittedError
 from tests.postgres.harness import new_schema

@@ -7,8 +7,8 @@ import pytest
 from osprotocol import connect
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
-from tests.stored.journeys import answer_all, through_a_run, through_requests
-from tests.stored.samples import MODELS, observed
+from tests.values.journeys import answer_all, through_a_run, through_requests
+from tests.values.samples import MODELS, observed
 
 pytestmark = pytest.mark.postgres
 

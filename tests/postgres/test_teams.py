@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 
 from osprotocol import Context, connect, workflow
-from osprotocol._engine.audit_export import decisions
-from osprotocol._engine.books import Books
+from osprotocol._services.audit_export import decisions
+from osprotocol._services.services import Books
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.errors import ValueNotFoundError
-from osprotocol.server.access import Principal, Role
-from osprotocol.server.seen import SeenEngine
+from osprotocol.server.auth.permissions import Principal, Role
+from osprotocol.server.auth.scoped_engine import SeenEngine
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.processes.waiting import until

@@ -11,15 +11,15 @@ import psycopg
 import pytest
 
 from osprotocol import Context, connect, step, workflow
-from osprotocol._engine.queries import ALL_ROWS
 from osprotocol._lifecycle import commands as c
-from osprotocol._postgres import neighbours, pulse
+from osprotocol._postgres import heartbeat, listener
 from osprotocol._postgres.address import read_address
 from osprotocol._postgres.connection import Connection
-from osprotocol._postgres.news import News, read_news
+from osprotocol._postgres.notify_payload import News, read_news
 from osprotocol._postgres.pipeline import Call, Pipeline
 from osprotocol._postgres.queries import Queries
-from tests.engine.test_sharing import BATCHES, check_shares, children
+from osprotocol._store.queries import ALL_ROWS
+from tests.engine.worker.test_fair_share import BATCHES, check_shares, children
 from tests.lifecycle.situations import start_command
 from tests.postgres.harness import empty_databases
 from tests.postgres.stores import commit, noting, start, stores
@@ -56,7 +56,7 @@ def trips(monkeypatch):
 @pytest.fixture
 def only_when_told(monkeypatch):
     """Nothing is sent because time passes."""
-    for module, name in ((neighbours, "BEAT_S"), (neighbours, "_CHECK_EVERY_S"), (pulse, "_LATE_S")):
+    for module, name in ((listener, "BEAT_S"), (listener, "_CHECK_EVERY_S"), (heartbeat, "_LATE_S")):
         monkeypatch.setattr(module, name, 3_600.0)
 
 
@@ -93,9 +93,9 @@ async def test_a_run_takes_a_worker_at_most_six_round_trips(url, trips, workflow
 async def test_an_idle_worker_has_two_connections_and_sends_under_two_statements_a_second(
     url, trips, server, monkeypatch
 ):
-    beat_s, check_s = neighbours.BEAT_S, neighbours._CHECK_EVERY_S
+    beat_s, check_s = listener.BEAT_S, listener._CHECK_EVERY_S
     for name in ("BEAT_S", "_CHECK_EVERY_S"):
-        monkeypatch.setattr(neighbours, name, 3_600.0)
+        monkeypatch.setattr(listener, name, 3_600.0)
     async with connect(url), connect(f"{url}&application_name=idle") as client:
         engine = client._engine
         store, membership = engine.store, engine._membership
@@ -314,5 +314,5 @@ async def test_each_worker_takes_about_its_share(url, batch, monkeypatch):
 
 
 async def test_workers_without_notifications_share_children_too(url, monkeypatch):
-    monkeypatch.setattr(neighbours, "_LOOK_EVERY_S", 0.05)
+    monkeypatch.setattr(listener, "_LOOK_EVERY_S", 0.05)
     await check_shares(f"{url}&listen=off", children, monkeypatch)

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from osprotocol import Context, Limit, _transfer, connect, step, workflow
-from osprotocol._engine.books import Books
 from osprotocol._postgres.address import read_address
+from osprotocol._services.services import Books
 from osprotocol.client import Client
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import EngineError, StoreError

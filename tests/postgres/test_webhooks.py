@@ -8,12 +8,12 @@ import psycopg
 import pytest
 
 from osprotocol import connect
-from osprotocol._engine.deliveries import Answer, Delivery, Webhook
-from osprotocol.server.sending import Sending
+from osprotocol._services.webhooks.outbox import Answer, Delivery, Webhook
+from osprotocol.server.outbound.webhooks import Sending
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.receiving import Receiving
-from tests.server.test_webhooks import quick, serving
+from tests.server.outbound.test_webhooks import quick, serving
 
 pytestmark = pytest.mark.postgres
 

@@ -90,7 +90,7 @@ async def test_a_worker_that_ends_hands_over_at_once(
     nursery: Nursery, url: str, ledger: Ledger, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Nobody waits until it would count as dead."""
-    monkeypatch.setattr("osprotocol._postgres.pulse.SILENT_S", 1e9)
+    monkeypatch.setattr("osprotocol._postgres.heartbeat.SILENT_S", 1e9)
     first = nursery.fork("work", url)
     async with connect(url, worker=False) as asking:
         execution = await asking.create_run(gated, [str(ledger.path), str(tmp_path / "gate")]).start()

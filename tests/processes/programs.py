@@ -20,10 +20,10 @@ from pathlib import Path
 from typing import Any
 
 from osprotocol import Context, Retry, connect, current_step, step, workflow
-from osprotocol._engine.port import Group
-from osprotocol._json import decode
-from osprotocol._runtime.commits import Operation
 from osprotocol._sqlite.store import Store
+from osprotocol._store.interface import Group
+from osprotocol._store.transaction import Operation
+from osprotocol._values.json import decode
 from osprotocol.cli.target import load_workflows
 from osprotocol.connect import connect_hooked
 

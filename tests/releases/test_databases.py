@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 
 from osprotocol import Context, Workflow, connect
-from osprotocol._engine.books import Books
+from osprotocol._services.services import Books
 from osprotocol.errors import AlreadyRetriedError, InvalidNameError, NotAnApproverError
 from tests.releases import databases, migrations
 from tests.releases.catalog import RECORDED, RELEASES, ROOT

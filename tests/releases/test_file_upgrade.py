@@ -10,7 +10,7 @@ import pytest
 
 from osprotocol import connect
 from osprotocol._sqlite.database import SCHEMA_VERSION
-from osprotocol._sqlite.rehearsal import rehearse
+from osprotocol._sqlite.replay_check import rehearse
 from osprotocol.errors import EngineError, InvalidOptionError, StorageFullError
 from tests.releases import databases
 from tests.releases.catalog import RECORDED, ROOT, check_out, is_in_history

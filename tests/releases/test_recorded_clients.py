@@ -11,8 +11,8 @@ import pytest
 
 from osprotocol import testing
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.server import old_clients
-from osprotocol.server.old_clients import FIRST, SECOND
+from osprotocol.server.http import old_clients
+from osprotocol.server.http.old_clients import FIRST, SECOND
 from osprotocol.workflow import known_workflows
 from tests.releases import catalog, clients
 from tests.served import Served
@@ -231,7 +231,7 @@ def today():
 @pytest.mark.slow
 @pytest.mark.parametrize("release", catalog.RELEASES[1:])
 def test_no_field_has_a_type_or_value_that_a_released_client_rejects(release, today):
-    """If this fails, map the new value for that release in server/old_clients.py, and exempt the field here."""
+    """If this fails, map the new value for that release in server/http/old_clients.py, and exempt the field here."""
     for name, model in clients.recorded(release)["models"].items():
         assert today["models"][name].get("enum") == model.get("enum"), name
         for field, kind in model.get("properties", {}).items():

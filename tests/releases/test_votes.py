@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from osprotocol import connect
-from osprotocol._engine.books import Books
+from osprotocol._services.services import Books
 from tests.releases.catalog import RELEASES
 from tests.releases.votes import program
 

@@ -8,25 +8,26 @@ from types import SimpleNamespace
 import pytest
 
 from osprotocol import connect, testing
-from osprotocol._engine import announcements, courier, outcomes
-from osprotocol._engine.recipients import Recipients
 from osprotocol._http import watches
 from osprotocol._http.engine import HttpEngine
+from osprotocol._services.notifications import run_results
+from osprotocol._services.notifications.recipients import Recipients
+from osprotocol._services.webhooks import dispatcher, payloads
 from osprotocol.errors import StoreError
 from osprotocol.protocol.reach import Address
-from osprotocol.server import hub
-from osprotocol.server.channels.slack import board, socket
-from osprotocol.server.channels.slack.calls import CallError
-from osprotocol.server.sending import Sending
+from osprotocol.server.channels.slack import message_sync, socket
+from osprotocol.server.channels.slack.api import CallError
+from osprotocol.server.outbound.webhooks import Sending
 from osprotocol.server.settings import ServerSettings
-from tests.books.opening import engine_of
+from osprotocol.server.streaming import hub
 from tests.faults import Faults
 from tests.http.servers import asks, defined, site
 from tests.notifying import office
 from tests.processes.waiting import until
 from tests.receiving import Receiving
 from tests.server.channels.slack.desk import desk
-from tests.server.test_webhooks import quick, serving, told
+from tests.server.outbound.test_webhooks import quick, serving, told
+from tests.services.opening import engine_of
 
 
 @pytest.mark.parametrize("failing", ["announcing", "posting"])
@@ -34,7 +35,7 @@ async def test_a_bad_event_keeps_no_other_from_a_webhook(faults: Faults, tmp_pat
     async with connect(tmp_path / "runs.db", durability="off") as client, Receiving() as ci, serving(client) as books:
         await books.set_webhook("ci", ci.url, ["run.started"], private=True, by="ann")
         if failing == "announcing":
-            faults.inject(announcements, "_announce", lambda _, event, run, *rest: run == 1)
+            faults.inject(payloads, "_announce", lambda _, event, run, *rest: run == 1)
         else:
             faults.inject(Sending, "_post", lambda *args: '"told"' in args[-1])
         _, good = await asyncio.gather(told.start("Tokyo"), quick.start())
@@ -47,7 +48,7 @@ async def test_a_bad_event_keeps_no_other_from_a_webhook(faults: Faults, tmp_pat
 async def test_a_failing_database_leaves_out_no_event_of_a_webhook(faults: Faults, tmp_path) -> None:
     async with connect(tmp_path / "runs.db", durability="off") as client, Receiving() as ci, serving(client) as books:
         await books.set_webhook("ci", ci.url, ["run.started"], private=True, by="ann")
-        faults.inject(announcements, "_announce", error=lambda text: StoreError("runs.db", text))
+        faults.inject(payloads, "_announce", error=lambda text: StoreError("runs.db", text))
         first = await quick.start()
         await until(lambda: faults.raised)
         faults.heal()
@@ -56,11 +57,11 @@ async def test_a_failing_database_leaves_out_no_event_of_a_webhook(faults: Fault
 
 
 async def test_the_loops_of_couriers_survive_errors(faults: Faults, monkeypatch) -> None:
-    monkeypatch.setattr(courier, "_PAUSE_S", 0)
+    monkeypatch.setattr(dispatcher, "_PAUSE_S", 0)
     async with testing.connect(autojump=False) as client, serving(client):
         engine = engine_of(client)
         faults.inject(engine.store.here, "rows", lambda query, *_: query == "all_webhooks")
-        working = asyncio.create_task(courier.keep_at_it(engine, faults.fail, "work", lambda: 0))
+        working = asyncio.create_task(dispatcher.keep_at_it(engine, faults.fail, "work", lambda: 0))
         await until(lambda: engine.wake_readers() or faults.raised > 6)
         working.cancel()
         assert faults.logged == 2
@@ -82,7 +83,7 @@ async def test_a_bad_outcome_hides_no_other(faults: Faults) -> None:
     async with office() as it:
         await it.reach("cy", Address(channel="mail", to="cy@example.org", outcomes=True))
         runs = [await it.ask("nobody", by="cy") for _ in range(2)]
-        faults.inject(outcomes, "_outcome", lambda _, recipients, run, number, kind, now: run == 1)
+        faults.inject(run_results, "_outcome", lambda _, recipients, run, number, kind, now: run == 1)
         for run in runs:
             await run.cancel(by="bo")
         await it.client.clock.settle()
@@ -100,11 +101,11 @@ async def test_a_slack_message_that_cannot_be_updated_keeps_no_other_outdated(fa
         for run in runs:
             await run.cancel()
         await it.it.client.clock.settle()
-        first = (await engine_of(it.it.client).readers.ask(board.outdated_posts))[0]
+        first = (await engine_of(it.it.client).readers.ask(message_sync.outdated_posts))[0]
         faults.inject(it.board.slack, "call", lambda _, **fields: fields["ts"] == first.id, error)
         for _ in range(2):
             assert await it.board.work() is not None
-        assert await engine_of(it.it.client).readers.ask(board.outdated_posts) == [first]
+        assert await engine_of(it.it.client).readers.ask(message_sync.outdated_posts) == [first]
         assert faults.logged == 1
 
 

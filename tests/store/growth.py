@@ -11,12 +11,12 @@ from typing import Any
 
 from osprotocol import ApprovalConfig, Client, Context, Limit, connect, workflow
 from osprotocol._clock import to_datetime
-from osprotocol._engine.books import Books
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._engine.users import may_answer, standing_of
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.asking import approval_request
+from osprotocol._lifecycle.request_checks import approval_request
 from osprotocol._lifecycle.state import RequestState
+from osprotocol._services.services import Books
+from osprotocol._store.directory import may_answer, standing_of
 from osprotocol.engine import RequestFilter, every
 
 APPROVERS = (

@@ -12,11 +12,10 @@ import apsw
 
 from osprotocol._clock import SystemClock
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._engine.port import Group
-from osprotocol._engine.transaction import Transaction, checksum
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.commits import FunctionOperation
 from osprotocol._sqlite.store import Store
+from osprotocol._store.interface import Group
+from osprotocol._store.transaction import FunctionOperation, Transaction, checksum
 from tests.lifecycle.situations import Story, start_command
 from tests.patience import PATIENCE_S
 

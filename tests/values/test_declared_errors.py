@@ -12,7 +12,7 @@ import pytest
 from pydantic import BaseModel, field_validator
 
 from osprotocol import step, testing, workflow
-from osprotocol._runtime.declared import error_of
+from osprotocol._runtime.operations.declared import error_of
 from osprotocol.errors import RunFailedError
 
 

@@ -7,8 +7,8 @@ import pytest
 from pydantic import AnyHttpUrl
 
 from osprotocol import File, Link, _limits
-from osprotocol._attachments import attachment_of, describe, link_of
-from osprotocol._facts import facts_in
+from osprotocol._text.facts import facts_in
+from osprotocol._values.attachments import attachment_of, describe, link_of
 from osprotocol._values.codec import Codec
 from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError
 

@@ -15,7 +15,7 @@ import pytest
 from pydantic import BaseModel
 
 from osprotocol import current_step, step, testing, workflow
-from osprotocol._runtime.children import child_digest
+from osprotocol._runtime.operations.children import child_digest
 from osprotocol.errors import StepFailedError
 
 WORLD = SimpleNamespace()

@@ -6,7 +6,7 @@ import threading
 import pytest
 
 from osprotocol import testing, workflow
-from osprotocol._runtime import context
+from osprotocol._runtime.operations import context
 from osprotocol.errors import RunFailedError
 
 NAMES = ["north", "south", "east", "west"]

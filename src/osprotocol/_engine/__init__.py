@@ -1,1 +1,1 @@
-"""What surrounds the code of runs: accepting, claiming, committing, timers, recovery, lists and books."""
+"""The embedded engine: the `Engine` interface on a store."""

@@ -14,24 +14,11 @@ from typing import Any, TypeVar
 
 from osprotocol import _limits
 from osprotocol._clock import Clock, SystemClock, from_datetime, to_datetime
-from osprotocol._engine import admission, continuing, endings, listing, maintenance, messages, schedule_views, schedules
-from osprotocol._engine.callbacks import Callbacks, refuse_functions
-from osprotocol._engine.counting import count
-from osprotocol._engine.due_timers import DueTimers
-from osprotocol._engine.files import brings_files, read_file
-from osprotocol._engine.finding import find_request, find_run
+from osprotocol._engine.backend import Machine
 from osprotocol._engine.listeners import Listeners
-from osprotocol._engine.logs import RunLogs
-from osprotocol._engine.machine import Machine
-from osprotocol._engine.membership import Membership, bury_dead, evict
-from osprotocol._engine.pages import RequestPage, RunPage
-from osprotocol._engine.parts import PartsReader
-from osprotocol._engine.polling import Poll
-from osprotocol._engine.port import Group, Reading
-from osprotocol._engine.readers import Readers
-from osprotocol._engine.reporter import Reporter
-from osprotocol._engine.shutdown import Shutdown
-from osprotocol._engine.starting import (
+from osprotocol._engine.runs import overflow, retention, retry_fork, schedules
+from osprotocol._engine.runs.request_files import brings_files, read_file
+from osprotocol._engine.runs.start import (
     accept,
     accept_many,
     accept_within,
@@ -39,19 +26,36 @@ from osprotocol._engine.starting import (
     check_same_input,
     joining,
 )
-from osprotocol._engine.step_records import read_steps, with_running
-from osprotocol._engine.transaction import Change, LogRow, Transaction, run_of_row
-from osprotocol._engine.views import StoredUpdate, shown_request, whole_update, with_whole_value
-from osprotocol._engine.worker import Worker
-from osprotocol._engine.worker_views import worker_info
-from osprotocol._engine.writer import Writer
+from osprotocol._engine.views import events as listing
+from osprotocol._engine.views import failures as endings
+from osprotocol._engine.views import schedules as schedule_views
+from osprotocol._engine.views.lists import RequestPage, RunPage
+from osprotocol._engine.views.lookup import find_request, find_run
+from osprotocol._engine.views.parts import PartsReader
+from osprotocol._engine.views.snapshots import StoredUpdate, shown_request, whole_update, with_whole_value
+from osprotocol._engine.views.statistics import count
+from osprotocol._engine.views.steps import read_steps, with_running
+from osprotocol._engine.views.workers import worker_info
+from osprotocol._engine.worker.alerts import Reporter
+from osprotocol._engine.worker.callbacks import Callbacks, refuse_functions
+from osprotocol._engine.worker.logs import RunLogs
+from osprotocol._engine.worker.membership import Membership, bury_dead, evict
+from osprotocol._engine.worker.shutdown import Shutdown
+from osprotocol._engine.worker.timers import DueTimers
+from osprotocol._engine.worker.worker import Worker
 from osprotocol._ids import Ids, derived_id
-from osprotocol._large import is_large, stand_in
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.people import check_person
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import RequestState, RunState
-from osprotocol._notices import Notices
+from osprotocol._lifecycle.votes import check_person
+from osprotocol._store import messages
+from osprotocol._store.change_feed import Poll
+from osprotocol._store.interface import Group, Reading
+from osprotocol._store.reader_pool import Readers
+from osprotocol._store.transaction import Change, LogRow, Transaction, run_of_row
+from osprotocol._store.writer import Writer
+from osprotocol._text.alerts import Notices
+from osprotocol._values.large import is_large, stand_in
 from osprotocol.engine import (
     EventHead,
     Filter,
@@ -174,7 +178,7 @@ class EmbeddedEngine:
 
     async def begin(self, *, worker: bool, log_level: int) -> None:
         """Start working (or only listening)."""
-        admit = self.worker.claims.claim_touched if worker else admission.let_in
+        admit = self.worker.claims.claim_touched if worker else overflow.let_in
         self.store.after = partial(self._before_commit, admit)
         if worker:
             self._unattend = self._machine.attend(self.worker, log_level)
@@ -416,7 +420,7 @@ class EmbeddedEngine:
         key, who = (await self.find(run_id)).key, acting.get()
         by = by or (self.person if who is None else who.person)
         check_person(by)
-        new = continuing.NewRun(
+        new = retry_fork.NewRun(
             id=self.ids.run_id(self.clock.now()),
             kind=kind,
             after_step=after_step,
@@ -424,7 +428,7 @@ class EmbeddedEngine:
             by=by,
             who=who,
         )
-        return await self._commit(lambda transaction: continuing.take_over(transaction, key, new), listener, human=True)
+        return await self._commit(lambda transaction: retry_fork.take_over(transaction, key, new), listener, human=True)
 
     async def execute(self, run_id: str, command: c.Command) -> Update:
         key = await self._key_of(run_id)
@@ -444,7 +448,7 @@ class EmbeddedEngine:
                 decision = transaction.apply(key, asked, request_id, who)
             except (RequestNotFoundError, InvalidTransitionError):
                 if isinstance(command, c.Vote | c.Respond | c.Delegate) and request_id is None:
-                    maintenance.tell_winner(transaction, key, command)
+                    retention.tell_winner(transaction, key, command)
                 raise
             if decision.error is not None:
                 refused.append(decision.error)
@@ -645,7 +649,7 @@ class EmbeddedEngine:
     async def delete(self, run_id: str) -> None:
         run, who = await self.find(run_id), acting.get()
         self.run_logs.flush()
-        await self.writer.execute(lambda transaction: maintenance.delete(transaction, run.key, run.id, who), human=True)
+        await self.writer.execute(lambda transaction: retention.delete(transaction, run.key, run.id, who), human=True)
         self._tell_deleted()
 
     async def prune(self, older_than: datetime | timedelta) -> int:
@@ -658,11 +662,11 @@ class EmbeddedEngine:
         self.run_logs.flush()
         after: int | None = 0
         while after is not None:
-            some = partial(maintenance.prune, before=before, who=who, after=after)
+            some = partial(retention.prune, before=before, who=who, after=after)
             count, after = await self.writer.execute(some, human=True)
             removed += count
         self._tell_deleted()
-        await maintenance.give_space_back(self.store, self._machine.new_thread())
+        await retention.give_space_back(self.store, self._machine.new_thread())
         return removed
 
     async def backup(self, target: Path) -> None:
@@ -690,7 +694,7 @@ class EmbeddedEngine:
     async def problems(self) -> list[str]:
         self._check_open()
         try:
-            await self.writer.execute(maintenance.touch, human=True)  # as a start is: synced
+            await self.writer.execute(retention.touch, human=True)  # as a start is: synced
         except StoreError as error:
             return [str(error)]
         return []

@@ -9,10 +9,10 @@ from typing import Any
 from urllib.parse import quote
 
 from osprotocol import _limits
-from osprotocol._attachments import contents_of, inline
-from osprotocol._json import decode, encode
 from osprotocol._lifecycle import commands as c
 from osprotocol._values.annex import annex_of
+from osprotocol._values.attachments import contents_of, inline
+from osprotocol._values.json import decode, encode
 from osprotocol.engine import Filter, Message, NewSchedule, RequestFilter, page_size
 from osprotocol.errors import InvalidOptionError, NotSupportedError, RequestNotFoundError, RunNotFoundError
 from osprotocol.protocol._wire import Wire

@@ -25,9 +25,9 @@ from osprotocol._http.updates import ANNEX, ReceivedUpdate, as_promised, load
 from osprotocol._http.watches import Watches
 from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.people import check_person, identity
-from osprotocol._notices import Notices
+from osprotocol._lifecycle.votes import check_person, identity
 from osprotocol._tasks import cancel_all
+from osprotocol._text.alerts import Notices
 from osprotocol.engine import (
     EventHead,
     Filter,

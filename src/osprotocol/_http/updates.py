@@ -10,8 +10,8 @@ from typing import Any, TypeVar
 
 from pydantic import ValidationError
 
-from osprotocol._json import digest, encode
-from osprotocol._large import at_hand, preview_of, text_of
+from osprotocol._values.json import digest, encode
+from osprotocol._values.large import at_hand, preview_of, text_of
 from osprotocol.engine import Update
 from osprotocol.errors import EngineError, OSProtocolError
 from osprotocol.protocol._wire import Wire

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from osprotocol._lifecycle.change import Change
 from osprotocol._lifecycle.commands import CarryOver, ContinueWith, ReuseRequest
-from osprotocol._lifecycle.opening import facts_of
+from osprotocol._lifecycle.open_request import facts_of
 from osprotocol._lifecycle.state import RequestState
+from osprotocol._lifecycle.transition import Change
 from osprotocol.errors import RequestNotFoundError
 
 CONTINUED = "run.continued"

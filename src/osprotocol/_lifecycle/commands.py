@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from osprotocol._lifecycle.eligibility import Standing
 from osprotocol._lifecycle.policy import Quota
-from osprotocol._lifecycle.seats import Standing
 from osprotocol.protocol.approval import Channel
 
 

@@ -6,18 +6,18 @@ from collections.abc import Mapping
 from typing import Any
 
 from osprotocol import _limits
-from osprotocol._attachments import contents_of, file_of, has_other_files, link_of
-from osprotocol._json import decode, encode
-from osprotocol._json import digest as digest_of
 from osprotocol._lifecycle.commands import Vote
 from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, from_type, problems_in, problems_of
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._values.annex import annex_of
+from osprotocol._values.attachments import contents_of, file_of, has_other_files, link_of
 from osprotocol._values.computed import without_stale
 from osprotocol._values.content import canonical
 from osprotocol._values.copies import Copier
 from osprotocol._values.declared_types import codec_of
 from osprotocol._values.edited import with_notes_of
+from osprotocol._values.json import decode, encode
+from osprotocol._values.json import digest as digest_of
 from osprotocol._values.problems import find_problem
 from osprotocol._values.replacing import replace_parts
 from osprotocol._values.schemas import COMPUTED

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import NamedTuple
 
-from osprotocol._json import decode, encode, reads_stored
+from osprotocol._values.json import decode, encode, reads_stored
 from osprotocol.protocol.budget import PARTS, Budget
 from osprotocol.protocol.cancel import Cancel
 from osprotocol.protocol.limit import Limit

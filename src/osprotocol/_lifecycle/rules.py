@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Any, NamedTuple
 
-from osprotocol._json import decode, encode, reads_stored
+from osprotocol._values.json import decode, encode, reads_stored
 
 
 class Handed(NamedTuple):

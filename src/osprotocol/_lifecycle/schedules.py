@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from osprotocol._clock import US_PER_MS, from_datetime
 from osprotocol._ids import derived_id
-from osprotocol._json import decode
 from osprotocol._lifecycle.ticks import Rule
+from osprotocol._values.json import decode
 
 MISSED = 1_000
 """Ticks that nobody could start are counted as far as this."""

@@ -6,15 +6,15 @@ from datetime import datetime
 from typing import Any, cast
 
 from osprotocol._clock import to_datetime
-from osprotocol._json import decode, reads_stored
-from osprotocol._lifecycle.change import timeout_at, timeout_left
 from osprotocol._lifecycle.edits import is_changed, payload_of
+from osprotocol._lifecycle.eligibility import required_of
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.schema import as_shown
-from osprotocol._lifecycle.seats import required_of
 from osprotocol._lifecycle.spending import account_of, is_for_budget
 from osprotocol._lifecycle.state import TITLE, RequestState, RunState
+from osprotocol._lifecycle.transition import timeout_at, timeout_left
 from osprotocol._values.annex import annex_of
+from osprotocol._values.json import decode, reads_stored
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.failures import Reason, reason_of
 from osprotocol.protocol.large import preview

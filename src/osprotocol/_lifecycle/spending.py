@@ -9,11 +9,11 @@ from collections.abc import Sequence
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
-from osprotocol._json import decode, reads_stored
-from osprotocol._lifecycle.change import Change
 from osprotocol._lifecycle.commands import ChildSpent, Resume
 from osprotocol._lifecycle.policy import parse_policy, text_of, with_starters
 from osprotocol._lifecycle.state import Event, Followup, RequestState, RunState
+from osprotocol._lifecycle.transition import Change
+from osprotocol._values.json import decode, reads_stored
 from osprotocol.protocol.budget import PARTS, spent_text
 
 SPENT: Final = "step.spent"

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from operator import itemgetter
 from typing import Any, NamedTuple
 
-from osprotocol._json import decode
+from osprotocol._values.json import decode
 from osprotocol.protocol.run import RunStatus
 
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 
-from osprotocol._engine.diagnosis import Finding
-from osprotocol._engine.large import examine_values
 from osprotocol._postgres.address import Address, read_address
 from osprotocol._postgres.connection import Connection, translated
 from osprotocol._postgres.migrations import SCHEMA_VERSION, version_of
 from osprotocol._postgres.queries import Queries
+from osprotocol._store.doctor import Finding
+from osprotocol._store.large import examine_values
 from osprotocol.errors import EngineError
 
 _LONG_S = 60

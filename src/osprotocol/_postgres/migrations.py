@@ -9,10 +9,10 @@ from collections.abc import Sequence
 from psycopg import errors, sql
 
 from osprotocol._clock import monotonic_s, stand_still
-from osprotocol._engine.queries import read_sql
 from osprotocol._postgres.address import Address, read_address
 from osprotocol._postgres.connection import Connection, translated
 from osprotocol._postgres.queries import Queries
+from osprotocol._store.queries import read_sql
 from osprotocol.errors import EngineError, SchemaTooNewError, StoreError
 
 SCHEMA_VERSION = 6

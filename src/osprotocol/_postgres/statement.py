@@ -7,8 +7,6 @@ from functools import cache
 from operator import attrgetter
 from typing import Any, NamedTuple, get_args, get_type_hints
 
-from osprotocol._engine.queries import read_queries
-from osprotocol._engine.transaction import Altered, LogRow
 from osprotocol._lifecycle.state import (
     MUTABLE_COLUMNS,
     REQUEST_COLUMNS,
@@ -21,6 +19,8 @@ from osprotocol._lifecycle.state import (
 from osprotocol._postgres.arrays import numbers, texts
 from osprotocol._postgres.pipeline import Call
 from osprotocol._postgres.queries import QUERIES, with_schema
+from osprotocol._store.queries import read_queries
+from osprotocol._store.transaction import Altered, LogRow
 
 _SQL = read_queries("_postgres", "commit.sql")
 

@@ -13,30 +13,29 @@ import psycopg
 from psycopg import errors
 
 from osprotocol._clock import Clock
-from osprotocol._engine.forks import OneProcess
-from osprotocol._engine.port import Group, add_changes
-from osprotocol._engine.transaction import Change, Transaction, event_of_row
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._postgres.address import Address
 from osprotocol._postgres.arrays import numbers, texts
+from osprotocol._postgres.caller_transaction import add_starters, asking, find_joined, store_start
+from osprotocol._postgres.change_queue import Inbox
 from osprotocol._postgres.connection import CANCELLED, Connection, failure_of, log_repeat
-from osprotocol._postgres.enlisted import add_starters, asking, find_joined, store_start
-from osprotocol._postgres.horizon import Horizon, newest_event
-from osprotocol._postgres.inbox import Inbox
+from osprotocol._postgres.failover import Patience
+from osprotocol._postgres.heartbeat import Pulse
 from osprotocol._postgres.keys import Keys
+from osprotocol._postgres.listener import Neighbours
 from osprotocol._postgres.migrations import migrate
-from osprotocol._postgres.neighbours import Neighbours
-from osprotocol._postgres.news import News
-from osprotocol._postgres.patience import Patience
+from osprotocol._postgres.notify_payload import News
 from osprotocol._postgres.pipeline import Call, Result
-from osprotocol._postgres.pulse import Pulse
 from osprotocol._postgres.queries import WORDS, Queries
-from osprotocol._postgres.reading import PostgresReading, with_requests
+from osprotocol._postgres.reader import PostgresReading, with_requests
 from osprotocol._postgres.transaction import OutdatedError, PostgresTransaction, WrongAssumptionError
-from osprotocol._runtime.commits import Operation
+from osprotocol._postgres.watermark import Horizon, newest_event
+from osprotocol._store.fork_guard import OneProcess
+from osprotocol._store.interface import Group, add_changes
+from osprotocol._store.transaction import Change, Operation, Transaction, event_of_row
 from osprotocol.errors import EngineClosedError, OSProtocolError, StoreError
 
 _TRIES: Final = 100

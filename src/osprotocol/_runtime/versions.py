@@ -8,8 +8,8 @@ from typing import Any, NamedTuple, TypeAlias
 
 from osprotocol import _limits
 from osprotocol._clock import US_PER_MS
-from osprotocol._json import decode_or
 from osprotocol._lifecycle.state import RunState
+from osprotocol._values.json import decode_or
 
 Load: TypeAlias = Callable[[int], RunState | None]
 

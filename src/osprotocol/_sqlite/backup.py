@@ -10,9 +10,9 @@ from pathlib import Path
 
 import apsw
 
-from osprotocol._engine.restored import MARK, OFF, told_of
 from osprotocol._sqlite.database import sync_folder, translated
 from osprotocol._sqlite.queries import QUERIES
+from osprotocol._store.restore import MARK, OFF, told_of
 from osprotocol.errors import ReadOnlyError
 
 Using = Callable[[], AbstractContextManager[None]]

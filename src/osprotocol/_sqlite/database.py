@@ -19,7 +19,7 @@ except ImportError:  # not a POSIX system; connect() refuses before this matters
     fcntl = None  # type: ignore[assignment]
 
 from osprotocol._clock import monotonic_s, stand_still
-from osprotocol._engine.queries import read_sql
+from osprotocol._store.queries import read_sql
 from osprotocol.engine import name_of_user
 from osprotocol.errors import (
     CorruptDatabaseError,

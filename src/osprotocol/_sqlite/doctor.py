@@ -7,11 +7,11 @@ from pathlib import Path
 
 import apsw
 
-from osprotocol._engine.audit import first_break
-from osprotocol._engine.diagnosis import Finding
-from osprotocol._engine.large import examine_values
 from osprotocol._sqlite.database import SCHEMA_VERSION, check_filesystem, check_platform, filesystem_of, give_up
 from osprotocol._sqlite.queries import QUERIES
+from osprotocol._store.audit import first_break
+from osprotocol._store.doctor import Finding
+from osprotocol._store.large import examine_values
 from osprotocol.errors import EngineError
 
 

@@ -14,7 +14,7 @@ import threading
 from pathlib import Path
 from typing import Any
 
-from osprotocol._engine.port import Notice
+from osprotocol._store.interface import Notice
 
 _IN_MODIFY = 0x2
 _IN_NONBLOCK_CLOEXEC = os.O_NONBLOCK | getattr(os, "O_CLOEXEC", 0)

@@ -16,14 +16,9 @@ from typing import Any
 import apsw
 
 from osprotocol._clock import Clock
-from osprotocol._engine.forks import OneProcess
-from osprotocol._engine.port import Group
-from osprotocol._engine.transaction import Change, Transaction, event_of_row
 from osprotocol._error_log import ErrorLog
-from osprotocol._json import encode
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.commits import Operation
 from osprotocol._sqlite.backup import backup
 from osprotocol._sqlite.database import (
     BUSY_MS,
@@ -45,10 +40,14 @@ from osprotocol._sqlite.database import (
 )
 from osprotocol._sqlite.locks import FileLocks, hold_file
 from osprotocol._sqlite.queries import QUERIES, WORDS
-from osprotocol._sqlite.reading import SqliteReading, load_run
+from osprotocol._sqlite.reader import SqliteReading, load_run
 from osprotocol._sqlite.space import free_some
 from osprotocol._sqlite.transaction import Ids, SqliteTransaction
 from osprotocol._sqlite.upgrade import upgrade, warn_of_restate_copy
+from osprotocol._store.fork_guard import OneProcess
+from osprotocol._store.interface import Group
+from osprotocol._store.transaction import Change, Operation, Transaction, event_of_row
+from osprotocol._values.json import encode
 from osprotocol.errors import (
     CorruptDatabaseError,
     EngineClosedError,

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-from osprotocol._json import digest
+from osprotocol._values.json import digest
 from osprotocol._values.kinds import library_of
 
 

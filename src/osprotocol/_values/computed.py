@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from osprotocol._redaction import schemas_at
 from osprotocol._values.content import canonical
 from osprotocol._values.edited import paired_items
+from osprotocol._values.redaction import schemas_at
 from osprotocol._values.schemas import COMPUTED
 
 PENDING: Final = "(computed after approval)"

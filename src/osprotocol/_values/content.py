@@ -13,9 +13,9 @@ from pydantic import BaseModel
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
 from osprotocol import _limits
-from osprotocol._json import digest
 from osprotocol._values import array_content
 from osprotocol._values.columns import MANY, address
+from osprotocol._values.json import digest
 from osprotocol._values.kinds import LIVE, SCALARS, fields_of, kind_of, kind_of_class
 from osprotocol.documents import Document
 

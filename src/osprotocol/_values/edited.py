@@ -7,9 +7,9 @@ from difflib import SequenceMatcher
 from itertools import zip_longest
 from typing import Any, Final
 
-from osprotocol._json import decode
 from osprotocol._values.annex import Notes, annex_for, annex_of, notes_in
 from osprotocol._values.content import canonical
+from osprotocol._values.json import decode
 
 _ALIGNED_ITEMS: Final = 500
 """Longer lists are compared by position: aligning them takes quadratic time."""

@@ -14,7 +14,7 @@ from pydantic import ValidationError
 from pydantic_core import PydanticCustomError
 
 from osprotocol import _limits
-from osprotocol._json import encode
+from osprotocol._values.json import encode
 from osprotocol._values.type_tags import TYPE, Reader, UnstorableError, Writer, name_of
 
 _CONTEXT = {(AttributeError, "obj")}

@@ -19,9 +19,9 @@ from typing import Any, Final, Literal, NotRequired, TypeAlias, cast, get_type_h
 from pydantic_core import CoreConfig, SchemaSerializer, SchemaValidator, core_schema, to_json
 from typing_extensions import TypedDict
 
-from osprotocol._annotations import names_in_fields
-from osprotocol._bytes import with_any_bytes
 from osprotocol._values import arrays, scalars
+from osprotocol._values.annotations import names_in_fields
+from osprotocol._values.binary import with_any_bytes
 from osprotocol._values.kinds import fields_of, kind_of, set_field
 from osprotocol._values.nodes import (
     INNER,

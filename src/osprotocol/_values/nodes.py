@@ -13,8 +13,8 @@ from pydantic import ConfigDict, TypeAdapter
 from pydantic.errors import PydanticUndefinedAnnotation, PydanticUserError
 from pydantic_core import SchemaError, to_json
 
-from osprotocol._annotations import names_in_fields
-from osprotocol._bytes import with_any_bytes
+from osprotocol._values.annotations import names_in_fields
+from osprotocol._values.binary import with_any_bytes
 from osprotocol._values.iterators import Allowance, Drained, is_lazy
 from osprotocol._values.kinds import fields_of, kind_of, set_field
 from osprotocol.errors import LimitExceededError

@@ -9,9 +9,9 @@ from typing import Any, cast
 from pydantic.errors import PydanticInvalidForJsonSchema
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 
-from osprotocol._redaction import OTHER_NAMES
 from osprotocol._values import arrays, scalars
 from osprotocol._values.nodes import Node, paths_of
+from osprotocol._values.redaction import OTHER_NAMES
 
 CONVERTED = "x-converted"
 """Marks a part whose type also accepts input that its schema does not describe, as a ``before`` validator does."""

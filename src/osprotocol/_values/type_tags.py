@@ -26,10 +26,10 @@ from typing import Any, Final
 from pydantic import BaseModel
 
 from osprotocol import _limits
-from osprotocol._json import decode, encode
 from osprotocol._values import http_messages
 from osprotocol._values.codec import codec
 from osprotocol._values.content import canonical
+from osprotocol._values.json import decode, encode
 from osprotocol._values.kinds import LIVE, SCALARS, attributes_of, kind_of, kind_of_class
 from osprotocol._values.problems import find_problem
 from osprotocol.errors import OSProtocolError

@@ -9,7 +9,7 @@ from functools import partial
 from types import CellType, CodeType, FunctionType, MethodType
 from typing import Any, TypeVar
 
-from osprotocol._runtime.running import executing_attempt
+from osprotocol._runtime.core.running_steps import executing_attempt
 from osprotocol._runtime.scope import Scope, cells_of
 from osprotocol._values.kinds import attributes_of, kind_of
 

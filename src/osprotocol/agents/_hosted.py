@@ -12,18 +12,18 @@ from datetime import timedelta
 from typing import Any, TypedDict
 
 from osprotocol import _limits
-from osprotocol._json import decode, encode
 from osprotocol._lifecycle.schema import problems_of
-from osprotocol._runtime.calls import called
-from osprotocol._runtime.context import recorded_value
-from osprotocol._runtime.hosting import Hosted
+from osprotocol._runtime.core.awaitables import hosting
+from osprotocol._runtime.core.call_sites import called
+from osprotocol._runtime.core.hosting import Hosted
+from osprotocol._runtime.core.numbering import subject_of_next
+from osprotocol._runtime.core.running_steps import executing_attempt
 from osprotocol._runtime.marks import Subject, short_digest, subject_of
-from osprotocol._runtime.numbering import subject_of_next
-from osprotocol._runtime.operations import hosting
-from osprotocol._runtime.running import executing_attempt
-from osprotocol._runtime.sharing_codec import SharingCodec
-from osprotocol._runtime.steps import NOT_BEFORE
-from osprotocol._runtime.surroundings import BLURRED, TOPIC
+from osprotocol._runtime.operations.context import recorded_value
+from osprotocol._runtime.operations.sharing_codec import SharingCodec
+from osprotocol._runtime.operations.steps import NOT_BEFORE
+from osprotocol._runtime.operations.surroundings import BLURRED, TOPIC
+from osprotocol._values.json import decode, encode
 from osprotocol._values.kinds import attributes_of, kind_of
 from osprotocol.agents._retry_after import retry_after_us
 from osprotocol.agents.consent import Decision, ask

@@ -8,7 +8,7 @@ from decimal import Decimal
 from genai_prices import Usage, calc_price
 
 from osprotocol._lifecycle.policy import parse_policy
-from osprotocol._runtime.running import RunningStep
+from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol.context import CurrentStep
 
 

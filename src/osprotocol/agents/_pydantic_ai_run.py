@@ -8,7 +8,7 @@ from typing import Any
 
 from pydantic_ai.tools import RunContext
 
-from osprotocol._runtime.running import executing_attempt
+from osprotocol._runtime.core.running_steps import executing_attempt
 from osprotocol.agents._hosted import is_recorded, is_replaying
 
 

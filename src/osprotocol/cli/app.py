@@ -13,7 +13,7 @@ from typer import Typer
 from typer.exceptions import Abort, TyperException
 
 from osprotocol._exit import process_exit
-from osprotocol.cli import command
+from osprotocol.cli import registry
 from osprotocol.cli.exits import CommandError, ExitCode, PipeClosedError, exit_code_of
 from osprotocol.cli.output import clean, say, to_json
 from osprotocol.errors import OSProtocolError
@@ -22,13 +22,13 @@ _MODULES_BY_COMMAND = {
     "run": ("run",), "list": ("runs",), "failures": ("failures",), "show": ("runs",), "logs": ("runs",),
     "events": ("runs",), "watch": ("watch",),
     "inbox": ("requests",), "download": ("download",), "approve": ("requests",), "reject": ("requests",),
-    "respond": ("requests",), "delegate": ("requests",), "reassign": ("reassigning",), "away": ("accounts",),
+    "respond": ("requests",), "delegate": ("requests",), "reassign": ("reassign",), "away": ("accounts",),
     "reach": ("reach",), "send": ("messages",),
-    "pause": ("steering",), "resume": ("steering",), "cancel": ("steering",), "retry": ("steering",),
-    "fork": ("steering",),
+    "pause": ("control",), "resume": ("control",), "cancel": ("control",), "retry": ("control",),
+    "fork": ("control",),
     "serve": ("serve",), "mcp": ("mcp",), "worker": ("workers",), "workers": ("workers",), "evict": ("workers",),
     "workflows": ("workers",), "check": ("check",),
-    "delete": ("steering",), "backup": ("maintenance",), "move": ("maintenance",), "prune": ("maintenance",),
+    "delete": ("control",), "backup": ("maintenance",), "move": ("maintenance",), "prune": ("maintenance",),
     "migrate": ("maintenance",), "doctor": ("maintenance",),
     "user": ("accounts",), "token": ("accounts",), "audit": ("accounts", "audit_export"), "receiver": ("receivers",),
     "schedule": ("schedules",), "webhook": ("webhooks",),
@@ -41,10 +41,10 @@ def load(name: str | None = None) -> Typer:
     order = list(_MODULES_BY_COMMAND)
     for one in [name] if name in _MODULES_BY_COMMAND else order:
         for module in _MODULES_BY_COMMAND[one]:
-            import_module(f"osprotocol.cli.{module}")
-    command.app.registered_commands.sort(key=lambda one: order.index(one.name or ""))
-    command.app.registered_groups.sort(key=lambda one: order.index(one.name or ""))
-    return command.app
+            import_module(f"osprotocol.cli.commands.{module}")
+    registry.app.registered_commands.sort(key=lambda one: order.index(one.name or ""))
+    registry.app.registered_groups.sort(key=lambda one: order.index(one.name or ""))
+    return registry.app
 
 
 def __getattr__(name: str) -> Typer:

@@ -13,7 +13,7 @@ from typing import Any, Self
 from osprotocol import _limits
 from osprotocol._engine.signals import set_handler
 from osprotocol._exit import CLEANUP_S, process_exit
-from osprotocol._runtime.interruption import note_interruption
+from osprotocol._runtime.operations.interruption import note_interruption
 from osprotocol.cli.exits import ExitCode
 from osprotocol.cli.output import say
 

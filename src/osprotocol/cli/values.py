@@ -13,9 +13,9 @@ from typing import Any, cast
 
 from osprotocol import _limits
 from osprotocol._clock import SystemClock, to_datetime
-from osprotocol._dates import read_date, read_moment, read_time
-from osprotocol._numbers import AmbiguousError, Mark, decimal_mark, read_number
-from osprotocol._parameters import bare_fields, fields_of, named, only_name, other_bare_fields
+from osprotocol._definition.parameters import bare_fields, fields_of, named, only_name, other_bare_fields
+from osprotocol._text.dates import read_date, read_moment, read_time
+from osprotocol._text.numbers import AmbiguousError, Mark, decimal_mark, read_number
 from osprotocol._values.parsing import parse
 from osprotocol._values.schemas import DECIMAL
 from osprotocol.cli.exits import CommandError

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any, TypeVar
 
-from osprotocol._large import WHOLE_BYTES
-from osprotocol._redaction import MASK
+from osprotocol._values.large import WHOLE_BYTES
+from osprotocol._values.redaction import MASK
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.events import Event, StepRecord
 from osprotocol.protocol.request import Request

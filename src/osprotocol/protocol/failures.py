@@ -6,8 +6,8 @@ import re
 from typing import NamedTuple
 
 from osprotocol import _limits
-from osprotocol._json import digest
-from osprotocol._redaction import redact_text
+from osprotocol._values.json import digest
+from osprotocol._values.redaction import redact_text
 from osprotocol.protocol._wire import Instant, Wire
 
 COLUMNS = 48

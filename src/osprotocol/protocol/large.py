@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from osprotocol._json import decode
-from osprotocol._large import found_in, is_all_of
+from osprotocol._values.json import decode
+from osprotocol._values.large import found_in, is_all_of
 from osprotocol.protocol._wire import Wire
 
 

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, Any, Generic, Literal
 from pydantic import Field, PrivateAttr
 from typing_extensions import TypeVar
 
-from osprotocol._attachments import attachments_in
+from osprotocol._values.attachments import attachments_in
 from osprotocol.documents import File
 from osprotocol.errors import ApprovalRejectedError, AttachmentNotFoundError, InvalidOptionError, NoClientError
 from osprotocol.protocol._wire import Instant, Wire
 from osprotocol.protocol.large import LargeValue
 
 if TYPE_CHECKING:
-    from osprotocol._responder import Responder
+    from osprotocol._client.responder import Responder
 
 RequestKind = Literal["approval", "input", "attention", "message"]
 RequestStatus = Literal["open", "approved", "rejected", "expired", "answered", "cancelled"]

@@ -11,15 +11,15 @@ from fastapi import FastAPI
 
 from osprotocol import __version__
 from osprotocol.client import Client
-from osprotocol.server import console, guard, handlers
-from osprotocol.server.agents import a2a, site
+from osprotocol.server import console, error_handlers
+from osprotocol.server.agents import a2a, mcp_mount
+from osprotocol.server.auth.authenticator import Gate
 from osprotocol.server.channels.channels import Channels
-from osprotocol.server.console.histories import Histories
-from osprotocol.server.hub import Hub
-from osprotocol.server.identity import Gate
+from osprotocol.server.console.timelines.cache import Histories
+from osprotocol.server.http import middleware
+from osprotocol.server.http.old_clients import OldClients
+from osprotocol.server.http.openapi import describe
 from osprotocol.server.metrics import Measured, Metrics
-from osprotocol.server.old_clients import OldClients
-from osprotocol.server.openapi import describe
 from osprotocol.server.routes import (
     events,
     health,
@@ -35,11 +35,12 @@ from osprotocol.server.routes import (
     webhooks,
     workflows,
 )
-from osprotocol.server.serving import Serving
 from osprotocol.server.settings import ServerSettings
+from osprotocol.server.state import Serving
+from osprotocol.server.streaming.hub import Hub
 
 if TYPE_CHECKING:
-    from osprotocol._engine.books import Books
+    from osprotocol._services.services import Books
 
 # "/runs/bulk" has to come before "/runs/{run_id}".
 _MODULES = (
@@ -65,12 +66,12 @@ def create_app(client: Client, books: Books, settings: ServerSettings) -> FastAP
     app.state.channels = Channels(settings.channels, books, metrics.notified)
     app.state.readiness = health.Readiness()
     app.state.histories = Histories()
-    handlers.install(app)
+    error_handlers.install(app)
     app.router.routes.extend(console.routes())
-    app.state.mcp = site.McpSite(app.state.gate.server_key)
-    app.router.routes.extend([*site.router.routes, *a2a.router.routes])
+    app.state.mcp = mcp_mount.McpSite(app.state.gate.server_key)
+    app.router.routes.extend([*mcp_mount.router.routes, *a2a.router.routes])
     app.add_middleware(OldClients)
-    guard.install(app, settings)
+    middleware.install(app, settings)
     app.middleware_stack = Measured(app.middleware_stack, metrics)  # type: ignore[arg-type]
     return app
 

@@ -12,12 +12,12 @@ from prometheus_client.registry import Collector
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from osprotocol._clock import monotonic_s
-from osprotocol._engine.counting import Decisions
+from osprotocol._engine.views.statistics import Decisions
 from osprotocol.protocol.events import WorkerInfo
 from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.statistics import Statistics
 from osprotocol.protocol.webhook import WebhookInfo
-from osprotocol.server.hub import Hub
+from osprotocol.server.streaming.hub import Hub
 
 CONTENT_TYPE = CONTENT_TYPE_LATEST
 _BUCKETS_S = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0)

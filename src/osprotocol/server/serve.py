@@ -13,22 +13,22 @@ from typing import TYPE_CHECKING, cast
 
 import uvicorn
 
-from osprotocol._engine.callback_urls import ADDRESS, SECRET
-from osprotocol._engine.courier import delivering
-from osprotocol._engine.notifier import notifying
+from osprotocol._services.notifications.dispatcher import notifying
+from osprotocol._services.webhooks.dispatcher import delivering
+from osprotocol._store.callback_urls import ADDRESS, SECRET
 from osprotocol.client import Client
 from osprotocol.errors import EngineError
 from osprotocol.server.app import create_app
 from osprotocol.server.channels.slack.socket import voting_in_slack
-from osprotocol.server.connections import Connections, places
-from osprotocol.server.sending import Sending
+from osprotocol.server.http.connections import Connections, places
+from osprotocol.server.outbound.webhooks import Sending
 from osprotocol.server.settings import ServerSettings
 from osprotocol.server.start_checks import check_start
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from osprotocol._engine.books import Books
+    from osprotocol._services.services import Books
 
 _GRACE_S = 5
 _TURNS = 4

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar
 
 if TYPE_CHECKING:
-    from osprotocol._engine.recipients import Kind
+    from osprotocol._services.notifications.recipients import Kind
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,8 +8,8 @@ import hashlib
 import hmac
 from collections.abc import Callable, Mapping
 
-from osprotocol._engine.webhooks import SECRET_PREFIX
-from osprotocol._json import decode_or
+from osprotocol._services.webhooks.endpoints import SECRET_PREFIX
+from osprotocol._values.json import decode_or
 from osprotocol.errors import InvalidOptionError, InvalidSignatureError
 
 _TOLERANCE_S = 300

@@ -19,7 +19,7 @@ from osprotocol.server.settings import ServerSettings
 from osprotocol.server.sso.company import check_company
 
 if TYPE_CHECKING:
-    from osprotocol._engine.books import Books
+    from osprotocol._services.services import Books
 
 STARLETTE_MIN = (1, 0, 1)
 _HOST_ENTRY = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+)(:[0-9]{1,5})?\Z")

@@ -9,8 +9,8 @@ from types import FrameType
 from typing import Any
 
 from osprotocol._lifecycle.chapters import CONTINUED
-from osprotocol._runtime.context import execute
-from osprotocol._sqlite.rehearsal import Rehearsal
+from osprotocol._runtime.operations.context import execute
+from osprotocol._sqlite.replay_check import Rehearsal
 from osprotocol.testing.leaves import Leaves, first_difference, shown
 from osprotocol.testing.places import is_written_by_user
 from osprotocol.testing.trials import Trial

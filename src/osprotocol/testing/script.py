@@ -10,10 +10,10 @@ from datetime import timedelta
 from functools import partial
 from typing import Any
 
+from osprotocol._client.responder import message_of
 from osprotocol._clock import US_PER_MS
-from osprotocol._json import decode
 from osprotocol._lifecycle.state import RequestState
-from osprotocol._responder import message_of
+from osprotocol._values.json import decode
 from osprotocol.client import Client
 from osprotocol.engine import is_for
 from osprotocol.errors import OSProtocolError

@@ -16,7 +16,7 @@ from functools import cache
 from types import FrameType, ModuleType
 from typing import Any
 
-from osprotocol._runtime.operations import hosting
+from osprotocol._runtime.core.awaitables import hosting
 from osprotocol.testing.places import OURS, PYTHON, is_written_by_user, owner_of
 from osprotocol.workflow import OwnCode, running
 

@@ -7,7 +7,7 @@ import time
 from contextlib import suppress
 from typing import Any, cast
 
-from osprotocol._attending import open_requests
+from osprotocol._client.attend import open_requests
 from osprotocol.errors import OSProtocolError
 from osprotocol.execution import Execution
 from osprotocol.testing.people import People

@@ -15,15 +15,14 @@ from typing import Any, NamedTuple
 
 from osprotocol._clock import US_PER_S
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._engine.port import Group
-from osprotocol._engine.transaction import Transaction
 from osprotocol._ids import Ids
-from osprotocol._json import decode
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._run import Run
-from osprotocol._runtime.commits import Operation
 from osprotocol._runtime.replay import COMPLETIONS
-from osprotocol._sqlite.machine import SqliteMachine
+from osprotocol._sqlite.backend import SqliteMachine
+from osprotocol._store.interface import Group
+from osprotocol._store.transaction import Operation, Transaction
+from osprotocol._values.json import decode
 from osprotocol.client import Client
 from osprotocol.errors import LimitExceededError, RunError, StoreError
 from osprotocol.testing.client import FOR_GOOD_MS, drop

@@ -9,22 +9,22 @@ from dataclasses import dataclass, field, replace
 from types import MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
-from osprotocol._annotations import parameters_of
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.attempt import Attempt
-from osprotocol._runtime.branches import Branch
-from osprotocol._runtime.calls import Call, place_of
-from osprotocol._runtime.mismatch import Difference
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.call_sites import Call, place_of
+from osprotocol._runtime.core.mismatch import Difference
+from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol._runtime.replay import Replay
-from osprotocol._runtime.running import RunningStep
 from osprotocol._runtime.signals import ChapterEnded
+from osprotocol._values.annotations import parameters_of
 from osprotocol.testing.leaves import Leaves, leaves_of
 from osprotocol.testing.places import owner_of
 from osprotocol.testing.variables import Variables
 from osprotocol.workflow import StepDefinition, Workflow, running
 
 if TYPE_CHECKING:
-    from osprotocol._runtime.host import Host
+    from osprotocol._runtime.core.host import Host
 
 
 class Spot(NamedTuple):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from osprotocol._engine.books import Books
+from osprotocol._services.services import Books
 from osprotocol.client import Client
 from osprotocol.testing.client import VirtualClient, connect
 from tests.conformance.scenarios.clocked import ClockedHarness

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from typing import Any, Generic, TypeVar
 from unittest import mock
 
-from osprotocol._engine.books import Books
+from osprotocol._services.services import Books
 from osprotocol.client import Client
 from osprotocol.context import Context
 from osprotocol.execution import Execution
@@ -20,7 +20,7 @@ from osprotocol.protocol.events import Event
 from osprotocol.protocol.http import ROLES
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.workflow import Workflow, known_workflows, register
-from tests.wire.event_samples import check_event
+from tests.protocol.event_samples import check_event
 
 E = TypeVar("E", bound=BaseException)
 PATIENCE_S = 120.0

@@ -6,14 +6,14 @@ import contextlib
 from collections.abc import Callable
 from typing import Any, Self
 
-from osprotocol._engine.books import Books
 from osprotocol._http.address import Token
 from osprotocol._http.engine import HttpEngine
-from osprotocol._lifecycle.people import check_person
+from osprotocol._lifecycle.votes import check_person
+from osprotocol._services.services import Books
 from osprotocol.client import Client
 from osprotocol.engine import Engine, operating_system_user
 from osprotocol.errors import EngineClosedError
-from osprotocol.server.hub import Pace
+from osprotocol.server.streaming.hub import Pace
 from osprotocol.testing.client import VirtualClient, connect
 from tests.conformance.scenarios.clocked import ClockedHarness
 from tests.conformance.scenarios.harness import CLOCK, CRASH, RUNNING_STEPS, SEVERAL_CLIENTS

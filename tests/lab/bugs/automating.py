@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.lab.bugs.shape import Bug, Cases, Node
 
-_SCHEDULES, _PLACES, _MESSAGES = "_engine/schedules.py", "_engine/places.py", "_engine/messages.py"
+_SCHEDULES, _PLACES, _MESSAGES = "_engine/runs/schedules.py", "_engine/runs/admission.py", "_store/messages.py"
 _CONFORMANCE = "tests/conformance/test_embedded.py::test_the_embedded_engine_keeps_the_sentence"
 
 BUGS = (
@@ -52,7 +52,7 @@ BUGS = (
         "a place is not passed on",
         "runs wait for ever for one that has ended",
         "B12",
-        "_engine/transaction.py",
+        "_store/transaction.py",
         "(state.placed_at is None or state.ended_at is not None)",
         "(state.placed_at is None and state.ended_at is None)",
         Cases("simulation", 10),
@@ -102,7 +102,7 @@ BUGS = (
         "a webhook reads past an event",
         "nobody is told that a run failed",
         "B36",
-        "_engine/deliveries.py",
+        "_services/webhooks/outbox.py",
         'transaction.change("move_webhook", name, found.place, found.upto)',
         'transaction.change("move_webhook", name, found.place, found.upto + 1)',
         Cases("deliveries", 20),
@@ -112,7 +112,7 @@ BUGS = (
         "what a dead server was sending is never due again",
         "nobody is told that a run failed",
         "B36",
-        "_engine/deliveries.py",
+        "_services/webhooks/outbox.py",
         "due.tries, now + CLAIMED_US)",
         "due.tries, None)",
         Cases("deliveries", 50),
@@ -122,20 +122,22 @@ BUGS = (
         "a message that failed counts as told",
         "an approver never hears of a request",
         "B36",
-        "_engine/notifier.py",
+        "_services/notifications/dispatcher.py",
         "[*(one for one in settled if not one.is_told), *given_up]",
         "[*settled, *given_up]",
-        Node("tests/books/test_notifications.py::test_a_failing_channel_is_tried_for_a_day_and_holds_up_nobody"),
+        Node(
+            "tests/services/notifications/test_notifications.py::test_a_failing_channel_is_tried_for_a_day_and_holds_up_nobody"
+        ),
         r"assert \d+ > 20",
     ),
     Bug(
         "two servers have an address at the same time",
         "people get every message twice",
         "B36",
-        "_engine/notifications.py",
+        "_services/notifications/outbox.py",
         "if pace.next_at > transaction.now or not",
         "if not",
-        Node("tests/books/test_notifications.py::test_two_servers_send_one_message"),
+        Node("tests/services/notifications/test_notifications.py::test_two_servers_send_one_message"),
         r"assert 2 == 1",
     ),
 )

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from tests.lab.bugs.shape import Bug, Cases, Node
 
-_PEOPLE, _DECIDE, _ENDING = "_lifecycle/people.py", "_lifecycle/decide.py", "_lifecycle/ending.py"
-_SEATS = "_lifecycle/seats.py"
+_PEOPLE, _DECIDE, _ENDING = "_lifecycle/votes.py", "_lifecycle/decide.py", "_lifecycle/completion.py"
+_SEATS = "_lifecycle/eligibility.py"
 
 BUGS = (
     Bug(
@@ -55,7 +55,7 @@ BUGS = (
         _SEATS,
         "    if own not in (Bar.NOT_NAMED, Bar.REASSIGNED):\n",
         "    if own is Bar.NOT_BY:\n",
-        Node("tests/lifecycle/test_seats.py::test_four_eyes_holds_for_deputies"),
+        Node("tests/lifecycle/test_eligibility.py::test_four_eyes_holds_for_deputies"),
         r"DID NOT RAISE",
     ),
     Bug(
@@ -142,7 +142,7 @@ BUGS = (
         "commands of a former owner are taken",
         "a worker that was evicted ends a run that another goes on with",
         "B8",
-        "_lifecycle/change.py",
+        "_lifecycle/transition.py",
         "if not self.state.is_owned(epoch):",
         "if self.state.owner is None:",
         Node("tests/lifecycle/test_running.py::test_a_former_owner_decides_nothing"),
@@ -202,7 +202,7 @@ BUGS = (
         "a paused run is taken up",
         "a run goes on although somebody paused it",
         "B21",
-        "_lifecycle/change.py",
+        "_lifecycle/transition.py",
         "    return not held and state.retry_at is None and state.wake > 0",
         "    return state.retry_at is None and state.wake > 0",
         Cases("histories", 200),

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from tests.lab.bugs.shape import Bug, Cases, Node
 
-_WORKER, _STEPS = "_engine/worker.py", "_runtime/steps.py"
-_MEMBERSHIP, _BODY = "_engine/membership.py", "_runtime/context.py"
+_WORKER, _STEPS = "_engine/worker/worker.py", "_runtime/operations/steps.py"
+_MEMBERSHIP, _BODY = "_engine/worker/membership.py", "_runtime/operations/context.py"
 _SENTENCE = "tests/conformance/test_embedded.py::test_the_embedded_engine_keeps_the_sentence[{}-{}]"
 
 BUGS = (
@@ -23,7 +23,7 @@ BUGS = (
         "an effect does not wait for what the code has seen",
         "after a crash an effect is there that followed from a result which is not",
         "B1",
-        "_runtime/attempt.py",
+        "_runtime/core/attempt.py",
         "        self.out.seen = max(self.out.seen, number)\n",
         "",
         Cases("named_points", 1),
@@ -53,10 +53,10 @@ BUGS = (
         "a step that waited for a thread begins whatever has happened",
         "a paused run, or a worker that is stopping, begins steps",
         "B1",
-        "_runtime/slots.py",
+        "_runtime/core/slots.py",
         "if attempt.is_barred(branch):",
         "if attempt.is_barred(branch) is None:",
-        Node("tests/engine/test_threads.py::test_a_step_that_waits_for_a_thread_does_not_begin_in_a_paused_run"),
+        Node("tests/runtime/core/test_threads.py::test_a_step_that_waits_for_a_thread_does_not_begin_in_a_paused_run"),
         r"\[0, 1\] == \[0\]",
     ),
     Bug(
@@ -106,9 +106,7 @@ BUGS = (
         "_clock.py",
         "if self._clock.now() < self._when:",
         "if self._when < 0:",
-        Node(
-            "tests/engine/test_system_clock.py::test_a_timer_does_not_fire_before_its_time_when_the_clock_is_set_back"
-        ),
+        Node("tests/test_system_clock.py::test_a_timer_does_not_fire_before_its_time_when_the_clock_is_set_back"),
         r"== \(\[\], 2\)",
     ),
     Bug(
@@ -125,7 +123,7 @@ BUGS = (
         "a pause does not stop a step's retry",
         "a step is tried again while its run is paused",
         "B21",
-        "_runtime/agenda.py",
+        "_runtime/core/agenda.py",
         "end = until + self._attempt.state.paused_us - paused_us",
         "end = until",
         Node(_SENTENCE.format("a_step_retry_delay_stands_still_while_paused", "lingering")),
@@ -165,17 +163,17 @@ BUGS = (
         "other code than the journal's is not noticed",
         "a changed workflow takes the result of one step for that of another",
         "B23",
-        "_runtime/mismatch.py",
+        "_runtime/core/mismatch.py",
         "if recorded.kind == asked.kind and recorded.name == asked.name:",
         "if recorded.kind == asked.kind:",
-        Node("tests/engine/test_code_changed.py::test_a_mismatch_is_named_and_nothing_happens"),
+        Node("tests/runtime/test_code_changed.py::test_a_mismatch_is_named_and_nothing_happens"),
         r"not enough values to unpack",
     ),
     Bug(
         "an answer that came while nobody waited is lost",
         "a person's answer was accepted, and the run asks again",
         "B14",
-        "_runtime/requests.py",
+        "_runtime/operations/requests.py",
         'if asked is None or asked.status == "cancelled":',
         'if asked is None or asked.status != "open":',
         Cases("histories", 100),
@@ -185,7 +183,7 @@ BUGS = (
         "a child is started again",
         "after a restart the same work is done by two child runs",
         "B5",
-        "_runtime/children.py",
+        "_runtime/operations/children.py",
         "        child.id = before\n        return None\n    before =",
         "        return None\n    before =",
         Cases("golden", 24),
@@ -205,7 +203,7 @@ BUGS = (
         "a callback is called by everybody",
         "two workers send the same mail",
         "B36",
-        "_engine/callbacks.py",
+        "_engine/worker/callbacks.py",
         'return transaction.change("claim_hook", key, number) == 1',
         'return transaction.change("claim_hook", key, number) >= 0',
         Cases("forked_kills", 1, first=1),
@@ -215,10 +213,10 @@ BUGS = (
         "a run's log has no end",
         "one run that logs in a loop fills the disk",
         "B45",
-        "_engine/logs.py",
+        "_engine/worker/logs.py",
         'self._written[run] = lines + 1, size + len(data) + len(more or "")',
         "self._written[run] = lines, size",
-        Node("tests/engine/test_bad_steps.py::test_a_flood_of_log_lines_is_cut_and_says_so"),
+        Node("tests/runtime/operations/test_bad_steps.py::test_a_flood_of_log_lines_is_cut_and_says_so"),
         r"== 501",
     ),
 )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.lab.bugs.shape import Bug, Cases, Node
 
-_STORE, _TRANSACTION = "_sqlite/store.py", "_engine/transaction.py"
+_STORE, _TRANSACTION = "_sqlite/store.py", "_store/transaction.py"
 _DATABASE = "_sqlite/database.py"
 
 BUGS = (
@@ -56,7 +56,7 @@ BUGS = (
         "_sqlite/locks.py",
         "        fcntl.fcntl(descriptor, _SET, ",
         "        fcntl.fcntl(descriptor, fcntl.F_SETLK, ",
-        Node("tests/store/test_locks.py::test_the_log_stays_when_another_process_ends_after_the_files_were_read_here"),
+        Node("tests/sqlite/test_locks.py::test_the_log_stays_when_another_process_ends_after_the_files_were_read_here"),
         r"was deleted or replaced",
     ),
     Bug(
@@ -66,7 +66,7 @@ BUGS = (
         _STORE,
         "            if not self._read_back(transaction):\n",
         "            self._read_back(None)\n            if transaction is None or error:\n",
-        Node("tests/books/test_audit.py::test_a_commit_of_unknown_outcome_is_one_record"),
+        Node("tests/services/test_audit.py::test_a_commit_of_unknown_outcome_is_one_record"),
         r"StoreError: .* disk I/O error",
     ),
     Bug(
@@ -105,17 +105,17 @@ BUGS = (
         "a restored backup just goes on",
         "what was under way when a backup was made happens again when it is restored: letters, payments",
         "B2",
-        "_engine/membership.py",
+        "_engine/worker/membership.py",
         'if await _ask(self._store, self._writer, "find_setting", restored.MARK):',
         'if not await _ask(self._store, self._writer, "find_setting", restored.MARK):',
-        Node("tests/store/test_restored.py::test_what_may_have_gone_on_in_the_original_asks_first"),
+        Node("tests/store/test_restore.py::test_what_may_have_gone_on_in_the_original_asks_first"),
         r"Right contains 2 more items",
     ),
     Bug(
         "the start's key is looked up outside of its commit",
         "a start that is sent twice at once fails, or makes two runs",
         "B5",
-        "_engine/starting.py",
+        "_engine/runs/start.py",
         "        return transaction.find_keyed(*keyed)\n",
         "        return None\n",
         Node("tests/processes/test_terminal.py::test_two_processes_that_start_with_one_key_start_one_run"),
@@ -125,7 +125,7 @@ BUGS = (
         "another input under the same key is taken for the same",
         "a start with a key that was used is answered with the run of another input",
         "B5",
-        "_engine/starting.py",
+        "_engine/runs/start.py",
         "if digest == start.input_digest:",
         "if known.workflow == start.workflow:",
         Cases("histories", 100),
@@ -138,7 +138,7 @@ BUGS = (
         "_sqlite/transaction.py",
         "        if self._replies:\n",
         "        if self._replies and self._logs:\n",
-        Node("tests/server/api/test_idempotency.py::test_crash_between_commit_and_answer"),
+        Node("tests/server/routes/test_idempotency.py::test_crash_between_commit_and_answer"),
         r"KeyError: 'idempotency-replayed'",
     ),
     Bug(
@@ -148,7 +148,7 @@ BUGS = (
         _TRANSACTION,
         "self._audit.extend(self._staged_audit)",
         "pass",
-        Node("tests/books/test_audit.py::test_what_a_signed_in_person_does_is_written_down"),
+        Node("tests/services/test_audit.py::test_what_a_signed_in_person_does_is_written_down"),
         r"\[entry\] = await books.audit\(\)",
     ),
     Bug(
@@ -158,7 +158,7 @@ BUGS = (
         "_sqlite/transaction.py",
         "        if self._audit:\n",
         '        if self._audit:\n            self.connection.execute("COMMIT; BEGIN IMMEDIATE")\n',
-        Node("tests/books/test_audit.py::test_a_commit_of_unknown_outcome_is_one_record"),
+        Node("tests/services/test_audit.py::test_a_commit_of_unknown_outcome_is_one_record"),
         r"\[\] == \['run.pause'\]",
     ),
     Bug(
@@ -187,7 +187,7 @@ BUGS = (
         "a name is put into SQL",
         "whoever may search runs can read every table",
         "B39",
-        "_engine/pages.py",
+        "_engine/views/lists.py",
         "        where.append(_OF_WORKFLOW)\n        values.append(filter.workflow)\n",
         "        where.append(f\"r.workflow = '{filter.workflow}'\")\n",
         Node("tests/server/security/test_attacks.py::test_published_payloads_reach_no_statement"),
@@ -197,7 +197,7 @@ BUGS = (
         "a cursor is one too far",
         "the last run of each page is on no page",
         "B37",
-        "_engine/pages.py",
+        "_engine/views/lists.py",
         "following = str(found[limit - 1][0]) if len(found) > limit else None",
         "following = str(found[limit][0]) if len(found) > limit else None",
         Node(
@@ -210,10 +210,10 @@ BUGS = (
         "a reader is never closed",
         "the log of the database grows for as long as the server runs",
         "B27",
-        "_sqlite/reading.py",
+        "_sqlite/reader.py",
         'reader.execute("ROLLBACK")',
         "pass",
-        Node("tests/store/test_counting.py::test_counting_keeps_no_commit_from_leaving_the_log"),
+        Node("tests/engine/views/test_statistics.py::test_counting_keeps_no_commit_from_leaving_the_log"),
         r"busy == 0",
     ),
 )

@@ -22,15 +22,15 @@ import apsw
 
 from osprotocol import Execution, current_step
 from osprotocol._clock import Clock
-from osprotocol._engine.books import Books
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._engine.port import Group
 from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.positions import behind
-from osprotocol._runtime.commits import Operation
+from osprotocol._services.services import Books
 from osprotocol._sqlite import database
 from osprotocol._sqlite.store import Store
+from osprotocol._store.interface import Group
+from osprotocol._store.transaction import Operation
 from osprotocol.engine import Engine, Update
 from osprotocol.errors import RunError
 from tests.crash import scenarios
@@ -253,7 +253,7 @@ def recorded(number: int) -> Iterator[Recording]:
         recording = Recording(number, "normal" if number % 2 else "full", recorder)
         with (
             recorder.recording(),
-            mock.patch("osprotocol._engine.writer._QUICK_COMMIT_S", 1e9),  # every commit on the loop
+            mock.patch("osprotocol._store.writer._QUICK_COMMIT_S", 1e9),  # every commit on the loop
             mock.patch("asyncio.to_thread", _at_once),
         ):
             if chance.random() < 0.3:

@@ -10,7 +10,7 @@ from typing import Any
 
 from tests.lab.fuzzing.target import Target, Try, fields_of, joined
 from tests.lab.harness import Violation
-from tests.server.api.samples import started
+from tests.server.routes.samples import started
 from tests.server.security.world import World, world
 
 API = "/api/v1"

@@ -16,7 +16,7 @@ from typing import Any
 import apsw
 
 from osprotocol import Context, step, workflow
-from osprotocol._engine.transaction import checksum, event_of_row
+from osprotocol._store.transaction import checksum, event_of_row
 from osprotocol.errors import CorruptDatabaseError, OSProtocolError
 from osprotocol.testing import connect
 from osprotocol.testing.client import VirtualClient

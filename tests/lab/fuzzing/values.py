@@ -14,14 +14,14 @@ from uuid import UUID
 
 from pydantic import BaseModel, ValidationError
 
-from osprotocol._engine.listing import wire_event
-from osprotocol._engine.step_records import StepRecords
-from osprotocol._engine.transaction import checksum
-from osprotocol._json import encode
+from osprotocol._engine.views.events import wire_event
+from osprotocol._engine.views.steps import StepRecords
 from osprotocol._lifecycle.schema import problems_in
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.replay import read_journal
+from osprotocol._store.transaction import checksum
 from osprotocol._values.codec import Codec
+from osprotocol._values.json import encode
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import problems_of
 from osprotocol.errors import CorruptDatabaseError, InvalidValueError, OSProtocolError

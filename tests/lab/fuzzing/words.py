@@ -16,14 +16,14 @@ from pydantic import TypeAdapter, ValidationError
 
 from osprotocol import _limits
 from osprotocol._clock import from_datetime
-from osprotocol._engine.pages import RunPage
+from osprotocol._engine.views.lists import RunPage
 from osprotocol._http import bodies
 from osprotocol._http.address import find_token, read_address
 from osprotocol._http.calls import Calls
 from osprotocol._ids import Ids
 from osprotocol._sqlite.database import migrate
 from osprotocol._sqlite.queries import WORDS
-from osprotocol._sqlite.reading import SqliteReading
+from osprotocol._sqlite.reader import SqliteReading
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.values import duration, input_of, labels, moment, retry, value_for
 from osprotocol.client import filter_of
@@ -35,7 +35,7 @@ from osprotocol.protocol.cancel import Cancel
 from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunOptions
 from osprotocol.protocol.timeout import Timeout
-from osprotocol.server.guard import Guard
+from osprotocol.server.http.middleware import Guard
 from osprotocol.server.settings import ServerSettings
 from osprotocol.server.start_checks import _check_names
 from tests.lab.fuzzing.mutation import FIELD

@@ -18,8 +18,8 @@ from typing import Any, NoReturn, Self
 
 _ROOT = Path(__file__).parents[3]
 _IMPORTED = (
-    "osprotocol.cli.app", "osprotocol.cli.serve", "osprotocol.cli.workers", "osprotocol.server.serve",
-    "osprotocol._engine.engine", "osprotocol._engine.books", "typer.main", "rich.console",
+    "osprotocol.cli.app", "osprotocol.cli.commands.serve", "osprotocol.cli.commands.workers", "osprotocol.server.serve",
+    "osprotocol._engine.engine", "osprotocol._services.services", "typer.main", "rich.console",
 )  # fmt: skip
 
 

@@ -10,11 +10,11 @@ from typing import Any, NamedTuple
 
 import apsw
 
-from tests.books.opening import verify_audit
 from tests.crash.checks import problems
 from tests.lab.harness import Tally
 from tests.lab.product.history import History
 from tests.lab.product.listening import Listener
+from tests.services.opening import verify_audit
 
 _RUNS = "SELECT key, id, workflow, status FROM runs"
 _EVENTS = "SELECT id, run, number, type, position, value FROM journal ORDER BY id"

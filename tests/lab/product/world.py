@@ -14,7 +14,7 @@ from pathlib import Path
 import apsw
 
 from osprotocol import connect
-from osprotocol._engine.books import Books
+from osprotocol._services.services import Books
 from tests.lab.product.workflows import VOTERS
 
 TARGET = Path(__file__).with_name("workflows.py").resolve()

@@ -10,7 +10,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._clock import US_PER_S
-from osprotocol._engine.port import Group
+from osprotocol._store.interface import Group
 from tests.lab.sim.program import PLACES, STARTS, WINDOW_US, Op, program
 
 if TYPE_CHECKING:

@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, TypeVar
 import apsw
 
 from osprotocol._clock import Clock, SystemClock
-from osprotocol._engine.port import Group
-from osprotocol._engine.thread import DatabaseThread
-from osprotocol._engine.worker import Worker
-from osprotocol._runtime.commits import Operation
+from osprotocol._engine.worker.worker import Worker
+from osprotocol._sqlite.backend import SqliteMachine
 from osprotocol._sqlite.locks import FileLocks
-from osprotocol._sqlite.machine import SqliteMachine
 from osprotocol._sqlite.store import Store
+from osprotocol._store.interface import Group
+from osprotocol._store.thread import DatabaseThread
+from osprotocol._store.transaction import Operation
 
 if TYPE_CHECKING:
     from tests.lab.sim.node import Node

@@ -8,7 +8,7 @@ import logging
 from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any
 
-from osprotocol._connected import leave
+from osprotocol._client.current import leave
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._ids import Ids
 from osprotocol.client import Client

@@ -6,9 +6,8 @@ import json
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from osprotocol._engine.port import Group
-from osprotocol._engine.transaction import Change
-from osprotocol._runtime.commits import Operation
+from osprotocol._store.interface import Group
+from osprotocol._store.transaction import Change, Operation
 from osprotocol.errors import FencedError
 from tests.crash.checks import problems_in
 from tests.lab.sim.account import NOTICED_US

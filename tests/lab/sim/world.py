@@ -15,8 +15,8 @@ from typing import Any
 
 import apsw
 
-from osprotocol._engine.port import Group
 from osprotocol._sqlite.store import Store
+from osprotocol._store.interface import Group
 from tests.lab.sim.disk import the_disk
 from tests.lab.sim.loop import START_US
 from tests.lab.sim.node import Node

@@ -2,8 +2,9 @@
 
 from datetime import timedelta
 
-from osprotocol import Context, Limit, workflow
 from osprotocol._engine.books import Books
+
+from osprotocol import Context, Limit, workflow
 
 from .arguments import BINARY, ORDER, Item, Order, take
 from .scenario import approved_by, asked, outcome, scenario, waiting, work

@@ -14,8 +14,8 @@ import uvicorn
 from pydantic import BaseModel
 
 from osprotocol import Context, TerminalError, connect, step, workflow
-from osprotocol._connected import current_client
-from osprotocol._engine.books import Books
+from osprotocol._client.current import current_client
+from osprotocol._services.services import Books
 from osprotocol.server.agents import a2a
 from osprotocol.server.agents.a2a_tasks import MESSAGE
 from osprotocol.server.app import create_app

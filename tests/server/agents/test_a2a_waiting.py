@@ -11,7 +11,7 @@ import pytest
 from osprotocol import Cancel, Context, Retry, current_step, step, workflow
 from osprotocol.protocol.events import Part
 from osprotocol.server.agents.a2a_responses import LiveArtifacts, silence_s
-from osprotocol.server.hub import Pace
+from osprotocol.server.streaming.hub import Pace
 from tests.patience import PATIENCE_S
 from tests.server.agents.calls import Posted, a2a, agents
 from tests.server.security.world import World

@@ -8,8 +8,8 @@ from osprotocol import ApprovalConfig, Context, testing, workflow
 from osprotocol.errors import ChannelNotAllowedError, StaleRequestError, UnknownWorkflowError
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
-from osprotocol.server.agents.desk import Desk, wait_until
-from osprotocol.server.agents.telling import state_of
+from osprotocol.server.agents.gateway import Desk, wait_until
+from osprotocol.server.agents.run_status import state_of
 from osprotocol.server.agents.tools import RUN_TOOLS, is_at_rest
 from tests.http.servers import site
 from tests.patience import PATIENCE_S

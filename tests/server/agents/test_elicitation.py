@@ -10,7 +10,7 @@ from pydantic import BaseModel, Field, TypeAdapter
 
 from osprotocol.protocol.request import Request
 from osprotocol.server.agents.elicitation import form_of, key_of, value_of
-from tests.wire.shapes import REQUEST
+from tests.protocol.shapes import REQUEST
 
 
 class Address(BaseModel):

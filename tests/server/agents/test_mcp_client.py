@@ -13,8 +13,8 @@ import httpx2
 import pytest
 
 from osprotocol import connect
-from osprotocol._engine.books import Books
-from osprotocol.server.agents import site
+from osprotocol._services.services import Books
+from osprotocol.server.agents import mcp_mount
 from osprotocol.server.app import create_app
 from osprotocol.server.serve import serving
 from osprotocol.server.settings import ServerSettings
@@ -82,9 +82,9 @@ async def test_structured_content_has_no_secrets() -> None:
 
 async def test_the_sdk_is_loaded_in_a_thread_before_a_client_comes(monkeypatch: pytest.MonkeyPatch) -> None:
     loop, threads = asyncio.get_running_loop(), asyncio.Queue[threading.Thread]()
-    monkeypatch.setattr(site, "_PRELOAD_AFTER_S", 0)
+    monkeypatch.setattr(mcp_mount, "_PRELOAD_AFTER_S", 0)
     monkeypatch.setattr(
-        site, "_load", lambda: loop.call_soon_threadsafe(threads.put_nowait, threading.current_thread())
+        mcp_mount, "_load", lambda: loop.call_soon_threadsafe(threads.put_nowait, threading.current_thread())
     )
     async with agents() as made, made.app.router.lifespan_context(made.app):
         assert await asyncio.wait_for(threads.get(), PATIENCE_S) is not threading.current_thread()

@@ -12,13 +12,13 @@ import pytest
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.reach import Address
 from osprotocol.server.channels.channels import Channels
-from osprotocol.server.channels.letters import Letter
 from osprotocol.server.channels.mail import Mail
+from osprotocol.server.channels.messages import Letter
 from osprotocol.server.settings import ChannelSettings
-from tests.books.opening import opened
 from tests.mailing import PASSWORD, MailServer, text_of
 from tests.notifying import office
 from tests.receiving import Receiving
+from tests.services.opening import opened
 
 LINK = "https://runs.example.org/requests/r1-4?code=ab_c-d"
 ANN = Address(channel="mail", to="ann@example.org")

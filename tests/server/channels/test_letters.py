@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from osprotocol.protocol.reach import Address
-from osprotocol.server.channels.letters import Letter, write_letter
+from osprotocol.server.channels.messages import Letter, write_letter
 from osprotocol.server.channels.slack.messages import Message, request_message
 from tests.notifying import Office, office
 

@@ -15,10 +15,10 @@ from hypothesis import strategies as st
 from markdown_it import MarkdownIt
 
 from osprotocol.errors import InvalidOptionError
-from osprotocol.server.channels.letters import Letter, Listing
+from osprotocol.server.channels.apprise import Service
 from osprotocol.server.channels.mail import Mail
 from osprotocol.server.channels.markup import break_markup, escape_markdown
-from osprotocol.server.channels.services import Service
+from osprotocol.server.channels.messages import Letter, Listing
 from tests.server.channels.test_channels import LINK, letter, settings
 
 SMTP = "smtp://127.0.0.1:9?from=runs@example.org"

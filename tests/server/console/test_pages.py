@@ -7,11 +7,11 @@ import re
 
 import pytest
 
-from osprotocol.server.access import Role
+from osprotocol.server.auth.permissions import Role
 from osprotocol.server.console.rendering import environment
 from osprotocol.server.console.static_files import MANIFEST, static_url
+from tests.server.console.pages.test_run_page import HOSTILE, opened, press, text_of
 from tests.server.console.reading import form_in
-from tests.server.console.test_run_page import HOSTILE, opened, press, text_of
 from tests.server.security.world import OURS, world
 
 pytestmark = pytest.mark.slow

@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 
 from osprotocol import Context, _limits, step, testing, workflow
-from osprotocol.cli import doctor
+from osprotocol.cli.commands import doctor
 from tests.patience import PATIENCE_S
 from tests.server.security.world import world
 

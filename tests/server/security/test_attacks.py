@@ -18,7 +18,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from osprotocol import _limits
-from osprotocol.server.guard import BODY_BYTES, Guard
+from osprotocol.server.http.middleware import BODY_BYTES, Guard
 from osprotocol.server.settings import ServerSettings
 from tests.server.security.world import BASE, RawStream, World, world
 
@@ -471,7 +471,7 @@ async def test_ids_are_no_paths() -> None:
 
 async def test_large_bodies_together_have_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     """S16: what strangers send at the same time is kept up to a limit; small requests pass all the same."""
-    monkeypatch.setattr("osprotocol.server.guard.ARRIVING_BYTES", 300_000)
+    monkeypatch.setattr("osprotocol.server.http.middleware.ARRIVING_BYTES", 300_000)
     arrived, go_on = asyncio.Event(), asyncio.Event()
 
     async def slow() -> AsyncIterator[bytes]:

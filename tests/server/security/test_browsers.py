@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from osprotocol.server.guard import CONTENT_SECURITY_POLICY
-from osprotocol.server.hub import Pace
+from osprotocol.server.http.middleware import CONTENT_SECURITY_POLICY
 from osprotocol.server.settings import ServerSettings
+from osprotocol.server.streaming.hub import Pace
 from tests.server.security.world import BASE, OURS, PASSWORD, RawStream, World, world
 
 pytestmark = pytest.mark.slow

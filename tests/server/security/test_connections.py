@@ -15,11 +15,11 @@ import pytest
 from starlette.responses import Response
 
 from osprotocol import testing
-from osprotocol._engine.books import Books
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol.server import connections
-from osprotocol.server.connections import TOLD_EVERY_S, Room, Tally
-from osprotocol.server.guard import GIVE_UP, REQUEST_S, Guard
+from osprotocol._services.services import Books
+from osprotocol.server.http import connections
+from osprotocol.server.http.connections import TOLD_EVERY_S, Room, Tally
+from osprotocol.server.http.middleware import GIVE_UP, REQUEST_S, Guard
 from osprotocol.server.serve import serving
 from osprotocol.server.settings import ServerSettings
 
@@ -216,7 +216,7 @@ def test_a_server_takes_the_descriptors_that_it_may_have() -> None:
     """From the soft limit to the hard one; where both are low, there are fewer places than descriptors."""
     code = """
 import resource
-from osprotocol.server.connections import places, raise_descriptor_limit
+from osprotocol.server.http.connections import places, raise_descriptor_limit
 resource.setrlimit(resource.RLIMIT_NOFILE, (256, 1024))
 raise_descriptor_limit()
 print(*resource.getrlimit(resource.RLIMIT_NOFILE), places())

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from osprotocol._lifecycle.schema import problems_in
-from osprotocol._redaction import redact_text
+from osprotocol._values.redaction import redact_text
 from osprotocol.errors import StorageFullError
-from osprotocol.server.identity import Gate
-from tests.server.api.samples import call
+from osprotocol.server.auth.authenticator import Gate
+from tests.server.routes.samples import call
 from tests.server.security.world import RawStream, World, world
 
 pytestmark = pytest.mark.slow

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from osprotocol._redaction import MASK, PieceRedactor, redact_text
+from osprotocol._values.redaction import MASK, PieceRedactor, redact_text
 from tests.server.security.test_secrets import SHAPES
 
 

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from osprotocol.errors import TooManyRequestsError
-from osprotocol.server.identity import Gate
-from osprotocol.server.throttle import BUCKETS, STARTS_AT_ONCE, STARTS_PER_S, Buckets, Throttle, address_of
+from osprotocol.server.auth.authenticator import Gate
+from osprotocol.server.auth.rate_limit import BUCKETS, STARTS_AT_ONCE, STARTS_PER_S, Buckets, Throttle, address_of
 from tests.server.security.world import OURS, PASSWORD, World, world
 
 pytestmark = pytest.mark.slow

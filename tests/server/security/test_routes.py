@@ -13,7 +13,7 @@ from fastapi.dependencies.models import Dependant
 from fastapi.routing import iter_route_contexts
 from starlette.routing import Mount, Route
 
-from osprotocol.server.access import GRANTS, Permission, Role, allow
+from osprotocol.server.auth.permissions import GRANTS, Permission, Role, allow
 from tests.server.security.world import World, world
 
 BY_METHOD = {"/mcp", "/a2a", "/a2a/{workflow}"}

@@ -17,10 +17,10 @@ import pytest
 from pydantic import BaseModel, Field
 
 from osprotocol import Context, TerminalError, connect, workflow
-from osprotocol._engine import accounts
-from osprotocol._redaction import MASK, RedactingFilter, redact, redact_json, redact_text
+from osprotocol._services.accounts import users
+from osprotocol._values.redaction import MASK, RedactingFilter, redact, redact_json, redact_text
 from osprotocol.errors import InvalidOptionError
-from osprotocol.server import csrf, passwords
+from osprotocol.server.auth import csrf, passwords
 from tests.server.security.world import OURS, PASSWORD, RawStream, World, world
 
 pytestmark = pytest.mark.slow
@@ -139,7 +139,7 @@ async def test_the_database_holds_nothing_that_opens_a_door(tmp_path: Path) -> N
 
 def test_secrets_are_compared_in_constant_time() -> None:
     """S4: tokens, passwords and the tokens of forms are compared by hmac.compare_digest."""
-    for function in (accounts.Accounts.find_token, passwords.verify_password, csrf.check_token):
+    for function in (users.Accounts.find_token, passwords.verify_password, csrf.check_token):
         assert "hmac.compare_digest" in inspect.getsource(function)
 
 
@@ -507,7 +507,7 @@ async def test_files_are_private_whatever_the_mask(tmp_path: Path) -> None:
     before = os.umask(0)
     try:
         async with connect(tmp_path / "data" / "runs.db") as client:
-            from osprotocol._engine.books import Books
+            from osprotocol._services.services import Books
 
             books = Books(client._engine)  # type: ignore[arg-type]
             await books.add_user("ann", ["viewer"], by="x")

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from osprotocol import testing
-from osprotocol._engine.books import Books
 from osprotocol._http.address import is_loopback
+from osprotocol._services.services import Books
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.app import create_app
 from osprotocol.server.settings import ServerSettings

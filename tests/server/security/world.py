@@ -15,10 +15,10 @@ from fastapi import FastAPI
 
 from osprotocol import Context, TerminalError, testing, workflow
 from osprotocol._clock import to_datetime
-from osprotocol._engine.books import Books
+from osprotocol._services.services import Books
 from osprotocol.protocol.request import Request
 from osprotocol.server.app import create_app
-from osprotocol.server.passwords import hash_password
+from osprotocol.server.auth.passwords import hash_password
 from osprotocol.server.settings import ServerSettings
 from osprotocol.testing.client import VirtualClient
 

@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from osprotocol.cli.company import company_settings
+from osprotocol.cli.commands.sso import company_settings
 from osprotocol.cli.exits import CommandError
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.settings import ProviderSettings, ProxySettings, ServerSettings
 from osprotocol.server.sso.company import check_company
 from osprotocol.server.start_checks import check_start
-from tests.books.opening import opened
+from tests.services.opening import opened
 
 PROVIDER = ProviderSettings("https://id.example.org", "osp", "secret")
 PROXY = ProxySettings("Remote-User", None, ("10.0.0.7",))

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from osprotocol._http import documents
-from osprotocol.server.throttle import Throttle
+from osprotocol.server.auth.rate_limit import Throttle
 from tests.server.security.world import OURS, PASSWORD
 from tests.server.sso.issuer import Issuer, new_key, signed_with_public_key, sso, text
 

@@ -9,7 +9,6 @@ import pickle
 from types import FunctionType, MethodType
 from typing import Any, NamedTuple
 
-from osprotocol._annotations import code_of, parameters_of
 from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.processes.imports import (
     GUARD_ADVICE,
@@ -22,6 +21,7 @@ from osprotocol._runtime.processes.imports import (
     source_of,
 )
 from osprotocol._runtime.processes.messages import Module
+from osprotocol._values.annotations import code_of, parameters_of
 from osprotocol.codec import StepCodec
 from osprotocol.errors import InvalidValueError, WorkflowDefinitionError
 from osprotocol.workflow import StepDefinition

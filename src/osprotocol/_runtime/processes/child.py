@@ -13,9 +13,9 @@ from functools import lru_cache
 from types import FunctionType
 from typing import Any, NoReturn
 
-from osprotocol import _connected
+from osprotocol._client import current
+from osprotocol._definition.options import StepOptions
 from osprotocol._exit import flush_output
-from osprotocol._options import StepOptions
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, summary_of, traceback_of
 from osprotocol._runtime.processes.calls import Call, load_call
 from osprotocol._runtime.processes.exceptions import pack_error
@@ -79,7 +79,7 @@ class _Executor:
     def _load(self, request: Request) -> Call:
         self._adopt(request.environment)
         is_new = not self._imported.issuperset(request.modules)
-        self._has_connected, _connected.before_connect = False, self._refuse_to_connect
+        self._has_connected, current.before_connect = False, self._refuse_to_connect
         try:
             with self._logs.importing(request.environment) if is_new else nullcontext():
                 call = load_call(request.payload, request.modules)
@@ -94,7 +94,7 @@ class _Executor:
             vars(failure)[REMOTE_TRACEBACK] = traceback_of(error)
             raise failure from None
         finally:
-            _connected.before_connect = None
+            current.before_connect = None
         self._imported.update(request.modules)
         return call
 

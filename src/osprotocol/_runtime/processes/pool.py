@@ -10,11 +10,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from osprotocol._runtime.slots import Slots
+from osprotocol._runtime.core.slots import Slots
 
 if TYPE_CHECKING:
-    from osprotocol._runtime.attempt import Attempt
-    from osprotocol._runtime.branches import Branch
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._runtime.core.branches import Branch
     from osprotocol._runtime.processes.session import Session
 
 _KILL_S = 2.0

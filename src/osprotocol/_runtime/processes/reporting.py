@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol import _compat, _limits
 from osprotocol._clock import monotonic_s
-from osprotocol._lifecycle.asking import payload_text
+from osprotocol._lifecycle.request_checks import payload_text
 from osprotocol._runtime.processes.exceptions import pack_fields, unpack_error
 from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS
 from osprotocol._runtime.processes.messages import Environment, Reader, Request, frame, write

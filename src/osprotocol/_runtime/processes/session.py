@@ -13,7 +13,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, is_users
-from osprotocol._runtime.losses import report_losses
+from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.processes.calls import dump_call
 from osprotocol._runtime.processes.exceptions import pack_error, unpack_error, unpack_fields
 from osprotocol._runtime.processes.messages import Environment, Event, Module, Request, frame
@@ -22,8 +22,8 @@ from osprotocol._runtime.signals import BranchStopped
 from osprotocol.errors import NoClientError, OSProtocolError, StepCrashedError
 
 if TYPE_CHECKING:
-    from osprotocol._runtime.running import RunningStep
-    from osprotocol._runtime.step_call import StepCall
+    from osprotocol._runtime.core.running_steps import RunningStep
+    from osprotocol._runtime.operations.step_call import StepCall
 
 _RECENT_CALLS = 8
 """Threads that a step has left behind can report for it during so many later calls of its process."""

@@ -1,4 +1,4 @@
--- What SQLite says in words of its own, and what only this store asks. The other queries are in _engine/sql/queries.sql.
+-- What SQLite says in words of its own, and what only this store asks. The other queries are in _store/sql/queries.sql.
 
 -- name: insert_run
 INSERT INTO runs ({runs}) VALUES ({runs_values});

@@ -13,23 +13,23 @@ from starlette.responses import Response
 
 from osprotocol import _limits
 from osprotocol import errors as e
-from osprotocol._attending import open_requests
-from osprotocol._redaction import redact_text
+from osprotocol._client.attend import open_requests
 from osprotocol._values.content import canonical
 from osprotocol._values.parsing import parse
+from osprotocol._values.redaction import redact_text
 from osprotocol.engine import Filter, Update
 from osprotocol.protocol.events import WorkflowInfo
 from osprotocol.protocol.run import RunOptions, RunStatus
-from osprotocol.server.access import Permission, Principal, allow
 from osprotocol.server.agents.a2a_messages import UnsupportedPartError, answer, check_message, value_in
 from osprotocol.server.agents.a2a_responses import KeptAlive, TaskStream
 from osprotocol.server.agents.a2a_tasks import CONTEXT, MESSAGE, STATES, card_of, context_of, task_of
-from osprotocol.server.agents.desk import ServedDesk, find, wait_until
+from osprotocol.server.agents.gateway import ServedDesk, find, wait_until
 from osprotocol.server.agents.tools import PATIENCE_S, is_at_rest
-from osprotocol.server.guard import BODY_BYTES
-from osprotocol.server.replies import JSON
+from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.http.middleware import BODY_BYTES
+from osprotocol.server.http.responses import JSON
 from osprotocol.server.routes.workflows import find_workflow
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = APIRouter(include_in_schema=False)
 Reader = Annotated[Principal, allow(Permission.READ)]

@@ -10,7 +10,7 @@ from pydantic_core import from_json
 from osprotocol.errors import InvalidAnswerError, InvalidValueError
 from osprotocol.protocol.request import Request
 from osprotocol.server.agents.a2a_tasks import MODES
-from osprotocol.server.agents.desk import Desk
+from osprotocol.server.agents.gateway import Desk
 
 _YES, _NO = ("approve", "approved", "yes"), ("reject", "rejected", "no")
 

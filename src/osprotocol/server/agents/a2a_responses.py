@@ -21,13 +21,13 @@ from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import Part
 from osprotocol.protocol.run import RunStatus
 from osprotocol.server.agents.a2a_tasks import artifact_of, context_of, part_of, status_of, task_of
-from osprotocol.server.agents.desk import ServedDesk
-from osprotocol.server.frames import HEARTBEAT, MEDIA_TYPE
-from osprotocol.server.hub import Pace
-from osprotocol.server.identity import gate_of
-from osprotocol.server.replies import JSON
-from osprotocol.server.serving import ServingFor
-from osprotocol.server.subscription import Subscription
+from osprotocol.server.agents.gateway import ServedDesk
+from osprotocol.server.auth.authenticator import gate_of
+from osprotocol.server.http.responses import JSON
+from osprotocol.server.state import ServingFor
+from osprotocol.server.streaming.frames import HEARTBEAT, MEDIA_TYPE
+from osprotocol.server.streaming.hub import Pace
+from osprotocol.server.streaming.subscription import Subscription
 
 _SILENCE_S = 2.0
 _LAST_PARTS_S = 2.0

@@ -9,8 +9,8 @@ from osprotocol import __version__
 from osprotocol.engine import Update
 from osprotocol.protocol.events import WorkflowInfo
 from osprotocol.protocol.run import RunStatus
-from osprotocol.server.agents.desk import Desk
-from osprotocol.server.agents.telling import failure_of, message_of, result_of, state_of
+from osprotocol.server.agents.gateway import Desk
+from osprotocol.server.agents.run_status import failure_of, message_of, result_of, state_of
 
 CONTEXT, MESSAGE = "a2a-context", "a2a-message"
 """Labels of a run: the conversation that it belongs to, and the message that started it."""

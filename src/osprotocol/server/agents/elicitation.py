@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from osprotocol._attachments import attachments_in, described
+from osprotocol._values.attachments import attachments_in, described
 from osprotocol.protocol.request import Request
-from osprotocol.server.agents.telling import text_of
+from osprotocol.server.agents.run_status import text_of
 
 _SHOWN_CHARACTERS = 2_000
 """Of what a decision is about. More is read in the console, where nothing is cut off."""

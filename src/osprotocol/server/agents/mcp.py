@@ -19,9 +19,9 @@ from mcp.shared.inbound import MCP_NAME_HEADER, decode_header_value
 from mcp_types.version import MODERN_PROTOCOL_VERSIONS
 
 from osprotocol import __version__
-from osprotocol._attending import open_requests
-from osprotocol._json import encode
-from osprotocol._redaction import redact, redact_text
+from osprotocol._client.attend import open_requests
+from osprotocol._values.json import encode
+from osprotocol._values.redaction import redact, redact_text
 from osprotocol.engine import Update
 from osprotocol.errors import (
     CancelVetoedError,
@@ -33,10 +33,10 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
-from osprotocol.server.agents.desk import Desk, find, wait_until
 from osprotocol.server.agents.elicitation import form_of, key_of, link_to, value_of
+from osprotocol.server.agents.gateway import Desk, find, wait_until
 from osprotocol.server.agents.mcp_back_channel import back_channel_of
-from osprotocol.server.agents.telling import message_of, state_of, text_of
+from osprotocol.server.agents.run_status import message_of, state_of, text_of
 from osprotocol.server.agents.tools import MOMENT_S, PATIENCE_S, RUN_TOOLS, is_at_rest, tools_of, workflows_by_tool
 
 TASKS = "io.modelcontextprotocol/tasks"

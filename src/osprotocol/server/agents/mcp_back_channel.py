@@ -22,11 +22,11 @@ from osprotocol._ids import Ids
 from osprotocol._tasks import cancel_all
 from osprotocol._values.parsing import parse
 from osprotocol.errors import NotSignedInError, TooManyRequestsError, UsageError
-from osprotocol.server.frames import HEARTBEAT, MEDIA_TYPE
-from osprotocol.server.guard import BODY_BYTES
-from osprotocol.server.identity import gate_of
-from osprotocol.server.serving import ServingFor
-from osprotocol.server.subscription import Subscription
+from osprotocol.server.auth.authenticator import gate_of
+from osprotocol.server.http.middleware import BODY_BYTES
+from osprotocol.server.state import ServingFor
+from osprotocol.server.streaming.frames import HEARTBEAT, MEDIA_TYPE
+from osprotocol.server.streaming.subscription import Subscription
 
 _SESSION = "mcp-session-id"
 _IN_SCOPE = "osprotocol.back_channel"

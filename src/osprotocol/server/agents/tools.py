@@ -12,9 +12,9 @@ from osprotocol.engine import Filter, Update
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.events import WorkflowInfo
 from osprotocol.protocol.run import RunStatus
-from osprotocol.server.access import Permission
-from osprotocol.server.agents.desk import Desk, wait_until
-from osprotocol.server.agents.telling import STATE_SCHEMA, state_of
+from osprotocol.server.agents.gateway import Desk, wait_until
+from osprotocol.server.agents.run_status import STATE_SCHEMA, state_of
+from osprotocol.server.auth.permissions import Permission
 
 PATIENCE_S = 20.0
 """How long a call waits for a run. Clients end a call after a minute, the server after half of one."""

@@ -6,22 +6,22 @@ import asyncio
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final
 
-from osprotocol._engine.callback_urls import SECRET
-from osprotocol._engine.notifications import LISTED, News
-from osprotocol._engine.recipients import PUSH, SLACK, Kind
 from osprotocol._extras import has_extra
+from osprotocol._services.notifications.outbox import LISTED, News
+from osprotocol._services.notifications.recipients import PUSH, SLACK, Kind
+from osprotocol._store.callback_urls import SECRET
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.reach import Address, ReachTest
-from osprotocol.server.channels.letters import Letter, trial_letter, write_letter
+from osprotocol.server.channels.apprise import Service
 from osprotocol.server.channels.mail import Mail
-from osprotocol.server.channels.services import Service
-from osprotocol.server.channels.slack.board import Board
-from osprotocol.server.channels.slack.calls import Slack
+from osprotocol.server.channels.messages import Letter, trial_letter, write_letter
+from osprotocol.server.channels.slack.api import Slack
+from osprotocol.server.channels.slack.message_sync import Board
 from osprotocol.server.channels.threads import in_thread
 from osprotocol.server.settings import ChannelSettings, SlackSettings
 
 if TYPE_CHECKING:
-    from osprotocol._engine.books import Books
+    from osprotocol._services.services import Books
 
 _PATIENCE_S: Final = 45.0
 """Less than an address is claimed for."""
@@ -84,7 +84,7 @@ class Channels:
 
     async def _push(self, owner: str, id: str, letter: Letter) -> str | None:
         """Show the subject on a device, which is forgotten if its browser wants no more."""
-        from osprotocol.server.push import push
+        from osprotocol.server.outbound.push import push
 
         device = next((one for one in await self._books.devices(owner) if one.id == id), None)
         if device is None:

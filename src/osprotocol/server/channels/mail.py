@@ -18,7 +18,7 @@ from osprotocol._clock import to_datetime
 from osprotocol._http.address import is_loopback
 from osprotocol._invisible import has_invisible
 from osprotocol.errors import InvalidOptionError
-from osprotocol.server.channels.letters import Letter
+from osprotocol.server.channels.messages import Letter
 from osprotocol.server.settings import ChannelSettings
 
 _PATIENCE_S: Final = 15.0

@@ -6,7 +6,7 @@ from contextvars import ContextVar
 
 from fastapi import Request
 
-from osprotocol._numbers import Mark, decimal_mark
+from osprotocol._text.numbers import Mark, decimal_mark
 
 _mark: ContextVar[Mark] = ContextVar("decimal_mark", default=None)
 

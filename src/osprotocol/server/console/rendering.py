@@ -14,27 +14,28 @@ from fastapi.responses import HTMLResponse
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 import osprotocol
-from osprotocol._changes import changes_of, summary
 from osprotocol._clock import from_datetime, to_datetime, to_iso
-from osprotocol._facts import humanized
 from osprotocol._invisible import mark_invisible
-from osprotocol._redaction import redact
+from osprotocol._text import format
+from osprotocol._text.changes import changes_of, summary
+from osprotocol._text.facts import humanized
+from osprotocol._values.redaction import redact
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.server.access import Permission, Principal, sees_redacted
-from osprotocol.server.console import turns, words
-from osprotocol.server.console.auditing import sentence_of
-from osprotocol.server.console.headline import error_text, status_words
+from osprotocol.server import eligibility
+from osprotocol.server.auth.authenticator import csrf_token, gate_of
+from osprotocol.server.auth.permissions import Permission, Principal, sees_redacted
+from osprotocol.server.console.actions import offered
+from osprotocol.server.console.error_pages import trouble_of
 from osprotocol.server.console.routing import linker
-from osprotocol.server.console.rows import matter_of
 from osprotocol.server.console.static_files import static_url
-from osprotocol.server.console.steering import offered
-from osprotocol.server.console.trouble import trouble_of
+from osprotocol.server.console.summaries.audit import sentence_of
+from osprotocol.server.console.summaries.headline import error_text, status_words
+from osprotocol.server.console.summaries.rows import matter_of
 from osprotocol.server.console.visible import SCRIPT_PATTERN, folded, visible
-from osprotocol.server.identity import csrf_token, gate_of
-from osprotocol.server.serving import ServingFor
+from osprotocol.server.state import ServingFor
 
 NAVIGATION = (
     ("/today", "Today", "t"),
@@ -112,10 +113,10 @@ environment.filters.update(
     as_text=as_text,
     iso=iso,
     utc=utc,
-    ago=words.ago,
-    duration=words.duration,
-    listed=words.listed,
-    share=words.share,
+    ago=format.ago,
+    duration=format.duration,
+    listed=format.listed,
+    share=format.share,
     quoted=shlex.quote,
     thousands=lambda number: f"{number:,}",
 )
@@ -123,7 +124,7 @@ environment.globals.update(
     invisible_pattern=SCRIPT_PATTERN,
     static_url=static_url,
     csrf_token=csrf_token,
-    count=words.count,
+    count=format.count,
     changed_in=lambda request, most=3: summary(changes_of(request), most),
     error_text=error_text,
     status_words=status_words,
@@ -180,7 +181,7 @@ async def render(
     }
     if who is not None:
         here = ServingFor(request)
-        page["inbox_count"], page["inbox_text"] = await turns.count(here)
+        page["inbox_count"], page["inbox_text"] = await eligibility.count(here)
         # Where the live stream has to begin so that a page that is rendered now misses nothing.
         page["cursor"] = await here.hub.newest()
     return HTMLResponse(environment.get_template(template).render(page), status, headers)

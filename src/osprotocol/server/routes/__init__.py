@@ -5,7 +5,7 @@ from __future__ import annotations
 from fastapi import APIRouter
 from fastapi.routing import APIRoute
 
-from osprotocol.server.replies import API
+from osprotocol.server.http.responses import API
 
 
 def api_router(tag: str, prefix: str = API) -> APIRouter:

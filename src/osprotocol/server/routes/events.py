@@ -13,14 +13,14 @@ from osprotocol import errors as e
 from osprotocol.engine import Update
 from osprotocol.protocol._previews import whole_bytes
 from osprotocol.protocol.events import Event, Page
-from osprotocol.server.access import Permission, Principal, allow
-from osprotocol.server.frames import MEDIA_TYPE, note_frame
-from osprotocol.server.identity import gate_of
-from osprotocol.server.openapi import FINDING, READING, answers
-from osprotocol.server.replies import reply_items, reply_whole_items
+from osprotocol.server.auth.authenticator import gate_of
+from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.http.openapi import FINDING, READING, answers
+from osprotocol.server.http.responses import reply_items, reply_whole_items
 from osprotocol.server.routes import api_router
-from osprotocol.server.serving import Here, ServingFor
-from osprotocol.server.stream import EventStream
+from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.streaming.frames import MEDIA_TYPE, note_frame
+from osprotocol.server.streaming.stream import EventStream
 
 router = api_router("events")
 

@@ -13,12 +13,12 @@ from starlette.responses import Response
 from osprotocol import errors as e
 from osprotocol._clock import monotonic_s
 from osprotocol.protocol._wire import Wire
-from osprotocol.server.access import Permission, Principal, allow
+from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.http.openapi import READING, answers
+from osprotocol.server.http.responses import API, JSON, reply
 from osprotocol.server.metrics import CONTENT_TYPE
-from osprotocol.server.openapi import READING, answers
-from osprotocol.server.replies import API, JSON, reply
 from osprotocol.server.routes import api_router
-from osprotocol.server.serving import Here, Serving
+from osprotocol.server.state import Here, Serving
 
 router = api_router("health", prefix="")
 

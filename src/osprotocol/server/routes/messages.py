@@ -7,14 +7,14 @@ from typing import Annotated
 from starlette.responses import Response
 
 from osprotocol import errors as e
-from osprotocol._responder import message_of
+from osprotocol._client.responder import message_of
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.http import MessageBody
-from osprotocol.server.access import Permission, Principal, allow
-from osprotocol.server.openapi import FINDING, POSTING, answers
-from osprotocol.server.replies import Call, once, reply, takes
+from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.http.openapi import FINDING, POSTING, answers
+from osprotocol.server.http.responses import Call, once, reply, takes
 from osprotocol.server.routes import api_router
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = api_router("messages")
 

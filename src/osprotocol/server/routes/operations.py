@@ -11,7 +11,7 @@ from typing import Annotated, Any, TypeVar
 from starlette.responses import Response
 
 from osprotocol import errors as e
-from osprotocol._bulk import ORDERED, families_in_order, named_oldest_first, oldest_first
+from osprotocol._client.bulk import ORDERED, families_in_order, named_oldest_first, oldest_first
 from osprotocol.engine import Filter, acting, runs_of, to_retry
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.events import BulkResult, Page, WorkerInfo
@@ -27,14 +27,14 @@ from osprotocol.protocol.http import (
     ReasonBody,
     VoteBody,
 )
-from osprotocol.server.access import Permission, Principal, allow
-from osprotocol.server.identity import acting_as
-from osprotocol.server.openapi import POSTING, READING, answers
-from osprotocol.server.replies import Call, once, reply, reply_items, takes
+from osprotocol.server.auth.authenticator import acting_as
+from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.http.openapi import POSTING, READING, answers
+from osprotocol.server.http.responses import Call, once, reply, reply_items, takes
 from osprotocol.server.routes import api_router
 from osprotocol.server.routes.requests import vote
 from osprotocol.server.routes.runs import check_steered, steer_run
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = api_router("operations")
 

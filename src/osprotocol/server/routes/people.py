@@ -12,20 +12,20 @@ from starlette.responses import Response, StreamingResponse
 
 from osprotocol import _limits
 from osprotocol import errors as e
-from osprotocol._engine.audit_export import decisions
-from osprotocol._json import digest
-from osprotocol._lifecycle.people import identity
-from osprotocol._redaction import redact
+from osprotocol._lifecycle.votes import identity
+from osprotocol._services.audit_export import decisions
+from osprotocol._values.json import digest
+from osprotocol._values.redaction import redact
 from osprotocol.protocol._wire import GivenInstant, Wire
 from osprotocol.protocol.audit import Decision
 from osprotocol.protocol.events import Page
 from osprotocol.protocol.http import AuditEntry, Me, TokenInfo, UserInfo
-from osprotocol.server.access import Permission, Principal, Role, allow
-from osprotocol.server.identity import acting_as, gate_of
-from osprotocol.server.openapi import POSTING, READING, answers
-from osprotocol.server.replies import JSON, Call, json_of, once, reply, reply_items, takes
+from osprotocol.server.auth.authenticator import acting_as, gate_of
+from osprotocol.server.auth.permissions import Permission, Principal, Role, allow
+from osprotocol.server.http.openapi import POSTING, READING, answers
+from osprotocol.server.http.responses import JSON, Call, json_of, once, reply, reply_items, takes
 from osprotocol.server.routes import api_router
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = api_router("people")
 

@@ -11,12 +11,12 @@ from osprotocol import errors as e
 from osprotocol.protocol.events import Page
 from osprotocol.protocol.http import ReasonBody
 from osprotocol.protocol.reach import Reach, ReachBody, ReachTest
-from osprotocol.server.access import Permission, Principal, allow
-from osprotocol.server.identity import gate_of
-from osprotocol.server.openapi import POSTING, READING, answers
-from osprotocol.server.replies import Call, once, reply, reply_items, takes
+from osprotocol.server.auth.authenticator import gate_of
+from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.http.openapi import POSTING, READING, answers
+from osprotocol.server.http.responses import Call, once, reply, reply_items, takes
 from osprotocol.server.routes import api_router
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = api_router("notifications")
 

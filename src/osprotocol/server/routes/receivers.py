@@ -11,21 +11,21 @@ from fastapi import Query, Request
 from starlette.responses import Response
 
 from osprotocol import errors as e
+from osprotocol._client.responder import message_of
 from osprotocol._clock import US_PER_S
-from osprotocol._engine.callback_urls import SECRET, token_of
-from osprotocol._engine.receivers import Receiver
-from osprotocol._json import decode
-from osprotocol._responder import message_of
+from osprotocol._services.webhooks.receivers import Receiver
+from osprotocol._store.callback_urls import SECRET, token_of
+from osprotocol._values.json import decode
 from osprotocol._values.parsing import parse
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.run import RunOptions
-from osprotocol.server.access import Permission, allow
-from osprotocol.server.guard import BODY_BYTES
-from osprotocol.server.openapi import answers
-from osprotocol.server.replies import reply
+from osprotocol.server.auth.permissions import Permission, allow
+from osprotocol.server.http.middleware import BODY_BYTES
+from osprotocol.server.http.openapi import answers
+from osprotocol.server.http.responses import reply
 from osprotocol.server.routes import api_router
-from osprotocol.server.serving import Here, ServingFor
 from osprotocol.server.signatures import check_signature
+from osprotocol.server.state import Here, ServingFor
 from osprotocol.workflow import find_workflow
 
 _log = logging.getLogger("osprotocol.server")

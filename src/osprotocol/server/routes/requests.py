@@ -8,17 +8,18 @@ from typing import Annotated, Any, Literal
 from fastapi import Query
 from starlette.responses import Response
 
-from osprotocol import _limits, _responder
+from osprotocol import _limits
 from osprotocol import errors as e
-from osprotocol._attachments import detach, with_files
-from osprotocol._json import encode
+from osprotocol._client import responder as _responder
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.asking import approval_request, approval_text, check_config, check_prompt
 from osprotocol._lifecycle.edits import Editable, shown_digest
-from osprotocol._lifecycle.people import check_winner
+from osprotocol._lifecycle.eligibility import identity
+from osprotocol._lifecycle.request_checks import approval_request, approval_text, check_config, check_prompt
 from osprotocol._lifecycle.schema import as_shown, problems_of
-from osprotocol._lifecycle.seats import identity
+from osprotocol._lifecycle.votes import check_winner
 from osprotocol._values.annex import Annexed
+from osprotocol._values.attachments import detach, with_files
+from osprotocol._values.json import encode
 from osprotocol._values.problems import find_problem
 from osprotocol.documents import UNKNOWN_TYPE
 from osprotocol.engine import RequestFilter, every
@@ -34,12 +35,12 @@ from osprotocol.protocol.http import (
     VoteBody,
 )
 from osprotocol.protocol.request import Request
-from osprotocol.server.access import Permission, Principal, allow, right_to_answer
-from osprotocol.server.files import file_response
-from osprotocol.server.openapi import FINDING, FINDING_REQUEST, POSTING, READING, answers
-from osprotocol.server.replies import Call, json_of, once, reply, reply_items, reply_whole_items, takes
+from osprotocol.server.auth.permissions import Permission, Principal, allow, right_to_answer
+from osprotocol.server.http.files import file_response
+from osprotocol.server.http.openapi import FINDING, FINDING_REQUEST, POSTING, READING, answers
+from osprotocol.server.http.responses import Call, json_of, once, reply, reply_items, reply_whole_items, takes
 from osprotocol.server.routes import api_router
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = api_router("requests")
 

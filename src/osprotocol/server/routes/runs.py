@@ -31,14 +31,14 @@ from osprotocol.protocol.http import (
 )
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.server.access import Permission, Principal, allow
-from osprotocol.server.identity import acting_as
-from osprotocol.server.old_clients import translate_start
-from osprotocol.server.openapi import FINDING, POSTING, READING, answers
-from osprotocol.server.replies import JSON, Call, detail_of, once, reply, reply_items, reply_whole_items, takes
+from osprotocol.server.auth.authenticator import acting_as
+from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.http.old_clients import translate_start
+from osprotocol.server.http.openapi import FINDING, POSTING, READING, answers
+from osprotocol.server.http.responses import JSON, Call, detail_of, once, reply, reply_items, reply_whole_items, takes
 from osprotocol.server.routes import api_router
 from osprotocol.server.routes.workflows import find_workflow
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 from osprotocol.workflow import Workflow, known_workflows
 
 router = api_router("runs")

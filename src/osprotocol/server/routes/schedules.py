@@ -13,12 +13,12 @@ from osprotocol.protocol.events import Page
 from osprotocol.protocol.http import BackfillBody, ReasonBody, RunIds, ScheduleBody
 from osprotocol.protocol.run import no_options
 from osprotocol.protocol.schedule import ScheduleInfo
-from osprotocol.server.access import Permission, Principal, allow
-from osprotocol.server.openapi import POSTING, READING, answers
-from osprotocol.server.replies import Call, once, reply, reply_items, takes
+from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.http.openapi import POSTING, READING, answers
+from osprotocol.server.http.responses import Call, once, reply, reply_items, takes
 from osprotocol.server.routes import api_router
 from osprotocol.server.routes.runs import find_startable
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = api_router("schedules")
 

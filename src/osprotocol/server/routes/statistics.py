@@ -11,12 +11,12 @@ from osprotocol import _limits
 from osprotocol import errors as e
 from osprotocol.protocol.failures import COLUMNS, Failures, Histogram
 from osprotocol.protocol.statistics import Statistics
-from osprotocol.server.access import Permission, Principal, allow
-from osprotocol.server.openapi import READING, answers
-from osprotocol.server.replies import reply
+from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.http.openapi import READING, answers
+from osprotocol.server.http.responses import reply
 from osprotocol.server.routes import api_router
 from osprotocol.server.routes.runs import Chosen
-from osprotocol.server.serving import Here
+from osprotocol.server.state import Here
 
 router = api_router("statistics")
 

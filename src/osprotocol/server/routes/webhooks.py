@@ -17,13 +17,13 @@ from osprotocol.protocol.webhook import (
     WebhookInfo,
     WebhookTest,
 )
-from osprotocol.server.access import Permission, Principal, allow
-from osprotocol.server.identity import acting_as
-from osprotocol.server.openapi import POSTING, READING, answers
-from osprotocol.server.replies import Call, once, reply, reply_items, takes
+from osprotocol.server.auth.authenticator import acting_as
+from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.http.openapi import POSTING, READING, answers
+from osprotocol.server.http.responses import Call, once, reply, reply_items, takes
+from osprotocol.server.outbound.webhooks import Sending
 from osprotocol.server.routes import api_router
-from osprotocol.server.sending import Sending
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = api_router("webhooks")
 

@@ -8,11 +8,11 @@ from starlette.responses import Response
 
 from osprotocol.errors import UnknownWorkflowError
 from osprotocol.protocol.events import Page, WorkflowInfo
-from osprotocol.server.access import Permission, Principal, allow
-from osprotocol.server.openapi import READING, answers
-from osprotocol.server.replies import reply, reply_items
+from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.http.openapi import READING, answers
+from osprotocol.server.http.responses import reply, reply_items
 from osprotocol.server.routes import api_router
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = api_router("workflows")
 

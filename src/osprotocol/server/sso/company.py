@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from starlette.requests import HTTPConnection
 
 from osprotocol._clock import Clock
-from osprotocol._engine.sign_ons import Account
 from osprotocol._extras import require_extra
+from osprotocol._services.accounts.sso import Account
 from osprotocol.errors import EngineError, InvalidOptionError
 from osprotocol.protocol.http import ROLES
 from osprotocol.server.settings import ServerSettings
@@ -18,7 +18,7 @@ from osprotocol.server.sso.proxy import Proxy
 from osprotocol.server.sso.visit import Visits
 
 if TYPE_CHECKING:
-    from osprotocol._engine.books import Books
+    from osprotocol._services.services import Books
 
 _HEADER = re.compile(r"[A-Za-z0-9-]+\Z")
 

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, urlencode, urlsplit
 
 from osprotocol._clock import US_PER_S, Clock, monotonic_s
-from osprotocol._engine.sign_ons import Account
 from osprotocol._http.address import is_loopback
 from osprotocol._http.documents import fetch
 from osprotocol._invisible import replace_invisible
+from osprotocol._services.accounts.sso import Account
 from osprotocol.errors import EngineError
 from osprotocol.server.settings import ProviderSettings
 from osprotocol.server.sso.visit import Visit

@@ -8,8 +8,8 @@ import re
 
 from starlette.requests import HTTPConnection
 
-from osprotocol._engine.sign_ons import Account
-from osprotocol._lifecycle.people import identity
+from osprotocol._lifecycle.votes import identity
+from osprotocol._services.accounts.sso import Account
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.settings import ProxySettings
 

@@ -7,17 +7,17 @@ from contextlib import asynccontextmanager
 from functools import partial
 from typing import Any
 
-from osprotocol._engine.notifier import Notifier
+from osprotocol._services.notifications.dispatcher import Notifier
 from osprotocol.execution import Execution
 from osprotocol.protocol.reach import Address
 from osprotocol.protocol.request import Request
 from osprotocol.server.channels.channels import Channels
-from osprotocol.server.channels.slack.board import Board
-from osprotocol.server.channels.slack.clicks import Clicks
+from osprotocol.server.channels.slack.interactions import Clicks
+from osprotocol.server.channels.slack.message_sync import Board
 from osprotocol.server.settings import ServerSettings
-from tests.books.opening import engine_of, signed_in
 from tests.notifying import asking
 from tests.server.security.world import BASE, World, world
+from tests.services.opening import engine_of, signed_in
 from tests.slacking import Call, FakeSlack, click
 
 ANN, BO, EVE = "U0ANN000", "U0BO0000", "U0EVE000"

@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
-from osprotocol._attachments import attachments_in, described
 from osprotocol._invisible import mark_invisible
-from osprotocol._json import decode, encode
 from osprotocol._lifecycle.state import RequestState
-from osprotocol._redaction import redact
+from osprotocol._values.attachments import attachments_in, described
+from osprotocol._values.json import decode, encode
+from osprotocol._values.redaction import redact
 from osprotocol.protocol.request import Request
-from osprotocol.server.channels.letters import Letter, clean, instant, notes_on, prompt_of, subject_of
-from osprotocol.server.console.answering import receipt
+from osprotocol.server.channels.messages import Letter, clean, instant, notes_on, prompt_of, subject_of
+from osprotocol.server.console.requests.answering import receipt
 
 DATA_CHARACTERS: Final = 2_500
 """A section of a message takes 3,000."""

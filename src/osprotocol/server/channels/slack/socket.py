@@ -9,13 +9,13 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 
-from osprotocol._engine.courier import keep_at_it
 from osprotocol._error_log import ErrorLog
+from osprotocol._services.webhooks.dispatcher import keep_at_it
 from osprotocol._tasks import cancel_all
-from osprotocol.server.channels.slack.calls import Slack
-from osprotocol.server.channels.slack.clicks import Clicks
+from osprotocol.server.channels.slack.api import Slack
+from osprotocol.server.channels.slack.interactions import Clicks
 from osprotocol.server.channels.threads import in_thread
-from osprotocol.server.serving import Serving
+from osprotocol.server.state import Serving
 
 if TYPE_CHECKING:
     from slack_sdk.socket_mode.client import BaseSocketModeClient

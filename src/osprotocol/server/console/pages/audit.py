@@ -10,17 +10,17 @@ from fastapi import Request
 from fastapi.responses import HTMLResponse, Response, StreamingResponse
 
 from osprotocol import _limits
-from osprotocol._audit_files import as_csv, as_ndjson, read_bound
-from osprotocol._engine.audit_export import decisions
-from osprotocol._json import encode
 from osprotocol._lifecycle.ticks import zone_named
+from osprotocol._services.audit_export import decisions
+from osprotocol._text.audit_files import as_csv, as_ndjson, read_bound
+from osprotocol._values.json import encode
 from osprotocol.errors import InvalidOptionError, OSProtocolError
 from osprotocol.protocol.http import AuditEntry
-from osprotocol.server.access import Permission, Principal, allow
+from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.routing import check_filters, number_in, page_router
 from osprotocol.server.routes.people import read_audit
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = page_router()
 

@@ -8,14 +8,14 @@ from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
 from osprotocol import _limits
-from osprotocol._engine.callback_urls import SECRET
 from osprotocol._extras import has_extra
+from osprotocol._store.callback_urls import SECRET
 from osprotocol.errors import InvalidOptionError, NotPermittedError, OSProtocolError
-from osprotocol.server.access import Permission, Principal, allow
+from osprotocol.server.auth.authenticator import acting_as, gate_of
+from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.identity import acting_as, gate_of
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = page_router()
 
@@ -32,7 +32,7 @@ async def device_values(here: ServingFor) -> dict[str, Any]:
     secret = await here.books.setting(SECRET)
     if not CAN_PUSH or secret is None or not here.who.may(Permission.ANSWER):
         return {"devices": None, "push_key": ""}
-    from osprotocol.server.push import public_key
+    from osprotocol.server.outbound.push import public_key
 
     return {"devices": await here.books.devices(here.who.name), "push_key": public_key(secret)}
 
@@ -81,7 +81,7 @@ async def change_devices(request: Request, here: Here, who: Answerer) -> Respons
 
 
 async def _add(request: Request, here: ServingFor, given: Given) -> None:
-    from osprotocol.server.push import check_keys
+    from osprotocol.server.outbound.push import check_keys
 
     check_keys(given["key"], given["auth"])
     name = device_name(request.headers.get("user-agent", ""))
@@ -90,7 +90,7 @@ async def _add(request: Request, here: ServingFor, given: Given) -> None:
 
 async def _try(request: Request, here: ServingFor) -> list[tuple[str, str]]:
     """Send a line to each device; gives their names, and why it did not arrive."""
-    from osprotocol.server.push import push
+    from osprotocol.server.outbound.push import push
 
     secret, now, tried = await here.books.setting(SECRET) or "", gate_of(request).clock.now(), list[tuple[str, str]]()
     for device in await here.books.devices(here.who.name):

@@ -14,10 +14,10 @@ from osprotocol import _limits
 from osprotocol.engine import Filter
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.server.access import Permission, Principal, allow
+from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import render
 from osprotocol.server.console.routing import page_router
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = page_router()
 

@@ -9,18 +9,19 @@ from fastapi import Request as HttpRequest
 from fastapi.responses import HTMLResponse, Response
 
 from osprotocol import _limits
-from osprotocol._facts import facts_in, totals_of
+from osprotocol._text.facts import facts_in, totals_of
 from osprotocol.errors import InvalidOptionError, OSProtocolError
 from osprotocol.protocol.http import BulkVote, BulkVoteBody
 from osprotocol.protocol.request import Request
-from osprotocol.server.access import Permission, Principal, allow
-from osprotocol.server.console import answering, turns
-from osprotocol.server.console.answering import Question, question_of, receipt
+from osprotocol.server import eligibility
+from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.language import readers_mark
 from osprotocol.server.console.rendering import now, render
+from osprotocol.server.console.requests import answering
+from osprotocol.server.console.requests.answering import Question, question_of, receipt
 from osprotocol.server.console.routing import check_filters, number_in, page_router
 from osprotocol.server.routes.operations import decide, each
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = page_router()
 
@@ -70,7 +71,7 @@ async def show(
 ) -> HTMLResponse:
     """The page; without a question, wide screens show the first one."""
     view = view if view in dict(VIEWS) else "mine"
-    mine, everything = await turns.waiting(here)
+    mine, everything = await eligibility.waiting(here)
     items = {"mine": mine, "all": everything, "done": []}[view]
     if view == "done":
         items = await _done(here)
@@ -90,7 +91,7 @@ async def show(
         start=start,
         earlier=max(0, start - _SHOWN) if start else None,
         later=start + _SHOWN if len(items) > start + _SHOWN else None,
-        is_full=len(everything) >= turns.MOST,
+        is_full=len(everything) >= eligibility.MOST,
         question=question,
         is_chosen=is_chosen,
         answered=was,
@@ -120,7 +121,7 @@ async def _done(here: ServingFor) -> list[Request]:
         for entry in entries:
             if entry.request_id is not None and entry.action in ("request.vote", "request.respond"):
                 request = found.get(entry.request_id) or await _known(here, entry.request_id)
-                if request is not None and request.kind in turns.QUESTIONS:
+                if request is not None and request.kind in eligibility.QUESTIONS:
                     found[entry.request_id] = request
         if len(entries) < _limits.PAGE_SIZE or len(found) >= _SHOWN:
             break

@@ -15,20 +15,20 @@ from fastapi.responses import HTMLResponse
 from starlette.datastructures import FormData, QueryParams
 
 from osprotocol import _limits
-from osprotocol._bulk import ORDERED, families_in_order
+from osprotocol._client.bulk import ORDERED, families_in_order
 from osprotocol.engine import Filter, to_retry
 from osprotocol.errors import InvalidOptionError, OSProtocolError
 from osprotocol.protocol.events import BulkResult
 from osprotocol.protocol.http import BulkBody
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.server.access import Permission, Principal, allow
+from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.console.actions import ACTIONS, Action, done, offered, refusal
 from osprotocol.server.console.rendering import now, render
 from osprotocol.server.console.routing import page_router
 from osprotocol.server.console.selection import FIELDS, selected, settled, written
-from osprotocol.server.console.steering import ACTIONS, Action, done, offered, refusal
 from osprotocol.server.routes.operations import each, each_named, steer
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = page_router()
 

@@ -8,15 +8,15 @@ from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
 from osprotocol._clock import US_PER_MS, US_PER_S
-from osprotocol._lifecycle.seats import identity
+from osprotocol._lifecycle.eligibility import identity
 from osprotocol.errors import InvalidOptionError, OSProtocolError
 from osprotocol.protocol.reach import Address, ReachTest
-from osprotocol.server.access import Permission, Principal, allow
+from osprotocol.server.auth.authenticator import acting_as
+from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.identity import acting_as
 from osprotocol.server.routes.reach import check_reach, try_reach
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = page_router()
 

@@ -11,12 +11,12 @@ from fastapi.responses import HTMLResponse, Response
 
 from osprotocol.errors import InvalidOptionError, OSProtocolError, RequestNotFoundError, RunNotFoundError
 from osprotocol.protocol.http import Reassignment
-from osprotocol.server.access import Permission, Principal, allow
-from osprotocol.server.console.answering import title_of
+from osprotocol.server.auth.authenticator import acting_as
+from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
+from osprotocol.server.console.requests.answering import title_of
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.identity import acting_as
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = page_router()
 

@@ -20,18 +20,18 @@ from osprotocol.errors import (
     VoteConflictError,
 )
 from osprotocol.protocol.request import Request
-from osprotocol.server import answer_links
-from osprotocol.server.access import Permission, Principal, allow
-from osprotocol.server.console import answering, by_link
-from osprotocol.server.console.answering import question_of, receipt
-from osprotocol.server.console.entries import Entries, entries_in, first_of
-from osprotocol.server.console.pages import inbox
-from osprotocol.server.console.payload import folded_in
+from osprotocol.server.auth import answer_links
+from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.console.pages import inbox, request_by_link
 from osprotocol.server.console.rendering import Given, render
+from osprotocol.server.console.requests import answering
+from osprotocol.server.console.requests.answering import question_of, receipt
+from osprotocol.server.console.requests.payload import folded_in
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.console.turns import has_answered, next_of
-from osprotocol.server.files import file_response
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.console.schema_forms.entries import Entries, entries_in, first_of
+from osprotocol.server.eligibility import has_answered, next_of
+from osprotocol.server.http.files import file_response
+from osprotocol.server.state import Here, ServingFor
 
 router = page_router()
 
@@ -102,7 +102,7 @@ async def answer_request(
             http, here, now, sent, entries=typed, problems=problems, sheet=sheet, status=status, trouble=trouble
         )
     if who.request is not None:
-        return see(by_link.address_of(after.id, sent[answer_links.FIELD]))
+        return see(request_by_link.address_of(after.id, sent[answer_links.FIELD]))
     return await _thanks(here, after, sent["from"])
 
 
@@ -177,7 +177,7 @@ async def _show(
     )
     if here.who.request is not None:
         code = sent[answer_links.FIELD] or http.query_params[answer_links.FIELD]
-        return await by_link.show(http, here.who, question, code, **values)
+        return await request_by_link.show(http, here.who, question, code, **values)
     if sent["from"] in ("mine", "all"):
         return await inbox.show(http, here, sent["from"], question, **values)
     unable = dict(question.obstacles.unable)

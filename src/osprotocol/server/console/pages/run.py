@@ -12,19 +12,19 @@ from fastapi.responses import HTMLResponse, Response, StreamingResponse
 from osprotocol.engine import Filter, Update
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.server.access import Permission, Principal, allow, sees_redacted
-from osprotocol.server.console.answering import answered_last, question_of
-from osprotocol.server.console.failure import Failure, cause_of, failure_of
-from osprotocol.server.console.headline import headline
-from osprotocol.server.console.logs import log_text, whole_log
+from osprotocol.server.auth.authenticator import acting_as
+from osprotocol.server.auth.permissions import Permission, Principal, allow, sees_redacted
+from osprotocol.server.console.actions import is_paused, refusal
+from osprotocol.server.console.pages.run_logs import log_text, whole_log
+from osprotocol.server.console.pages.run_tabs import EVENTS_PER_PAGE, TABS, data_of, history_for, shown_in
 from osprotocol.server.console.rendering import Given, notice_of, now, render
+from osprotocol.server.console.requests.answering import answered_last, question_of
 from osprotocol.server.console.routing import linker, page_router, see
-from osprotocol.server.console.steering import is_paused, refusal
-from osprotocol.server.console.tabs import EVENTS_PER_PAGE, TABS, data_of, history_for, shown_in
-from osprotocol.server.console.timeline import Timeline, clocks
-from osprotocol.server.console.turns import answerable
-from osprotocol.server.identity import acting_as
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.console.summaries.failure import Failure, cause_of, failure_of
+from osprotocol.server.console.summaries.headline import headline
+from osprotocol.server.console.timelines.timeline import Timeline, clocks
+from osprotocol.server.eligibility import answerable
+from osprotocol.server.state import Here, ServingFor
 
 router = page_router()
 

@@ -15,13 +15,13 @@ from osprotocol._clock import to_datetime
 from osprotocol.engine import Filter
 from osprotocol.errors import InvalidOptionError, NotPermittedError, OSProtocolError
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
-from osprotocol.server.access import Permission, Principal, allow
-from osprotocol.server.console.chart import Chart, chart, columns_of
+from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.console.actions import actions_on
 from osprotocol.server.console.rendering import Given, now, render
 from osprotocol.server.console.routing import check_filters, linker, page_router
 from osprotocol.server.console.selection import FIELDS, PERIODS, TIMES, selected, without, written
-from osprotocol.server.console.steering import actions_on
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.console.summaries.chart import Chart, chart, columns_of
+from osprotocol.server.state import Here, ServingFor
 
 router = page_router()
 

@@ -14,12 +14,12 @@ from osprotocol.engine import Filter
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.server.access import Permission, Principal, allow
+from osprotocol.server.auth.authenticator import acting_as
+from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import render
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.identity import acting_as
 from osprotocol.server.routes.schedules import find_schedule
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = page_router()
 

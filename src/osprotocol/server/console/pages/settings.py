@@ -10,15 +10,15 @@ from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
 from osprotocol.errors import InvalidOptionError, NotPermittedError, OSProtocolError
-from osprotocol.server.access import GRANTS, Permission, Principal, Role, allow
+from osprotocol.server.auth.authenticator import acting_as, gate_of
+from osprotocol.server.auth.permissions import GRANTS, Permission, Principal, Role, allow
+from osprotocol.server.auth.sessions import LINK
 from osprotocol.server.console.pages.devices import device_values
 from osprotocol.server.console.pages.reach import reach_values
 from osprotocol.server.console.rendering import THEME_COOKIE, Given, now, render
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.identity import acting_as, gate_of
 from osprotocol.server.routes.people import ChangeUserBody, NewTokenBody, check_away, check_new_token, own_tokens
-from osprotocol.server.serving import Here, ServingFor
-from osprotocol.server.sessions import LINK
+from osprotocol.server.state import Here, ServingFor
 
 router = page_router()
 

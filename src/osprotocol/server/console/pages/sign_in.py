@@ -9,14 +9,14 @@ from urllib.parse import urlencode
 from fastapi import Request
 from fastapi.responses import RedirectResponse, Response
 
-from osprotocol._engine.sign_ons import Account
+from osprotocol._services.accounts.sso import Account
 from osprotocol.errors import NotPermittedError, TooManyRequestsError
-from osprotocol.server import csrf
-from osprotocol.server.access import Permission, Principal, allow
+from osprotocol.server.auth import csrf
+from osprotocol.server.auth.authenticator import Gate, gate_of
+from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import render
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.identity import Gate, gate_of
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = page_router()
 

@@ -8,11 +8,11 @@ from fastapi import Request
 from fastapi.responses import HTMLResponse
 
 from osprotocol.errors import NotPermittedError
-from osprotocol.server.access import Permission, Principal, allow
+from osprotocol.server.auth.authenticator import acting_as
+from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import render
 from osprotocol.server.console.routing import page_router
-from osprotocol.server.identity import acting_as
-from osprotocol.server.serving import Here
+from osprotocol.server.state import Here
 
 router = page_router()
 

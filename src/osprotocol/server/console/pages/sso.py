@@ -9,12 +9,12 @@ from fastapi.responses import Response
 from starlette.exceptions import HTTPException
 
 from osprotocol.errors import EngineError, OSProtocolError
-from osprotocol.server.access import Permission, allow
+from osprotocol.server.auth.authenticator import gate_of
+from osprotocol.server.auth.permissions import Permission, allow
 from osprotocol.server.console.pages.sign_in import enter, local_path, sign_in_page
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.identity import gate_of
-from osprotocol.server.serving import Here
 from osprotocol.server.sso.provider import BACK, Provider
+from osprotocol.server.state import Here
 
 router = page_router()
 

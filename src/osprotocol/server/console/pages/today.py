@@ -12,7 +12,7 @@ from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
 from osprotocol import _limits
-from osprotocol._engine.deadlocks import described
+from osprotocol._engine.runs.deadlocks import described
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import WorkerInfo
@@ -20,16 +20,16 @@ from osprotocol.protocol.failures import Failure, Failures
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.protocol.statistics import Statistics
-from osprotocol.server.access import Permission, Principal, allow
-from osprotocol.server.console import turns
-from osprotocol.server.console.chart import Chart, Column, chart, columns_of
-from osprotocol.server.console.headline import error_line
-from osprotocol.server.console.overview import Overview, orphans_of, sentences
+from osprotocol.server import eligibility
+from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import now, render
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.console.rows import cause_in
 from osprotocol.server.console.selection import PERIODS, written
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.console.summaries.chart import Chart, Column, chart, columns_of
+from osprotocol.server.console.summaries.headline import error_line
+from osprotocol.server.console.summaries.overview import Overview, orphans_of, sentences
+from osprotocol.server.console.summaries.rows import cause_in
+from osprotocol.server.state import Here, ServingFor
 
 router = page_router()
 
@@ -79,8 +79,8 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
     statistics = await here.client.statistics()
     stopped = await here.engine.requests(RequestFilter(kind="attention"), _STOPPED, None)
     living = [worker for worker in await here.client.workers() if worker.status == "alive"]
-    asked, asked_more = await turns.oldest(here, None)
-    mine = (await turns.oldest(here, who.name))[0] if asked and who.may(Permission.ANSWER) else []
+    asked, asked_more = await eligibility.oldest(here, None)
+    mine = (await eligibility.oldest(here, who.name))[0] if asked and who.may(Permission.ANSWER) else []
     deadlocks = [cycle for cycle in await here.books.deadlocks() if all(who.sees(one.workflow) for one in cycle)]
     overview = Overview(
         workers=len(living),
@@ -115,7 +115,7 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
         reasons=reasons,
         other_reasons=len(failures.items) - len(reasons),
         stopped=stopped.items[:_REQUESTS],
-        asked=sorted(asked, key=turns.urgency)[:_REQUESTS],
+        asked=sorted(asked, key=eligibility.urgency)[:_REQUESTS],
         mine={one.id for one in mine},
         soon=moment + timedelta(hours=1),
         may_steer=may_steer,

@@ -8,15 +8,15 @@ from urllib.parse import quote
 from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
-from osprotocol._engine.announcements import USUAL
+from osprotocol._services.webhooks.payloads import USUAL
 from osprotocol.errors import InvalidOptionError, OSProtocolError
 from osprotocol.protocol.webhook import WebhookTest
-from osprotocol.server.access import Permission, Principal, allow
+from osprotocol.server.auth.authenticator import acting_as
+from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.identity import acting_as
 from osprotocol.server.routes.webhooks import try_webhook
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = page_router()
 

@@ -13,8 +13,8 @@ from fastapi import Query
 from fastapi import Request as HttpRequest
 from fastapi.responses import HTMLResponse, Response
 
+from osprotocol._definition.parameters import named_by_shape
 from osprotocol._ids import Ids
-from osprotocol._parameters import named_by_shape
 from osprotocol._values.parsing import parse
 from osprotocol.engine import Filter
 from osprotocol.errors import (
@@ -28,18 +28,18 @@ from osprotocol.errors import (
 from osprotocol.protocol.events import WorkflowInfo
 from osprotocol.protocol.run import FINAL_STATUSES
 from osprotocol.protocol.statistics import WorkflowStatistics
-from osprotocol.server.access import Permission, Principal, allow
-from osprotocol.server.console.chart import Chart, chart, columns_of
-from osprotocol.server.console.earlier import EarlierRun, earlier_run
-from osprotocol.server.console.entries import Entries, entries_in, first_of
-from osprotocol.server.console.forms import Form
+from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.language import readers_mark
 from osprotocol.server.console.rendering import Given, now, render
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.console.shapes import ABSENT
-from osprotocol.server.console.starting import ACTIONS, options_of, start
+from osprotocol.server.console.schema_forms.earlier_input import EarlierRun, earlier_run
+from osprotocol.server.console.schema_forms.entries import Entries, entries_in, first_of
+from osprotocol.server.console.schema_forms.fields import Form
+from osprotocol.server.console.schema_forms.shapes import ABSENT
+from osprotocol.server.console.schema_forms.start import ACTIONS, options_of, start
+from osprotocol.server.console.summaries.chart import Chart, chart, columns_of
 from osprotocol.server.routes.workflows import find_workflow
-from osprotocol.server.serving import Here, ServingFor
+from osprotocol.server.state import Here, ServingFor
 
 router = page_router()
 

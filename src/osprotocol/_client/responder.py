@@ -1,0 +1,167 @@
+"""`Responder`: takes what people say to the run that asked them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextvars import ContextVar
+from typing import Any, TypeVar
+
+from osprotocol import _compat, _limits
+from osprotocol._ids import check_name
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.request_checks import approval_text
+from osprotocol._values.attachments import Attachment
+from osprotocol._values.given import given_text
+from osprotocol._values.parsing import parse
+from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem
+from osprotocol.documents import File
+from osprotocol.engine import Engine, Message, Update
+from osprotocol.errors import (
+    CorruptDatabaseError,
+    InvalidAnswerError,
+    InvalidValueError,
+    LimitExceededError,
+    RequestClosedError,
+)
+from osprotocol.protocol.approval import Channel
+from osprotocol.protocol.request import Request
+
+T = TypeVar("T")
+
+
+class Asked:
+    """A question that somebody in this process was asked and may be answering now."""
+
+    def __init__(self) -> None:
+        self.is_answered = False
+
+
+being_asked: ContextVar[Asked | None] = ContextVar("osprotocol_being_asked", default=None)
+"""Set for the code that `Execution.attend` asks, whichever way it answers."""
+
+
+async def execute(engine: Engine, run_id: str, command: c.Command) -> Update:
+    """Give a command to a run.
+
+    Raises:
+        InvalidValueError: a text in it is none.
+    """
+    for name, value in zip(command._fields, command, strict=True):
+        problem = find_problem(value) if isinstance(value, str) and not value.isascii() else None
+        if problem is not None:
+            raise InvalidValueError(name, (problem,))
+    return await engine.execute(run_id, command)
+
+
+def message_of(name: str, value: Any, key: str, id: str | None, by: str | None) -> Message:
+    """A message, checked.
+
+    Raises:
+        InvalidNameError: its name is empty, too long or not printable. InvalidValueError: the value has no JSON form.
+        LimitExceededError: it is too large.
+    """
+    text = given_text(value, f"message {name!r}", "VALUE_BYTES", by_name=True)
+    return Message(check_name(name, "message name"), text, str(key), id, by)
+
+
+class Responder:
+    """Takes votes and answers to one run.
+
+    Every request that is read through a client carries one. It is no part of what the request says, so it is neither
+    compared nor copied nor pickled with it.
+
+    Args:
+        engine: where the run is.
+        run_id: the run.
+        told: hears where the run stands after each answer.
+    """
+
+    def __init__(self, engine: Engine, run_id: str, told: Callable[[Update], None] = lambda update: None) -> None:
+        self._engine = engine
+        self._run_id = run_id
+        self._told = told
+
+    def __eq__(self, other: object) -> bool:
+        return other is None or isinstance(other, Responder)
+
+    __hash__ = None  # type: ignore[assignment]
+
+    def __deepcopy__(self, known: Any) -> Responder:
+        return self
+
+    def __reduce__(self) -> tuple[type[None], tuple[()]]:
+        return type(None), ()
+
+    def bind(self, request: Request) -> Request:
+        """The request, with its answers coming here."""
+        request._responder = self
+        return request
+
+    async def vote(
+        self,
+        approved: bool,
+        reason: str | None,
+        request_id: str | None,
+        by: str | None,
+        seen: str | None,
+        channel: Channel | None = None,
+        value: Any = None,
+    ) -> Request:
+        """One person's yes or no; see `Execution.approve`."""
+        person, text = self._engine.person if by is None else by, approval_text(value, "value of approve", is_read=True)
+        vote = c.Vote(person, approved, request_id, check_text(reason, "reason"), seen, channel, text)
+        return await self._send(vote)
+
+    async def respond(self, value: Any, request_id: str | None, by: str | None, seen: str | None) -> Request:
+        """An answer to an input or attention; see `Execution.respond`."""
+        try:
+            text = given_text(value, "answer", "VALUE_BYTES")
+        except InvalidValueError as error:
+            if error.problems[0][1].endswith((NOT_A_NUMBER, TOO_DEEP)):
+                raise  # as for such JSON from outside
+            raise InvalidAnswerError(self._run_id, request_id or "", error.problems) from None
+        parse(text, "answer")
+        person = self._engine.person if by is None else by
+        return await self._send(c.Respond(person, text, request_id, seen))
+
+    async def delegate(self, to: str, reason: str | None, request_id: str | None, by: str | None) -> Request:
+        """Another person may answer in somebody's place; see `Execution.delegate`."""
+        person = self._engine.person if by is None else by
+        command = c.Delegate(person, to, request_id, check_text(reason, "reason"))
+        return self._taken(await execute(self._engine, self._run_id, command))
+
+    async def read_file(self, request_id: str, attachment: Attachment) -> File:
+        """A file of a request; see `Request.read_file`."""
+        file = File(await self._engine.read_file(request_id, attachment.sha256), attachment.name, attachment.type)
+        if file.sha256 != attachment.sha256:
+            raise CorruptDatabaseError(f"file {attachment.name!r} of request {request_id}", "it arrived changed")
+        return file
+
+    async def _send(self, command: c.Vote | c.Respond) -> Request:
+        asked = being_asked.get() or Asked()
+        asked.is_answered = True
+        try:
+            update = await execute(self._engine, self._run_id, command)
+        except BaseException as error:
+            asked.is_answered = False
+            if isinstance(error, RequestClosedError) and command.request_id is None:
+                kind = "approval" if isinstance(command, c.Vote) else "input"
+                await _compat.raise_if_run_ended(error, kind, self._engine)
+            raise
+        return await self._engine.whole(self._taken(update))
+
+    def _taken(self, update: Update) -> Request:
+        self._told(update)
+        answered: Request = update.reply
+        return self.bind(answered)
+
+
+def check_text(text: str | None, what: str) -> str | None:
+    """A reason, bounded.
+
+    Raises:
+        LimitExceededError: it is longer than TEXT_CHARACTERS.
+    """
+    if text is not None and len(text) > _limits.TEXT_CHARACTERS:
+        raise LimitExceededError(what, len(text), "TEXT_CHARACTERS", _limits.TEXT_CHARACTERS)
+    return text

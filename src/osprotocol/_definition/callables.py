@@ -1,0 +1,129 @@
+"""What `ctx.step` needs to know about functions, methods and callable objects."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from collections.abc import Callable
+from functools import lru_cache, partial
+from pathlib import Path
+from types import FunctionType, MethodType
+from typing import Any
+
+from osprotocol._values.annotations import code_of
+
+_RUNNERS = frozenset(("run", "run_until_complete", "run_coroutine_threadsafe", "run_sync", "async_to_sync"))
+
+
+def is_async(function: Callable[..., Any]) -> bool:
+    """Whether a function must be called on the event loop, and not in a thread.
+
+    A sync wrapper of a coroutine function passes the coroutine on, unless it runs it as `asyncio.run` does.
+    """
+    wrapper: Any = function
+    while not inspect.iscoroutinefunction(wrapper):
+        if _RUNNERS.intersection(getattr(getattr(wrapper, "__code__", None), "co_names", ())):
+            return False
+        if isinstance(wrapper, partial):
+            wrapper = wrapper.func
+        elif hasattr(wrapper, "__wrapped__"):
+            wrapper = wrapper.__wrapped__
+        else:
+            return inspect.iscoroutinefunction(code_of(wrapper))
+    return True
+
+
+def origin_of(function: Any) -> tuple[str, str]:
+    """The name of a function with its file's, and that of its package, which depends on how the file was imported."""
+    module = str(getattr(function, "__module__", None))
+    if module == "__main__":
+        main = sys.modules["__main__"]
+        module = getattr(main.__spec__, "name", None) or _stem(getattr(main, "__file__", ""))
+    package, _, file = module.rpartition(".")
+    return f"{file}.{getattr(function, '__qualname__', type(function).__name__)}", package
+
+
+@lru_cache(maxsize=1)
+def _stem(file: str) -> str:
+    return Path(file).stem
+
+
+def is_unique(function: Any) -> bool:
+    """Whether its origin tells a function from all that behave differently: it is no lambda, closure or method."""
+    if type(function) is not FunctionType or function.__code__.co_name == "<lambda>":
+        return False
+    is_nested = "<locals>" in function.__code__.co_qualname
+    holds_values = function.__closure__ or function.__defaults__ or function.__kwdefaults__
+    return not (is_nested and holds_values) or is_member(function)
+
+
+def is_member(function: FunctionType) -> bool:
+    """Whether its module or class has a function under its name, maybe below decorators."""
+    found: Any = sys.modules.get(function.__module__)
+    for name in function.__qualname__.split("."):
+        found = getattr(found, "__dict__", {}).get(name)
+    while found is not None and found is not function:
+        found = getattr(found, "__wrapped__", None)
+    return found is not None
+
+
+def why_not_importable(function: Any) -> str | None:
+    """Why no other process can import a function, and what to do; None if one may be able to."""
+    while isinstance(function, partial | MethodType):
+        function = function.func if isinstance(function, partial) else function.__func__
+    named = function if hasattr(function, "__qualname__") else type(function)
+    if named.__qualname__.endswith("<lambda>"):
+        return "this is a lambda; define it with 'def' at the top level of a module"
+    if "<locals>" in named.__qualname__:
+        advice = "define it at the top level of a module, and use functools.wraps in its decorators"
+        return f"{named.__qualname__} is defined inside a function; {advice}"
+    main = sys.modules.get("__main__")
+    if getattr(named, "__module__", None) == "__main__" and getattr(main, "__file__", "<stdin>") == "<stdin>":
+        return "this one is defined in a notebook or an interactive session; move it to a module, and import it"
+    return None
+
+
+def is_in_class(function: Callable[..., Any]) -> bool:
+    """Whether a function is defined in the body of a class."""
+    owners = function.__qualname__.split(".")[:-1] if type(function) is FunctionType else []
+    return bool(owners) and owners[-1] != "<locals>"
+
+
+class StepMethod:
+    """A step in a class. It stands for its function everywhere, but `with_options` of a bound one keeps the object."""
+
+    __slots__ = ("_function", "_instance")
+
+    def __init__(self, function: Any, *instance: Any) -> None:
+        object.__setattr__(self, "_function", function)
+        object.__setattr__(self, "_instance", instance)
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        __tracebackhide__ = True
+        return self._function(*args, **kwargs)
+
+    def __get__(self, instance: Any, owner: Any = None) -> Any:
+        return self._function if instance is None else MethodType(StepMethod(self._function, instance), instance)
+
+    def with_options(self, **changes: Any) -> Any:
+        """Return the same step with other options."""
+        changed = self._function.with_options(**changes)
+        return changed.__get__(*self._instance) if self._instance else changed
+
+    def __getattribute__(self, name: str) -> Any:
+        # `__class__` too: `inspect` and pydantic's models accept only functions as methods.
+        if name in ("_function", "_instance", "with_options", "__get__", "__call__"):
+            return object.__getattribute__(self, name)
+        return getattr(self._function, name)
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        setattr(self._function, name, value)
+
+    def __eq__(self, other: object) -> bool:
+        return self._function is getattr(other, "_function", other)
+
+    def __hash__(self) -> int:
+        return hash(self._function)
+
+    def __repr__(self) -> str:
+        return repr(self._function)

@@ -1,0 +1,1 @@
+"""Writes that span more than one command: starts, retries, admission, schedules and retention."""

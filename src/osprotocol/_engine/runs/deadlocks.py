@@ -1,0 +1,106 @@
+"""Deadlocks: runs that hold the places of a limit while they wait for child runs that can get no place.
+
+A queued run waits for the runs that hold the places of its line, and a parent waits for its children. A run is
+deadlocked if nothing that it waits for, directly or through others, can move. This is derived on each read, so it is
+never out of date.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+from osprotocol._engine.runs import admission
+from osprotocol._lifecycle.state import RunState
+from osprotocol._store.interface import Reading
+from osprotocol._store.queries import ALL_ROWS
+from osprotocol._values.json import decode
+
+_NAMED = 5
+_NAMED_RUNS = re.compile(r"\Adeadlock on .*: runs (.+?)(?: and \d+ more)? hold places", re.DOTALL)
+WITHOUT_NAMES = "deadlock with runs of another workflow; cancel one of the runs, or raise the limit"
+"""`described`, for somebody who may not see all the runs."""
+
+
+class Holder(NamedTuple):
+    """A run that holds a place in a cycle, and the name of that limit."""
+
+    run_id: str
+    workflow: str
+    limit: str
+
+
+def cycle_behind(reading: Reading, state: RunState) -> tuple[Holder, ...]:
+    """The cycle that keeps a run from ever continuing; empty if there is none."""
+    if not admission.is_queued(state) and not _only_waits_for_children(state):
+        return ()
+    quotas, runs = admission.Quotas(reading.shown), {state.key: state}
+    first_wait: dict[int, int] = {}
+    pending, seen = [state.key], {state.key}
+    while pending:
+        key = pending.pop()
+        run = runs.get(key) or reading.load(key)
+        awaited = [] if run is None else _awaited(reading, run, quotas)
+        if run is None or not awaited:
+            return ()
+        runs[key], first_wait[key] = run, awaited[0]
+        pending += [one for one in awaited if one not in seen]
+        seen.update(awaited)
+    # The row of a run that is still in a worker's memory does not say that it sleeps.
+    if any(run.executing and reading.rows("unfinished_sleep", (run.key, run.chapter)) for run in runs.values()):
+        return ()
+    path: dict[int, None] = {}
+    key = state.key
+    while key not in path:
+        path[key] = None
+        key = first_wait[key]
+    cycle = list(path)[list(path).index(key) :]
+    holders = sorted(first_wait[one] for one in cycle if admission.is_queued(runs[one]))
+    return tuple(Holder(run.id, run.workflow, decode(run.line)[0]) for run in map(runs.__getitem__, holders))
+
+
+def _only_waits_for_children(run: RunState) -> bool:
+    """Whether nothing but the end of a child lets the code go on, as far as its row says."""
+    is_idle = run.executing or (not run.wake and run.wake_at is None and run.retry_at is None)
+    return is_idle and run.children_moving > 0 and not run.open_requests and run.cancel == "none" and not run.is_final
+
+
+def _awaited(reading: Reading, run: RunState, quotas: admission.Quotas) -> list[int]:
+    """The runs of which one has to move before this one can; empty if it does not depend on that."""
+    if _only_waits_for_children(run):
+        return sorted(key for (key,) in reading.rows("awaited_children", (run.key,)))
+    if not admission.is_queued(run) or run.line is None or run.line.endswith(admission.SIDE):
+        return []
+    most = quotas.of(run).runs
+    if most is None or reading.shown("holder_without_children", (run.line,)):
+        return []
+    holders = [key for key, _ in reading.rows("places", (run.line, ALL_ROWS))]
+    return sorted(holders) if len(holders) >= most else []
+
+
+def all_cycles(reading: Reading) -> list[tuple[Holder, ...]]:
+    """The deadlocks of the database, each once."""
+    found: dict[tuple[Holder, ...], None] = {}
+    for (key,) in reading.rows("holders_with_children"):
+        state = reading.load(key)
+        if state is not None and (cycle := cycle_behind(reading, state)):
+            found[cycle] = None
+    return list(found)
+
+
+def described(cycle: tuple[Holder, ...]) -> str:
+    """What is wrong, and after a semicolon what to do."""
+    names = list(dict.fromkeys(repr(holder.limit) for holder in cycle))
+    limits = f"limit {names[0]}" if len(names) == 1 else f"limits {', '.join(names[:_NAMED])}"
+    runs = ", ".join(holder.run_id for holder in cycle[:_NAMED])
+    more = f" and {len(cycle) - _NAMED} more" if len(cycle) > _NAMED else ""
+    return (
+        f"deadlock on {limits}: runs {runs}{more} hold places that each other's child runs wait for; "
+        f"cancel one of them, or raise the limit"
+    )
+
+
+def runs_named_in(text: str) -> list[str]:
+    """The ids in a text from `described`; none for any other text."""
+    found = _NAMED_RUNS.match(text)
+    return found[1].split(", ") if found else []

@@ -1,0 +1,181 @@
+"""Operations on whole runs: deleting and pruning."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+
+from osprotocol._engine.runs import admission, deleted_ticks
+from osprotocol._engine.runs.retry_fork import newest_of
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.votes import check_winner
+from osprotocol._services.webhooks.payloads import is_unread, readers_of
+from osprotocol._store import message_scope
+from osprotocol._store.interface import Store
+from osprotocol._store.queries import ALL_ROWS
+from osprotocol._store.thread import DatabaseThread
+from osprotocol._store.transaction import Transaction
+from osprotocol._values.json import decode
+from osprotocol.engine import Acting, operating_system_user
+from osprotocol.errors import (
+    InvalidTransitionError,
+    RunNotFoundError,
+    StoreError,
+)
+from osprotocol.protocol.run import RunStatus
+
+_PRUNE_AT_ONCE = 100
+_TOUCHED_CHARACTERS = 32_768
+_ROWS_OF_A_RUN = (
+    "delete_run",
+    "delete_journal",
+    "delete_notifications",
+    "delete_requests",
+    "delete_logs",
+    "delete_hook",
+    "delete_taken",
+    "delete_parts",
+    "delete_joined_keys",
+)
+
+_log = logging.getLogger("osprotocol")
+
+
+def delete(transaction: Transaction, key: int, run: str, who: Acting | None) -> None:
+    """Remove a final run and its children.
+
+    Raises:
+        InvalidTransitionError: it, or a child of it, is not final; or an unfinished run may still continue it.
+        RunNotFoundError: somebody else removed it meanwhile.
+    """
+    transaction.check_reply(who)
+    family = transaction.rows("family", key)
+    if not family:
+        raise RunNotFoundError(run)
+    for _, run_id, ended_at in family:
+        if ended_at is None:
+            raise InvalidTransitionError(run_id, "delete", "not final", "it has not ended; cancel it first")
+    members = {member for member, _, _ in family}
+    transaction.preload(members)
+    user = _used_by(transaction, members)
+    if user is not None:
+        raise InvalidTransitionError(run, "delete", "still needed", f"unfinished run {user} may need it")
+    _remove(transaction, members)
+    transaction.note("run.delete", who, run, {"runs": len(family)}, by=operating_system_user())
+
+
+def prune(transaction: Transaction, before: int, who: Acting | None, after: int = 0) -> tuple[int, int | None]:
+    """Remove some of the final runs that ended before an instant, but none that a webhook has yet to read.
+
+    A child run goes with its parent, or by itself once the parent has begun a later chapter.
+
+    Gives how many, and after which row to go on, so that each is looked at once; None when there are none left.
+    """
+    keys = transaction.keys("prunable", after, before, _PRUNE_AT_ONCE)
+    transaction.prefetch("family", ((key,) for key in keys))
+    families = [transaction.rows("family", key) for key in keys]
+    ended = [{key for key, _, _ in one} for one in families if all(at is not None for _, _, at in one)]
+    webhooks, candidates = readers_of(transaction), [key for family in ended for key in family]
+    transaction.preload(candidates)
+    transaction.prefetch("types_of_run_since", ((key, one.place, ALL_ROWS) for key in candidates for one in webhooks))
+    ended = [family for family in ended if not any(is_unread(transaction, key, webhooks) for key in family)]
+    members = {key for family in ended if _used_by(transaction, family, before) is None for key in family}
+    removed = len(members)
+    if removed:
+        _remove(transaction, members)
+        transaction.note("runs.prune", who, None, {"runs": removed}, by=operating_system_user())
+    return removed, keys[-1] if len(keys) == _PRUNE_AT_ONCE else None
+
+
+async def give_space_back(store: Store, thread: DatabaseThread) -> None:
+    """Shrink the store in steps, between which others commit. A failure is logged: the runs are deleted by now."""
+    outcomes: asyncio.Queue[bool | Exception] = asyncio.Queue()
+
+    def shrink() -> bool | Exception:
+        try:
+            return store.shrink()
+        except Exception as error:  # noqa: BLE001 - a job of the thread may not raise
+            return error
+
+    outcome: bool | Exception = True
+    try:
+        while outcome is True:
+            thread.do(shrink, outcomes.put_nowait)
+            outcome = await outcomes.get()
+    finally:
+        await thread.close()
+    if isinstance(outcome, StoreError):
+        _log.warning("cannot give the space of the pruned runs back, so new runs reuse it: %s", outcome)
+    elif isinstance(outcome, Exception):
+        raise outcome
+
+
+def _used_by(transaction: Transaction, family: set[int], before: int | None = None) -> str | None:
+    """An unfinished run outside the family that continues one of it, or began it; it looks there for what is done.
+
+    For a prune of what ended `before` an instant, also a younger run whose retry would continue a child in the family.
+    """
+    for state in map(transaction.state, family):
+        parent = None if state.parent is None else transaction.state(state.parent)
+        if parent is not None and not parent.is_final and transaction.rows("in_past_chapter", state.key):
+            parent = None
+        successor = transaction.find(state.successor) if state.successor else None
+        for other in (parent, successor):
+            if other is not None and not other.is_final:  # the family has ended
+                return other.id
+    return _later_retry(transaction, family, before)
+
+
+def _later_retry(transaction: Transaction, family: set[int], before: int | None) -> str | None:
+    """The newest retry of a family, if it may still need a child run: those in between may never have reached it."""
+    states = list(map(transaction.state, family))
+    children = [state for state in states if state.parent in family and not state.successor]
+    successor = next((state.successor for state in states if state.parent not in family), None)
+    newest = newest_of(transaction.find, successor) if children and successor else None
+    if newest is None or newest.status is RunStatus.COMPLETED:
+        return None
+    if newest.ended_at is None:
+        return newest.id
+    stays = before is not None and newest.ended_at >= before
+    return newest.id if stays and any(child.status is not RunStatus.COMPLETED for child in children) else None
+
+
+def _remove(transaction: Transaction, members: set[int]) -> None:
+    _forget_successors(transaction, members)
+    states = [transaction.state(member) for member in members]
+    deleted_ticks.record(transaction, states)
+    message_scope.detach(transaction, states)
+    keys, quotas = [(member,) for member in sorted(members)], admission.Quotas(admission.rows_in(transaction))
+    transaction.change("forget_deleted_starts", transaction.now)
+    admission.remember_starts(transaction, states, quotas)
+    for query in _ROWS_OF_A_RUN:
+        transaction.change_many(query, keys)
+    transaction.prefetch("uses_of", keys)
+    holders = [key for key in keys if transaction.rows("uses_of", *key)]
+    values = {digest for key in holders for (digest,) in transaction.rows("delete_uses", *key)}
+    transaction.release_values(values)
+    transaction.leave_tombstone(len(members))
+
+
+def _forget_successors(transaction: Transaction, members: set[int]) -> None:
+    """The runs from which these were made, as far as they stay, no longer name them."""
+    for member in members:
+        state = transaction.state(member)
+        origin = None if state.origin is None else transaction.find(decode(state.origin)["runId"])
+        if origin is not None and origin.key not in members and origin.successor == state.id:
+            transaction.apply(origin.key, c.ForgetSuccessor())
+
+
+def touch(transaction: Transaction) -> None:
+    """Write as much as a small run takes, to see whether it can be done, and take most of it back."""
+    for value in ("." * _TOUCHED_CHARACTERS, str(transaction.now)):
+        transaction.change("put_setting", "touched", value)
+
+
+def tell_winner(transaction: Transaction, key: int, command: c.Vote | c.Respond | c.Delegate) -> None:
+    """Nothing waits for the answer: if somebody else's came first, say what became of the request."""
+    kinds = {c.Vote: ("approval",), c.Respond: ("input", "attention")}.get(type(command), ("approval", "input"))
+    asked, state = [request for request in transaction.requests(key) if request.kind in kinds], transaction.state(key)
+    if asked:
+        answered = [response["by"] for response in decode(asked[-1].responses)]
+        check_winner(state.id, state.is_final, asked[-1].id, asked[-1].status, answered)

@@ -1,0 +1,317 @@
+"""Making a new run from another's journal: retry and fork."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import NamedTuple
+
+from osprotocol._engine.runs import admission, chapters, reapproval
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.policy import with_starters
+from osprotocol._lifecycle.spending import continued
+from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._runtime.replay import ACCEPTED, CANCEL, KEY, LATE, PATCH, RUN, Recorded, Replay, read_journal
+from osprotocol._store import messages
+from osprotocol._store.transaction import Change, Transaction
+from osprotocol._values.json import decode, encode
+from osprotocol.engine import Acting
+from osprotocol.errors import AlreadyRetriedError, InvalidOptionError, InvalidTransitionError
+from osprotocol.protocol.run import RunStatus
+
+_UNSUCCESSFUL = (RunStatus.FAILED, RunStatus.CANCELLED)
+_DONE = ("step.completed", "step.failed", "child.started")
+
+
+class NewRun(NamedTuple):
+    """How a run is made from another.
+
+    Attributes:
+        id: of the new run.
+        kind: ``retry`` or ``fork``.
+        after_step: a fork takes the journal over up to there.
+        again: a retry although there was one before.
+        by: who makes it.
+        who: for whom a server acts.
+    """
+
+    id: str
+    kind: str
+    after_step: str | None
+    again: bool
+    by: str
+    who: Acting | None
+
+
+def take_over(transaction: Transaction, key: int, new: NewRun) -> Change:
+    """Start a new run with part of another's journal.
+
+    Raises:
+        InvalidTransitionError: the other run is not in a state from which that makes sense.
+        AlreadyRetriedError: it has a successor, and is not to be retried `again`.
+        InvalidOptionError: `after_step` is none of its completed steps.
+    """
+    transaction.check_reply(new.who)  # before anything is refused: what was done under the key is done
+    # A second retry does again what the first may have done: for people it is a fork.
+    repeats = new.kind == "fork" or transaction.state(key).successor is not None
+    origin = {"kind": new.kind, "runId": transaction.state(key).id, "afterStep": new.after_step, "repeats": repeats}
+    origin |= chapters.named_after(transaction.state(key), repeats=repeats)
+    state = _named_successor(transaction, key, new)
+    family = transaction.rows("family", key) if new.kind == "retry" else []
+    living = [run_id for member, run_id, ended_at in family if ended_at is None and member != key]
+    if living:
+        advice = f"its child run {living[0]} has not ended; try again when it has"
+        raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
+    events = transaction.journal(key)
+    last = state.event if new.kind == "retry" else _last_kept(events, new.after_step)
+    some = [event for event in events if event.number <= last]
+    kept = _kept_for_retry(state, events) if new.kind == "retry" else _kept_for_fork(some)
+    if new.kind == "retry":
+        _check_children(transaction, state, kept)
+    judge = reapproval.judge_of(transaction, new.by, new.who) if repeats else None
+    if judge is not None:
+        reapproval.ask_again(transaction, kept, judge)
+    is_early = new.kind == "retry" and state.wake_at is not None and state.wake_at > transaction.now
+    start = c.Start(
+        key=transaction.next_run_key(),
+        id=new.id,
+        workflow=state.workflow,
+        version=state.version,
+        input=chapters.first_input(transaction, key, events),
+        input_digest=state.input_digest,
+        policy=with_starters(continued(state.policy, state.policy if new.kind == "retry" else "{}"), (new.by,)),
+        labels=state.labels,
+        idempotency_key=state.idempotency_key if state.status in _UNSUCCESSFUL else None,
+        judged=bool(state.judged),
+        origin=encode(origin if repeats else {**origin, "keys": state.root_of_keys}),
+        seed=state.seed,
+        start_at=state.wake_at if is_early else None,
+        line=state.line and admission.main_line(state.line),
+        limit_source=state.limit_source,
+        head_start=state.head_start,
+    )
+    begun = transaction.apply(None, start)
+    detail = {"as": new.id, "afterStep": new.after_step}
+    transaction.note(f"run.{new.kind}", new.who, state.id, detail, by=new.by, made=new.id)
+    chapters.go_on_in(transaction, start.key, events)
+    _hand_over(transaction, start.key, kept, state.id)
+    messages.hand_over(transaction, key, start.key, {one.position for one in (*kept.recorded.values(), *kept.offers)})
+    reapproval.put_gates(transaction, state, start.key, last, judge)
+    return Change(transaction.state(start.key), begun.events)
+
+
+def _named_successor(transaction: Transaction, key: int, new: NewRun) -> RunState:
+    """The run, which now names the new one.
+
+    Raises:
+        AlreadyRetriedError: it is continued already; the error names the run that continues it now.
+    """
+    try:
+        return transaction.apply(key, c.Continue(new.kind, new.id, new.again)).state
+    except AlreadyRetriedError as error:
+        newest = newest_of(transaction.find, error.successor)
+        if newest is None:
+            raise
+        raise AlreadyRetriedError(error.run_id, newest.id) from None
+
+
+def newest_of(find: Callable[[str], RunState | None], run_id: str) -> RunState | None:
+    """The last of the runs that continue a run, one after the other; the run itself if there is none."""
+    newest, following = None, find(run_id)
+    while following is not None:
+        newest = following
+        following = find(newest.successor) if newest.successor else None
+    return newest
+
+
+def _check_children(transaction: Transaction, state: RunState, kept: Replay) -> None:
+    """Refuse to continue a run whose children could not be continued: each would end the new run at once.
+
+    Raises:
+        InvalidTransitionError: one of them has cleaned up, or is continued already and has not ended.
+    """
+    for one in kept.offers:
+        begun = one.begun if one.kind == "child" and one.completed is None else None
+        child = None if begun is None else newest_of(transaction.find, decode(begun.value)["runId"])
+        if child is not None and not child.is_final:
+            advice = f"its child run {child.id} is {child.status.value}; try again when it has ended"
+            raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
+        if child is not None and child.status is RunStatus.CANCELLED:
+            try:
+                _kept_for_retry(child, transaction.journal(child.key))
+            except InvalidTransitionError:
+                advice = f"cleanup steps of its child run {child.id} have run; use fork(after_step=...) instead"
+                raise InvalidTransitionError(state.id, "retry", state.status.value, advice) from None
+
+
+def start_child(transaction: Transaction, start: c.Start, before: str | None) -> RunState:
+    """Start a child run. It continues the one `before` that did the same for its parent and did not complete.
+
+    Raises:
+        InvalidTransitionError: that one cannot be continued: it has not ended, was deleted, or its cleanup has run.
+    """
+    if before is None:
+        return transaction.apply(None, start).state
+    earlier = transaction.find(before)
+    if earlier is None:
+        raise InvalidTransitionError(before, "retry", "deleted")
+    events = transaction.journal(earlier.key)
+    kept = _kept_for_retry(earlier, events)
+    # A child that this same run began is its own.
+    parent = None if start.parent in (None, earlier.parent) else transaction.state(start.parent).origin
+    # What people decided for the first is not theirs to have decided for a copy, as in `take_over`.
+    judge = reapproval.nobody if earlier.successor is not None or (decode(parent) or {}).get("repeats") else None
+    if judge is not None:
+        reapproval.ask_again(transaction, kept, judge)
+    transaction.apply(earlier.key, c.Continue("retry", start.id, again=True))
+    repeats = judge is not None
+    origin = {
+        "kind": "retry",
+        "runId": earlier.id,
+        "repeats": repeats,
+        **chapters.named_after(earlier, repeats=repeats),
+    }
+    if judge is None:
+        origin["keys"] = earlier.root_of_keys
+    policy = continued(start.policy, earlier.policy)
+    transaction.apply(None, start._replace(origin=encode(origin), seed=earlier.seed, policy=policy))
+    chapters.go_on_in(transaction, start.key, events)
+    _hand_over(transaction, start.key, kept, earlier.id)
+    messages.hand_over(
+        transaction, earlier.key, start.key, {one.position for one in (*kept.recorded.values(), *kept.offers)}
+    )
+    reapproval.put_gates(transaction, earlier, start.key, earlier.event, judge)
+    return transaction.state(start.key)
+
+
+def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
+    """What a new run keeps that continues a failed or cancelled one.
+
+    Raises:
+        InvalidTransitionError: it has not ended, or its cleanup steps have run.
+    """
+    if not state.is_final:
+        raise InvalidTransitionError(state.id, "retry", state.status.value)
+    delivered = next((number for number, event in enumerate(events) if event.type == CANCEL), len(events))
+    if any(event.type in _DONE for event in events[delivered:]):
+        advice = "its cleanup steps have run; use fork(after_step=...) with an earlier step"
+        raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
+    # What ended after the cancel had begun before it: cleanup was refused above.
+    before = _without_cancelled_children(events[:delivered])
+    replay = read_journal([*before, *(event for event in events[delivered:] if event.type == LATE)])
+    details = (decode(state.error) or {}).get("details") or {}
+    if "position" in details:
+        replay.set_aside(*replay.after_failure((details["position"], *details.get("others", ()))))
+    elif state.status is RunStatus.FAILED and "timeoutMs" not in details:
+        replay.set_aside(*replay.after_failure(()))
+    elif state.cancel_by is None and (rejected := _rejected(replay)):
+        replay.set_aside(*replay.after_failure((rejected,)))  # the code ended for it: it is asked again
+    for position, late in replay.late.items():
+        known = replay.recorded.get(position)
+        if known is None or known.completed is None:
+            replay.recorded.pop(position, None)
+            replay.offers.add(late)
+    for position, one in list(replay.recorded.items()):
+        if one.completed is None and one.kind == "child":
+            replay.set_aside([position], [])
+        elif one.completed is None and not one.is_in_doubt:
+            del replay.recorded[position]
+    return replay
+
+
+def _without_cancelled_children(events: list[Event]) -> list[Event]:
+    """The events without the ends of child runs that followed the cancel of this run, which releases recorded."""
+    cancelled = next((event.number for event in events if event.type == "run.cancelling"), None)
+    if cancelled is None:
+        return events
+    return [
+        event
+        for event in events
+        if event.number < cancelled or event.type != "child.completed" or decode(event.value)["status"] != "cancelled"
+    ]
+
+
+def _rejected(replay: Replay) -> str | None:
+    """Where the code was given the last approval that was none."""
+    for position in reversed(replay.order):
+        one = replay.recorded[position]
+        if one.name == "approval" and one.completed is not None and not decode(one.completed.value)["approved"]:
+            return position
+    return None
+
+
+def _last_kept(events: list[Event], after_step: str | None) -> int:
+    """The number of the last event that a fork takes over: the one that completed the named step."""
+    if after_step is None:
+        return 0
+    named = [one for position, one in read_journal(events).recorded.items() if after_step in (position, one.name)]
+    ended = [one for one in named if one.completed is not None]
+    cancelled = next((event.number for event in events if event.type == CANCEL), events[-1].number)
+    if ended and all(one.last.number > cancelled for one in ended):
+        raise InvalidOptionError("after_step", f"{after_step!r} ran as cleanup after a cancel; name an earlier step")
+    if len(ended) != 1:
+        problem = "is not a completed step of the run" if not ended else "matches several steps; use the step's key"
+        raise InvalidOptionError("after_step", f"{after_step!r} {problem}; 'osp show' lists the steps")
+    if ended[0].failure is not None:
+        raise InvalidOptionError("after_step", f"{after_step!r} failed; name an earlier step, or retry the run")
+    return ended[0].last.number
+
+
+def _kept_for_fork(events: list[Event]) -> Replay:
+    """What a fork keeps: what was complete by then."""
+    replay = read_journal(events)
+    for position in [position for position, one in replay.recorded.items() if one.completed is None]:
+        del replay.recorded[position]
+    return replay
+
+
+def _hand_over(transaction: Transaction, key: int, kept: Replay, source: str) -> None:
+    """Write into the journal of a new run what it keeps of the run `source`, and what it is offered."""
+    for one in (*kept.recorded.values(), *kept.offers):
+        if one.completed is not None and one.kind != "child" and (failure := one.failure) is not None:
+            one.completed = one.completed._replace(value=encode({RUN: source, **failure}))
+    offered = {id(one) for one in kept.offers}
+    # First what is not done: by it the new run knows whether it asks for the same, and under which key.
+    undone = {id(one): one for one in (*kept.displaced.values(), *kept.undone) if id(one) not in offered}
+    for code, layer in _layers(undone.values()):
+        transaction.apply(key, c.TakeOver(_entries(layer.values()), forgotten=tuple(layer), code=code))
+    for code, layer in _layers(kept.offers):
+        transaction.apply(key, c.TakeOver(_entries(layer.values()), offered=tuple(layer), code=code))
+    patches = tuple(c.Entry(PATCH, position, name) for position, name in sorted(kept.patches, key=str))
+    if kept.recorded or patches:
+        transaction.apply(key, c.TakeOver((*_entries(kept.recorded.values()), *patches)))
+
+
+def _layers(known: Iterable[Recorded]) -> list[tuple[str | None, dict[str, Recorded]]]:
+    """The same by the code that made them and by position, in as many parts as there are for one position."""
+    layers: list[tuple[str | None, dict[str, Recorded]]] = []
+    for one in known:
+        layer = next((layer for code, layer in layers if code == one.code and one.position not in layer), None)
+        if layer is None:
+            layers.append((one.code, layer := {}))
+        layer[one.position] = one
+    return layers
+
+
+def _entries(known: Iterable[Recorded]) -> tuple[c.Entry, ...]:
+    """Records of operations in the order in which they were made."""
+    found = [numbered for one in known for numbered in _entries_of(one)]
+    return tuple(entry for _, entry in sorted(found, key=lambda numbered: numbered[0]))
+
+
+def _entries_of(one: Recorded) -> Iterator[tuple[int, c.Entry]]:
+    if one.begun is not None and one.kind == "step" and one.completed is None:
+        told = None if one.key is None else encode({KEY: one.key})
+        yield one.begun.number, c.Entry("step.started", one.position, one.name, one.marked_digest, value=told)
+    elif one.begun is not None and one.kind != "step":
+        begun = one.begun
+        yield begun.number, c.Entry(begun.type, one.position, begun.name, one.digest, begun.started_at, begun.value)
+    if one.completed is not None:
+        last = one.completed
+        # With an instant: without one, a record tells that an offer was taken.
+        began = last.started_at or last.at
+        outcome = c.Entry(
+            last.type, last.position, last.name, one.marked_digest, began, last.value, last.at, last.title
+        )
+        yield last.number, outcome
+        for name, digest in one.accepted:
+            yield last.number, c.Entry(ACCEPTED, last.position, name, digest)

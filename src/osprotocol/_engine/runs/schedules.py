@@ -1,0 +1,253 @@
+"""Schedules: a tick and its run are one commit, by whichever worker comes first; what people do to a schedule."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterator
+from datetime import datetime
+from itertools import islice
+from typing import TYPE_CHECKING
+
+from osprotocol import _limits
+from osprotocol._clock import US_PER_MS, to_datetime, to_iso
+from osprotocol._engine.runs import deleted_ticks
+from osprotocol._engine.runs.admission import rows_in
+from osprotocol._error_log import describe
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle import schedules
+from osprotocol._lifecycle.policy import parse_policy, text_of, with_starters
+from osprotocol._lifecycle.schedules import LABEL, TICK, Schedule, Tick, tick_of
+from osprotocol._lifecycle.state import OWN_LIMIT, RunState
+from osprotocol._lifecycle.ticks import check_rule, ticks_between
+from osprotocol._store.reader import Rows
+from osprotocol._store.transaction import Transaction
+from osprotocol._values.json import decode, encode
+from osprotocol.engine import Acting, NewSchedule
+from osprotocol.errors import InvalidOptionError, LimitExceededError, ScheduleNotFoundError
+from osprotocol.protocol.run import RunOptions
+from osprotocol.workflow import find_workflow, known_workflows
+
+if TYPE_CHECKING:
+    from osprotocol._engine.worker.worker import Worker
+
+_log = logging.getLogger("osprotocol")
+
+
+def start_due(transaction: Transaction, worker: Worker, take: Callable[[str], bool]) -> int | None:
+    """Start what schedules are due to start, of the workflows that this process knows; gives when the next is due.
+
+    A due schedule for whose name `take` returns False is left as it is.
+    """
+    due, later = _coming(rows_in(transaction), transaction.now)
+    names = [name for _, name in due if take(name)]
+    if not names:
+        return later
+    transaction.lock(*(f"schedule {name}" for name in sorted(names)))
+    transaction.prefetch("find_schedule", ((name,) for name in names))
+    # None is found if it was deleted meanwhile.
+    stored = [Schedule._make(row) for name in names for row in transaction.rows("find_schedule", name)]
+    _prefetch(transaction, [Tick(one.name, one.next_at) for one in stored if one.next_at is not None])
+    staged = _staged(transaction)
+    advanced = [_advance(transaction, worker, one, staged.get(one.name, [])) for one in stored]
+    transaction.change_many("put_schedule", (new for old, new in zip(stored, advanced, strict=True) if new != old))
+    coming = (later, *(one.next_at for one in advanced))
+    return min((at for at in coming if at is not None and at > transaction.now), default=None)
+
+
+def next_due(rows: Rows, now: int) -> int | None:
+    """When the first schedule is or was due that this process can start."""
+    due, later = _coming(rows, now)
+    return due[0][0] if due else later
+
+
+def _coming(rows: Rows, now: int) -> tuple[list[tuple[int, str]], int | None]:
+    """Of the workflows that this process knows: the due schedules with their times, and when another one is due."""
+    found = rows("coming_schedules", (encode(list(known_workflows())), now))
+    return sorted(row for row in found if row[1] is not None), next(at for at, name in found if name is None)
+
+
+def _prefetch(transaction: Transaction, ticks: list[Tick]) -> None:
+    """Read together what `_start` asks for each of these ticks."""
+    transaction.prefetch("load_run_by_id", ((tick.run_id,) for tick in ticks))
+    transaction.prefetch("deleted_ticks_between", ((tick.schedule, tick.at, tick.at) for tick in ticks))
+    transaction.prefetch("unfinished_scheduled_runs", ((tick.schedule,) for tick in ticks))
+
+
+def _staged(transaction: Transaction) -> dict[str, list[RunState]]:
+    """The runs that the transaction has changed so far, by their schedules."""
+    found: dict[str, list[RunState]] = {}
+    for state in transaction.states():
+        if (tick := tick_of(state.seed, state.labels)) is not None:
+            found.setdefault(tick.schedule, []).append(state)
+    return found
+
+
+def _advance(transaction: Transaction, worker: Worker, schedule: Schedule, staged: list[RunState]) -> Schedule:
+    """The schedule after its due tick. An error is logged and stored with it, and affects no other schedule."""
+    try:
+        schedule, tick = schedules.settle(schedule, transaction.now)
+    except Exception as error:  # noqa: BLE001 - it stays due, for a worker that has its time zone
+        worker.errors.report(f"cannot compute the times of schedule {schedule.name}", error)
+        return schedule._replace(error=schedule.error or describe(error))  # or workers would take turns to write theirs
+    if tick is None:
+        return schedule
+    try:
+        schedule = _start(transaction, worker, schedule._replace(error=None), tick, staged)
+    except transaction.failures:
+        raise
+    except Exception as error:  # noqa: BLE001 - the key of a limit is a function of the user
+        transaction.drop()
+        worker.errors.report(f"schedule {schedule.name} cannot start its run", error)
+        return schedule._replace(missed=schedule.missed + 1, error=describe(error))
+    transaction.keep()
+    return schedule
+
+
+def _command(worker: Worker, schedule: Schedule, tick: int) -> c.Start:
+    """What starts the run of a tick."""
+    options = RunOptions.from_json(schedule.options)
+    start = worker.start_command(find_workflow(schedule.workflow), schedule.input.encode(), options, schedule.set_by)
+    labels = {**decode(start.labels), LABEL: schedule.name, TICK: to_iso(tick)}
+    return start._replace(id=Tick(schedule.name, tick).run_id, labels=encode(labels))
+
+
+def _start(transaction: Transaction, worker: Worker, schedule: Schedule, tick: int, staged: list[RunState]) -> Schedule:
+    """Start the run of a tick, unless it had one or another run of the schedule is in its way."""
+    start = _command(worker, schedule, tick)
+    if not _exists(transaction, start.id, staged) and not deleted_ticks.among(transaction, schedule.name, [tick]):
+        if schedule.overlap == "skip":
+            for _, run_id, _ in _unfinished(transaction, schedule.name, staged):
+                in_a_row = schedule.skipped_in_a_row + 1
+                return schedule._replace(skipped=schedule.skipped + 1, skipped_for=run_id, skipped_in_a_row=in_a_row)
+        elif schedule.overlap == "cancel":
+            cancel = c.Cancel(f"schedule:{schedule.name}", "the next run of the schedule started")
+            for key, _, seed in _unfinished(transaction, schedule.name, staged):
+                if seed == schedule.run:
+                    transaction.try_apply(key, cancel)
+        transaction.apply(None, start)
+    return schedule._replace(run=start.id, skipped_in_a_row=0)
+
+
+def _unfinished(transaction: Transaction, name: str, staged: list[RunState]) -> Iterator[tuple[int, str, str]]:
+    """Key, id and seed of a schedule's runs that have not ended, with their retries and forks."""
+    keys = {state.key for state in staged}
+    rows = [row for row in transaction.rows("unfinished_scheduled_runs", name) if row[0] not in keys]
+    rows += [(state.key, state.id, state.seed, state.labels) for state in staged if not state.is_final]
+    for key, run_id, seed, labels in rows:
+        tick = tick_of(seed, labels)
+        if tick is not None and tick.schedule == name:
+            yield key, run_id, seed
+
+
+def _exists(transaction: Transaction, run_id: str, staged: list[RunState]) -> bool:
+    return transaction.find(run_id) is not None or any(state.id == run_id for state in staged)
+
+
+def new_schedule(new: NewSchedule, now: int) -> Schedule:
+    """What is stored of a schedule, checked.
+
+    Raises:
+        InvalidOptionError: the rule is none or never due, the zone is unknown, or an option is not for many runs.
+    """
+    options = new.options
+    only_one = (("idempotency_key", options.idempotency_key), ("start_at", options.start_at))
+    for name, value in (*only_one, ("connection", options.connection)):
+        if value is not None:
+            raise InvalidOptionError(name, "is not allowed for a schedule, which starts one run each time")
+    if options.has_functions or (options.limit is not None and options.limit.key_of is not None):
+        raise InvalidOptionError("options", "functions are not allowed for a schedule; use @workflow(...) instead")
+    if len(new.data) > _limits.PAYLOAD_BYTES:
+        what = f"input of schedule {new.name!r}"
+        raise LimitExceededError(what, len(new.data), "PAYLOAD_BYTES", _limits.PAYLOAD_BYTES)
+    rule, zone, since = check_rule(new.rule, new.zone, now)
+    since -= since % US_PER_MS  # labels and HTTP have milliseconds
+    told = encode(options.to_wire())
+    return Schedule(new.name, new.workflow, rule, zone, new.data.decode(), told, new.overlap, since, now, None)
+
+
+def put(transaction: Transaction, new: Schedule, by: str, who: Acting | None) -> Schedule:
+    """Make a schedule, or replace the one of that name."""
+    transaction.check_reply(who)
+    transaction.lock(f"schedule {new.name}")
+    rows = transaction.rows("find_schedule", new.name)
+    new = new._replace(set_by=by if who is None else who.person)
+    schedule = schedules.replace(Schedule._make(rows[0]) if rows else None, new, transaction.now)
+    transaction.change("put_schedule", *schedule)
+    transaction.note(
+        "schedule.set", who, None, {"schedule": new.name, "workflow": new.workflow, "rule": new.rule}, by=by
+    )
+    return schedule
+
+
+def change(transaction: Transaction, name: str, action: str, by: str, who: Acting | None) -> Schedule:
+    """Pause, resume or delete a schedule.
+
+    Raises:
+        ScheduleNotFoundError: there is none of that name.
+    """
+    transaction.check_reply(who)
+    transaction.lock(f"schedule {name}")
+    schedule = _find(transaction, name)
+    if action == "delete":
+        transaction.change("delete_schedule", name)
+    else:
+        acts: dict[str, Callable[[], Schedule]] = {
+            "pause": lambda: schedules.pause(schedule, by, transaction.now),
+            "resume": lambda: schedules.resume(schedule, transaction.now),
+        }
+        schedule = acts[action]()
+        transaction.change("put_schedule", *schedule)
+    transaction.note(f"schedule.{action}", who, None, {"schedule": name}, by=by)
+    return schedule
+
+
+def backfill(
+    transaction: Transaction, worker: Worker, name: str, start: datetime, end: datetime, by: str, who: Acting | None
+) -> list[str]:
+    """Start the runs of all past ticks between two moments, both included, that never had one.
+
+    Returns:
+        The ids of the runs of that period, also of those that were there before.
+
+    Raises:
+        ScheduleNotFoundError: there is none of that name. LimitExceededError: it would be too many.
+    """
+    transaction.check_reply(who)
+    transaction.lock(f"schedule {name}")
+    schedule, end = _find(transaction, name), min(end, to_datetime(transaction.now))
+    ticks = (
+        list(islice(ticks_between(schedule.timing, start, end), _limits.BACKFILLED_RUNS + 1)) if start <= end else []
+    )
+    if len(ticks) > _limits.BACKFILLED_RUNS:
+        what = f"runs of schedule {name} in this period"
+        raise LimitExceededError(what, len(ticks), "BACKFILLED_RUNS", _limits.BACKFILLED_RUNS)
+    transaction.note("schedule.backfill", who, None, {"schedule": name, "runs": len(ticks)}, by=by)
+    starter, deleted = by if who is None else who.person, deleted_ticks.among(transaction, name, ticks)
+    ids, staged = [], _staged(transaction).get(name, [])
+    transaction.prefetch("load_run_by_id", ((Tick(name, tick).run_id,) for tick in ticks))
+    for tick in ticks:
+        command = _command(worker, schedule, tick)
+        if not _exists(transaction, command.id, staged):
+            if tick in deleted:
+                continue
+            command = command._replace(policy=with_starters(command.policy, (starter,)))
+            transaction.apply(None, _queued(schedule, command))
+        ids.append(command.id)
+    if len(ids) < len(ticks):
+        _log.warning("backfill of schedule %s left out %d times whose runs were deleted", name, len(ticks) - len(ids))
+    return ids
+
+
+def _queued(schedule: Schedule, start: c.Start) -> c.Start:
+    """Backfilled runs that must not overlap take turns, as under ``Limit(1)``, unless they have their own limit."""
+    if schedule.overlap == "allow" or start.line is not None:
+        return start
+    policy = text_of(parse_policy(start.policy)._replace(runs=1))
+    return start._replace(line=encode([f"backfill of {schedule.name}", None]), policy=policy, limit_source=OWN_LIMIT)
+
+
+def _find(transaction: Transaction, name: str) -> Schedule:
+    rows = transaction.rows("find_schedule", name)
+    if not rows:
+        raise ScheduleNotFoundError(name)
+    return Schedule._make(rows[0])

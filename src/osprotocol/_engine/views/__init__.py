@@ -1,0 +1,1 @@
+"""Read models: snapshots, lists, events and statistics."""

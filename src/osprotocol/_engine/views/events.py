@@ -1,0 +1,150 @@
+"""What a run's records say to people: events, log lines, steps, what its children wait for."""
+
+from __future__ import annotations
+
+from typing import Any, cast
+
+from osprotocol._clock import to_datetime, to_iso
+from osprotocol._lifecycle.chapters import CONTINUED
+from osprotocol._lifecycle.snapshot import readable_moment, waiting_on
+from osprotocol._lifecycle.state import Event, RequestState, RunState
+from osprotocol._store.interface import Reading
+from osprotocol._store.transaction import STATUSES, event_of_row, run_of_row
+from osprotocol._values.json import decode_or, encode, reads_stored
+from osprotocol.engine import EventHead
+from osprotocol.errors import CorruptDatabaseError
+from osprotocol.protocol import events as wire
+from osprotocol.protocol.large import preview
+from osprotocol.protocol.snapshot import Waiting
+
+
+def waiting_below(reading: Reading, state: RunState) -> tuple[Waiting, ...]:
+    """What the run's children, and theirs, wait for; a pause that they only follow is the run's own."""
+    if not state.children_waiting:
+        return ()
+    found: list[Waiting] = []
+    requests: dict[int, list[RequestState]] = {}
+    for request in map(RequestState._make, reading.shown("requests_of_waiting_children", (state.key,))):
+        requests.setdefault(request.run, []).append(request)
+    for row in reading.shown("waiting_children", (state.key,)):
+        child = run_of_row(row).but(requests=tuple(requests.get(row[0], ())))
+        follows = child.pause_by == f"run:{state.id}"
+        found += [
+            wait.model_copy(update={"run_id": child.id})
+            for wait in waiting_on(child)
+            if wait.kind != "paused" or not follows
+        ]
+        found += waiting_below(reading, child)
+    return tuple(found)
+
+
+_KEPT = 1_000
+"""How many runs' ids are remembered by whoever listens for ever."""
+
+
+def events_after(reading: Reading, key: int | None, after: int, limit: int, ids: dict[int, str]) -> list[wire.Event]:
+    """Events above a number of one run, or above a cursor of all; `ids` remembers the runs' ids."""
+    if key is None:
+        return _wire_events(reading, reading.shown("events_since", (after, limit)), ids)
+    return _wire_events(reading, [row[:-1] for row in reading.shown("events_of_run", (key, after, limit))], ids)
+
+
+def event_heads(reading: Reading, key: int, after: int, limit: int) -> list[EventHead]:
+    """What happened to a run after a number, without the values."""
+    found = []
+    for number, at, kind, status, position, name, started_at, value, title in reading.shown(
+        "heads_of_run", (key, after, limit)
+    ):
+        data = decode_or(value, dict, {})
+        if started_at is not None:
+            data["startedAt"] = readable_moment(started_at)
+        if title is not None:
+            data["title"] = title
+        found.append(EventHead(number, kind, readable_moment(at), STATUSES.get(status), position, name, data))
+    return found
+
+
+def events_with_value(reading: Reading, run_id: str, digest: str) -> list[tuple[str, str]]:
+    """Type and name of the events of a run that hold a large value."""
+    return [(kind, name) for kind, name in reading.rows("events_with", (run_id, f"%{digest}%"))]
+
+
+def newest_events(reading: Reading, key: int | None, count: int) -> list[wire.Event]:
+    """The last events of one run, or of all."""
+    if key is None:
+        return _wire_events(reading, reading.shown("newest_events", (count,))[::-1], {})
+    return _wire_events(reading, reading.shown("newest_events_of_run", (key, count))[::-1], {})
+
+
+def _wire_events(reading: Reading, rows: list[tuple[Any, ...]], ids: dict[int, str]) -> list[wire.Event]:
+    if len(ids) > _KEPT:
+        ids.clear()
+    unknown = dict.fromkeys([row[1] for row in rows if row[1] not in ids], "")
+    if unknown:
+        ids |= unknown | dict(reading.shown("ids_of_runs", (encode(list(unknown)),)))
+    return [shown_event(ids[run], cursor, event_of_row(tuple(columns))) for cursor, run, *columns in rows]
+
+
+def shown_event(run_id: str, cursor: int, event: Event) -> wire.Event:
+    """A journal record as it goes out; one that is damaged says so in its data."""
+    try:
+        return wire_event(run_id, cursor, event)
+    except CorruptDatabaseError as error:
+        moment = readable_moment(event.at)
+        return wire.Event(
+            run_id=run_id,
+            number=event.number,
+            cursor=cursor,
+            type=cast(wire.EventType, event.type),
+            at=moment,
+            data={"damaged": str(error)},
+        )
+
+
+@reads_stored
+def wire_event(run_id: str, cursor: int, event: Event) -> wire.Event:
+    """A journal record as it goes out."""
+    data, large = preview(event.value)
+    if event.type in ("step.completed", "run.completed"):
+        data = {"result": data}
+    elif event.type in ("run.started", CONTINUED):
+        data = {"input": data}
+    if event.started_at is not None:
+        data = {**(data or {}), "startedAt": to_iso(event.started_at)}
+    if event.title is not None:
+        data = {**(data or {}), "title": event.title}
+    return wire.Event(
+        run_id=run_id,
+        number=event.number,
+        cursor=cursor,
+        type=cast(wire.EventType, event.type),
+        at=to_datetime(event.at),
+        status=event.status,
+        key=event.position,
+        name=event.name,
+        data=data,
+        large=large,
+    )
+
+
+def log_lines(reading: Reading, key: int, after: int, limit: int) -> list[wire.LogLine]:
+    """Lines of a run's log with a number above `after`; a negative `limit` gives the newest ones."""
+    if limit < 0:
+        return [log_line(row) for row in reading.shown("newest_logs", (key, -limit))[::-1]]
+    return [log_line(row) for row in reading.shown("logs_of_run", (key, after, limit))]
+
+
+@reads_stored
+def log_line(row: tuple[Any, ...]) -> wire.LogLine:
+    """A row of ``logs`` as it goes out."""
+    number, at, level, message, attempt, step, fields, key = row
+    return wire.LogLine(
+        number=number,
+        at=to_datetime(at),
+        level=level,
+        message=message,
+        attempt=attempt,
+        step=step,
+        key=key,
+        fields=decode_or(fields, dict, {}),
+    )

@@ -1,0 +1,234 @@
+"""Runs that ended in a period: how many when, and why they failed."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from osprotocol import _limits
+from osprotocol._clock import US_PER_MS, to_datetime
+from osprotocol._engine.views.lists import Words, conditions, ended_bounds, one_of
+from osprotocol._lifecycle.snapshot import reason_in
+from osprotocol._store.interface import Reading
+from osprotocol.engine import Filter, page_size, to_retry
+from osprotocol.errors import InvalidOptionError
+from osprotocol.protocol.failures import Failure, Failures, Histogram, HistogramColumn, Reason
+from osprotocol.protocol.run import RunStatus
+
+_DAY_US = 86_400_000_000
+_EXAMPLES = 5
+_READ_RUNS = 20_000
+"""Of so many runs each row is looked at, where a filter needs that."""
+
+
+class Period(NamedTuple):
+    """A period in columns of the same width, in microseconds. They begin with a millisecond: so they go over the wire.
+
+    Attributes:
+        start: when it begins.
+        width: of a column.
+        columns: how many there are.
+    """
+
+    start: int
+    width: int
+    columns: int
+
+    @property
+    def end(self) -> int:
+        """When it ends."""
+        return self.start + self.width * self.columns
+
+    def after(self, columns: int) -> Period:
+        """Without its first columns."""
+        return Period(self.start + self.width * columns, self.width, self.columns - columns)
+
+
+def period_of(filter: Filter, columns: int, now: int) -> Period:
+    """When the runs of a filter ended: where it does not say that, in the last day, up to now.
+
+    Raises:
+        InvalidOptionError: there is no such time, or there are too many columns.
+    """
+    page_size(columns, "columns")
+    after, before = ended_bounds(filter)
+    end = now // US_PER_MS + 1 if filter.ended_before is None else -(-before // US_PER_MS)
+    start = end - _DAY_US // US_PER_MS if filter.ended_after is None else after // US_PER_MS
+    if start >= end:
+        raise InvalidOptionError("ended_after", "must be before ended_before, which is now if you leave it out")
+    width = -(-(end - start) // columns)
+    return Period(start * US_PER_MS, width * US_PER_MS, columns)
+
+
+# ------------------------------------------------------------------------ histogram
+
+
+def histogram(reading: Reading, chosen: Filter, columns: int, words: Words, now: int) -> Histogram:
+    """How many runs ended in each part of a period.
+
+    An index counts them by workflow and status. For any other filter each row is read, of the newest columns.
+    """
+    period = period_of(chosen, columns, now)
+    if chosen.failure is not None:
+        return _of_failure(reading, chosen, period, words, now)
+    # No child, and no failure that another run continues, is counted anyway.
+    rest = replace(chosen, workflow=None, workflows=None, status=())
+    rest = replace(rest, children=chosen.children or None, continued=chosen.continued or None)
+    where, values = _besides(rest, words)
+    counts = _count(reading, period, chosen, [], [])
+    if where:
+        period = _latest(period, counts)
+        counts = _count(reading, period, chosen, where, values)
+    return _shown(period, counts)
+
+
+def _besides(filter: Filter, words: Words) -> tuple[list[str], list[Any]]:
+    """The conditions of a filter, besides the period.
+
+    Raises:
+        InvalidOptionError: it has a text. By how many runs have it, secrets that are blacked out could be guessed.
+    """
+    if filter.text:
+        raise InvalidOptionError("text", "can only be used to list runs, not to count them")
+    return conditions(replace(filter, ended_after=None, ended_before=None), words)
+
+
+def _count(
+    reading: Reading, period: Period, chosen: Filter, where: list[str], values: list[Any]
+) -> dict[tuple[int, str], int]:
+    """How many runs of the chosen workflow and statuses ended, by the beginning of a column and status.
+
+    What is counted for one column, status and workflow stands side by side in an index.
+    """
+    statuses = tuple(status.value for status in chosen.status or RunStatus)
+    is_meant, names = f"status IN ({', '.join('?' * len(statuses))})", statuses
+    if chosen.workflow is not None:
+        is_meant, names = f"{is_meant} AND workflow = ?", (*statuses, chosen.workflow)
+    if chosen.workflows is not None:
+        is_meant, names = f"{is_meant} AND {one_of('workflow', chosen.workflows)}", (*names, *chosen.workflows)
+    # Only fixed text is joined here; what a caller gives is in the values.
+    ended = " AND ".join(
+        (
+            "SELECT count(*) FROM runs r WHERE r.workflow = e.workflow AND r.status = e.status AND r.parent IS NULL",
+            "r.ended_at >= s.since AND r.ended_at < s.until",
+            *where,
+        )
+    )
+    sql = f"""
+WITH RECURSIVE spans (since, until) AS (
+  SELECT CAST(? AS bigint), CAST(? AS bigint)
+  UNION ALL SELECT until, until + CAST(? AS bigint) FROM spans WHERE until < CAST(? AS bigint)
+)
+SELECT s.since, e.status, sum(
+  CASE e.status WHEN 'completed' THEN ({ended}) ELSE ({ended} AND coalesce(r.successor, '') = '') END
+) FROM spans s, (SELECT DISTINCT workflow, status FROM ended_runs WHERE {is_meant}) e GROUP BY s.since, e.status
+"""  # noqa: S608
+    bounds = (period.start, period.start + period.width, period.width, period.end)
+    rows = reading.rows(sql, (*bounds, *values, *values, *names))
+    return {(since, status): int(number) for since, status, number in rows}
+
+
+def _latest(period: Period, counts: dict[tuple[int, str], int]) -> Period:
+    """The columns whose rows can all be read: the newest ones, and at least one."""
+    left = _READ_RUNS
+    for column in reversed(range(period.columns)):
+        since = period.start + column * period.width
+        left -= sum(counts.get((since, status.value), 0) for status in RunStatus)
+        if left < 0:
+            return period.after(min(column + 1, period.columns - 1))
+    return period
+
+
+def _shown(period: Period, counts: dict[tuple[int, str], int]) -> Histogram:
+    def number(start: int, status: RunStatus) -> int:
+        return counts.get((start, status.value), 0)
+
+    return Histogram(
+        columns=tuple(
+            HistogramColumn(
+                start=to_datetime(start),
+                end=to_datetime(start + period.width),
+                completed=number(start, RunStatus.COMPLETED),
+                failed=number(start, RunStatus.FAILED),
+                cancelled=number(start, RunStatus.CANCELLED),
+            )
+            for start in range(period.start, period.end, period.width)
+        )
+    )
+
+
+def _of_failure(reading: Reading, chosen: Filter, period: Period, words: Words, now: int) -> Histogram:
+    """How many runs failed for one reason, as long as those that failed then were all looked at."""
+    found = failures(reading, chosen, period.columns, words, now)
+    numbers = found.items[0].columns if found.items else (0,) * period.columns
+    starts = range(period.start, period.end, period.width)
+    counts = {(start, RunStatus.FAILED.value): number for start, number in zip(starts, numbers, strict=True)}
+    missing = sum(to_datetime(start) < found.start for start in starts)
+    return _shown(period.after(min(missing, period.columns - 1)), counts)
+
+
+# ------------------------------------------------------------------------- failures
+
+
+class _Failed:
+    """Runs that failed for one reason. They come with the last one first."""
+
+    def __init__(self, reason: Reason, workflow: str, last_at: int, columns: int) -> None:
+        self.reason, self.workflow = reason, workflow
+        self.last_at = self.first_at = last_at
+        self.examples: list[str] = []
+        self.numbers = [0] * columns
+
+    def add(self, reason: Reason, run_id: str, ended_at: int, column: int) -> None:
+        self.reason = self.reason.joined(reason)
+        self.first_at = ended_at
+        self.numbers[column] += 1
+        if len(self.examples) < _EXAMPLES:
+            self.examples.append(run_id)
+
+    @property
+    def runs(self) -> int:
+        return sum(self.numbers)
+
+    def shown(self) -> Failure:
+        return Failure(
+            id=self.reason.id,
+            workflow=self.workflow,
+            type=self.reason.type,
+            message=self.reason.message,
+            runs=self.runs,
+            first_at=to_datetime(self.first_at),
+            last_at=to_datetime(self.last_at),
+            run_ids=tuple(self.examples),
+            columns=tuple(self.numbers),
+        )
+
+
+def failures(reading: Reading, chosen: Filter, columns: int, words: Words, now: int) -> Failures:
+    """The failed runs of a period by reason: those that a retry of many with the same filter means."""
+    period = period_of(chosen, columns, now)
+    where, values = _besides(to_retry(chosen), words)
+    condition = " AND ".join(("r.status = 'failed'", "r.ended_at >= ?", "r.ended_at < ?", *where))
+    # Only fixed text is joined here; what a caller gives is in the values.
+    sql = (
+        f"SELECT r.id, r.workflow, r.error, r.ended_at FROM runs r WHERE {condition} "  # noqa: S608
+        f"ORDER BY r.ended_at DESC, r.key DESC LIMIT {_limits.FAILURES + 1}"
+    )
+    rows, start = reading.shown(sql, (period.start, period.end, *values)), period.start
+    if len(rows) > _limits.FAILURES:  # the last one is left out, and with it all of its millisecond
+        start = (rows[-1][-1] // US_PER_MS + 1) * US_PER_MS
+        rows = [row for row in rows if row[-1] >= start]
+    found: dict[str, _Failed] = {}
+    for run_id, workflow, error, ended_at in rows:
+        reason = reason_in(run_id, workflow, error)
+        if chosen.failure in (None, reason.id):
+            if reason.id not in found:
+                found[reason.id] = _Failed(reason, workflow, ended_at, columns)
+            found[reason.id].add(reason, run_id, ended_at, (ended_at - period.start) // period.width)
+    ordered = sorted(found.values(), key=lambda one: (-one.runs, -one.last_at))
+    return Failures(
+        start=to_datetime(start),
+        end=to_datetime(period.end),
+        runs=sum(one.runs for one in ordered),
+        items=tuple(one.shown() for one in ordered[: _limits.PAGE_SIZE]),
+    )

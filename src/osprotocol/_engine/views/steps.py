@@ -1,0 +1,156 @@
+"""A run's operations (steps, sleeps, requests, child runs) as its journal and this process know them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+from datetime import datetime
+from typing import Any
+
+from osprotocol._clock import to_datetime
+from osprotocol._lifecycle.snapshot import readable_moment
+from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._runtime.core.running_steps import RunningStep
+from osprotocol._runtime.replay import BEGINNINGS, CANCEL, COMPLETIONS, SETTING_ASIDE, set_aside_by
+from osprotocol._store.interface import Reading
+from osprotocol._store.queries import ALL_ROWS
+from osprotocol._store.transaction import event_of_row
+from osprotocol._values.json import decode, decode_or, reads_stored
+from osprotocol.errors import CorruptDatabaseError
+from osprotocol.protocol.events import STEPS_OVER, STEPS_RUNNING, StepRecord
+from osprotocol.protocol.large import preview
+from osprotocol.protocol.snapshot import ErrorInfo, ExecutionProgress
+
+_FAILURES = ("step.retrying", "step.failed")
+
+
+class StepRecords:
+    """Reads a run's events, in order; `records` has its operations in the order in which they began."""
+
+    def __init__(self) -> None:
+        self.records: dict[str, StepRecord] = {}
+        self._executing: set[str] = set()
+        self._offered: dict[str, StepRecord] = {}
+
+    @reads_stored
+    def read(self, event: Event) -> None:
+        """Take in what an event tells."""
+        if event.type in SETTING_ASIDE:
+            forgotten, offered = set_aside_by(event)
+            gone = {key: self.records.pop(key, None) for key in (*forgotten, *(offered or ()))}
+            self._offered |= {key: record for key, record in gone.items() if record is not None}
+        if self._is_given(event):
+            return
+        if event.type == STEPS_RUNNING:
+            for told in decode(event.value)["steps"]:
+                self.executes(told)
+        elif event.type in STEPS_OVER:
+            is_final = event.status is not None and event.status.is_final
+            self._interrupt([*self.records] if is_final else self._executing)
+        elif event.type in BEGINNINGS | COMPLETIONS and event.type not in (CANCEL, "value.recorded"):
+            self._record(event)
+
+    def _is_given(self, event: Event) -> bool:
+        """Whether the code was given what it had done before the run was tried again: it is shown as it was."""
+        key = event.position
+        if event.started_at is not None or event.type not in COMPLETIONS or key is None or key in self.records:
+            return False
+        known = self._offered.pop(key, None)
+        if known is None or known.name != event.name:
+            return False
+        self.records[key] = known
+        return True
+
+    def executes(self, facts: dict[str, Any]) -> None:
+        """A step executes, as `RunningStep.facts` tells."""
+        key, progress = facts["key"], facts.get("progress")
+        known = self.records.get(key)
+        self.records[key] = StepRecord(
+            key=key,
+            kind="step",
+            name=facts["name"],
+            title=facts.get("title"),
+            status="running",
+            attempts=facts["attempt"],
+            started_at=datetime.fromisoformat(facts["startedAt"]) if known is None else known.started_at,
+            arguments=None if known is None else known.arguments,
+            progress=None if progress is None else ExecutionProgress(**progress),
+        )
+        self._executing.add(key)
+
+    def _interrupt(self, keys: Iterable[str]) -> None:
+        for key in keys:
+            record = self.records.get(key)
+            if record is not None and record.status == "running":
+                self.records[key] = record.model_copy(update={"status": "interrupted"})
+        self._executing.clear()
+
+    def _record(self, event: Event) -> None:
+        key = event.position
+        if key is None:
+            return
+        self._executing.discard(key)
+        known = self.records.get(key)
+        if known is not None and known.kind == "step" and event.type == "request.opened":
+            return  # a person is asked what became of the step
+        attempts = known.attempts if known is not None else 1
+        given = decode_or(event.value, dict, {}).get("arguments") if event.type in _FAILURES else None
+        record = StepRecord(
+            key=key,
+            kind=known.kind if known is not None else event.type.partition(".")[0],
+            name=event.name or "",
+            title=event.title,
+            status="running",
+            attempts=attempts + 1 if event.type == "step.retrying" else attempts,
+            started_at=known.started_at if known is not None else to_datetime(event.started_at or event.at),
+            arguments=known.arguments if given is None and known is not None else given,
+        )
+        if event.type == "step.started":
+            self._executing.add(key)
+        self.records[key] = record
+        if event.type in COMPLETIONS:
+            try:
+                self.records[key] = _ended(record, event)
+            except CorruptDatabaseError as damage:
+                error = ErrorInfo(type=type(damage).__name__, message=str(damage))
+                ended = {"status": "completed", "ended_at": readable_moment(event.at), "error": error}
+                self.records[key] = record.model_copy(update=ended)
+
+
+@reads_stored
+def _ended(record: StepRecord, event: Event) -> StepRecord:
+    data, large = preview(event.value)
+    failed = event.type == "step.failed" or (event.type == "child.completed" and data["status"] != "completed")
+    error = None
+    if failed:
+        info = data if event.type == "step.failed" else (data.get("error") or {"type": "", "message": data["status"]})
+        error = ErrorInfo(
+            type=info["type"], message=info["message"], code=info.get("code"), traceback=info.get("traceback")
+        )
+    attempts = data.get("attempts", record.attempts) if event.type == "step.failed" else record.attempts
+    return record.model_copy(
+        update={
+            "status": "failed" if failed else "completed",
+            "ended_at": to_datetime(event.at),
+            "result": None if failed else (data.get("result") if event.type == "child.completed" else data),
+            "large": large,
+            "error": error,
+            "attempts": attempts,
+        }
+    )
+
+
+def read_steps(reading: Reading, run: RunState) -> StepRecords:
+    """What the journal holds of the operations of a run's chapter."""
+    found = StepRecords()
+    for row in reading.shown("events_of_run", (run.key, run.chapter - 1, ALL_ROWS)):
+        with suppress(CorruptDatabaseError):  # the other records are shown all the same
+            found.read(event_of_row(row[2:-1]))
+    return found
+
+
+def with_running(found: StepRecords, running: list[RunningStep]) -> list[StepRecord]:
+    """The records, with what executes in this process now, which the journal may not know yet."""
+    for step in running:
+        found.executes(step.facts)
+    return list(found.records.values())

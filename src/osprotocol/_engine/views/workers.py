@@ -1,0 +1,56 @@
+"""Workers as they look from outside, with what is wrong with them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from osprotocol import _limits
+from osprotocol._clock import US_PER_S, to_datetime
+from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.versions import Peer, definitions_in, silent_since
+from osprotocol._store.interface import Reading
+from osprotocol.protocol.events import WorkerInfo
+
+
+def has_worker(reading: Reading, run: RunState) -> bool:
+    """Whether a living worker executes a run of this workflow, with these parents."""
+    peers = map(Peer._make, reading.shown("living_workers"))
+    return any(peer.definition_for(run, reading.load) is not None for peer in peers)
+
+
+def worker_info(row: tuple[Any, ...], now: int) -> WorkerInfo:
+    """A row of the query ``all_workers`` as it goes out."""
+    worker_id, name, status, started_at, seen_at, workflows, accepts, abandoned, stopped_at, runs, holds_since = row
+    selected, definitions = definitions_in(workflows, accepts)
+    is_working = status == "alive" and stopped_at is None
+    # An idle worker of an earlier release writes no heartbeats.
+    is_silent_by_design = abandoned is None and not runs
+    since = silent_since(seen_at, holds_since, now) if is_working and not is_silent_by_design else None
+    abandoned = (abandoned or 0) if status == "alive" else 0
+    return WorkerInfo(
+        id=worker_id,
+        name=name,
+        status=status,
+        started_at=to_datetime(started_at),
+        seen_at=to_datetime(seen_at),
+        workflows=tuple(sorted(selected)),
+        child_workflows=tuple(sorted(definitions.keys() - selected)),
+        runs=runs,
+        abandoned_threads=abandoned,
+        blocked_since=None if since is None else to_datetime(since),
+        problem=_problem(None if since is None else (now - since) // US_PER_S, abandoned),
+    )
+
+
+def _problem(blocked_s: int | None, abandoned: int) -> str | None:
+    if blocked_s is not None:
+        return (
+            f"has not responded for {blocked_s} s: its event loop is blocked, or its process is frozen; "
+            f"its log names a step that blocks. Restart it, or take its runs away with 'osp evict'"
+        )
+    if abandoned > _limits.ABANDONED_THREADS:
+        return (
+            f"takes no runs: it has {abandoned} abandoned threads, over the limit ABANDONED_THREADS = "
+            f"{_limits.ABANDONED_THREADS}; its log names their steps. Restart it"
+        )
+    return None

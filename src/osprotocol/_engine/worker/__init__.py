@@ -1,0 +1,1 @@
+"""The worker: claims runs, executes their attempts, fires timers and recovers from crashes."""

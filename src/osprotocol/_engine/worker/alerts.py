@@ -1,0 +1,121 @@
+"""Telling whoever runs workers of runs that failed, that stopped, and that no worker can execute."""
+
+from __future__ import annotations
+
+from osprotocol import _limits
+from osprotocol._clock import US_PER_S, Clock
+from osprotocol._engine.views.workers import has_worker
+from osprotocol._error_log import ErrorLog
+from osprotocol._lifecycle.rules import parse_rules
+from osprotocol._lifecycle.state import Event, RequestState, RunState
+from osprotocol._runtime.replay import NEAR_LIMIT
+from osprotocol._runtime.versions import codes_in
+from osprotocol._store.interface import Reading, Store
+from osprotocol._store.quorum import Problem, Roster
+from osprotocol._store.reader_pool import Readers
+from osprotocol._store.transaction import Change
+from osprotocol._text.alerts import Notices
+from osprotocol._values.json import decode
+from osprotocol.protocol.run import RunStatus
+
+_LOOK_EVERY_US = 5 * US_PER_S
+_PATIENCE_US = 5 * US_PER_S
+_ASKING = ("request.opened", "run.joined")
+
+
+class Reporter:
+    """Makes notices of what this process commits, and of what waits in vain."""
+
+    def __init__(self, store: Store, readers: Readers, clock: Clock, notices: Notices) -> None:
+        self._store = store
+        self._readers = readers
+        self._clock = clock
+        self._notices = notices
+        self._errors = ErrorLog()
+        self._looked_at = 0
+        self._short: set[str] = set()  # workflows reported for too few people; finding that out reads every user
+        self._unknown: dict[str, tuple[int, str]] = {}
+
+    def on_changes(self, changes: dict[int, Change]) -> None:
+        """Tell what was committed here; the others tell theirs."""
+        asked: list[tuple[RunState, RequestState]] = []
+        for state, events in changes.values():
+            try:
+                if state.open_requests and any(event.type in _ASKING for event in events):
+                    asked += [(state, one) for one in state.requests if _has_rules(one) and _is_told(one, events)]
+                if state.status is RunStatus.FAILED and any(event.type == "run.failed" for event in events):
+                    error = decode(state.error)
+                    self._notices.failed(state.id, state.workflow, error["type"], error["message"])
+                if state.length > _limits.EVENTS_PER_RUN // 2:
+                    for told in (decode(event.value) for event in events if event.type == NEAR_LIMIT):
+                        self._notices.near_limit(state.id, state.workflow, told["events"], told["limit"])
+                for request in state.requests:
+                    if request.kind == "attention" and request.is_open:
+                        self._notices.needs_attention(state.id, request.id, request.prompt)
+            except Exception as raised:  # noqa: BLE001 - the other runs are reported all the same
+                self._errors.report(f"cannot report on run {state.id}", raised)
+        if asked:
+            with self._errors.guard("cannot check who may answer a request"):
+                self._check_people(asked)
+
+    def _check_people(self, asked: list[tuple[RunState, RequestState]]) -> None:
+        now = self._clock.now()
+
+        def check(reading: Reading) -> list[list[Problem]]:
+            roster = Roster(reading.ask, now)
+            return [
+                roster.useless_guards(request)
+                if state.workflow in self._short
+                else roster.problems(request, state.workflow)
+                for state, request in asked
+            ]
+
+        def tell(found: list[list[Problem]] | None, _: BaseException | None) -> None:
+            for (state, request), problems in zip(asked, found or (), strict=False):
+                for problem in problems:
+                    self._notices.cannot_hold(state.id, request.id, state.workflow, *problem)
+                    if problem.kind in ("quorum", "accounts"):
+                        self._short.add(state.workflow)
+
+        self._readers.tell(check, tell)
+
+    async def look(self) -> None:
+        """Tell of each workflow whose runs wait although nobody who lives knows it; the oldest worker does that."""
+        now = self._clock.now()
+        if now - self._looked_at < _LOOK_EVERY_US:
+            return
+        self._looked_at = now
+        with self._errors.guard("cannot look for runs that no worker can execute"):
+            unknown = await self._readers.look(lambda reading: _unknown(reading, self._store.owner, now - _PATIENCE_US))
+            for name in unknown.keys() - self._unknown.keys():
+                self._notices.unknown(name, *unknown[name])
+            self._unknown = unknown
+
+
+def _has_rules(request: RequestState) -> bool:
+    """Whether it is open, and not simply for anybody."""
+    if not request.is_open or request.kind not in ("approval", "input"):
+        return False
+    rules = parse_rules(request.rules)
+    return request.approvers != "[]" or request.required > 1 or rules.four_eyes or bool(rules.not_by)
+
+
+def _is_told(request: RequestState, events: list[Event]) -> bool:
+    """Whether these events opened the request, or excluded further people from it."""
+    number = int(request.id.rpartition("-")[2])
+    return any(event.number == number or event.type == "run.joined" for event in events)
+
+
+def _unknown(reading: Reading, me: int | None, since: int) -> dict[str, tuple[int, str]]:
+    """How many runs of each such workflow wait, and the oldest; nothing unless `me` is the oldest worker."""
+    living = reading.shown("living_workers")
+    if not living or living[0][0] != me:
+        return {}
+    known = {name for row in living for name in codes_in(row[3])}
+    unknown, name = dict[str, tuple[int, str]](), ""
+    while rows := reading.rows("next_ready_workflow", (name,)):
+        name, run_id, ready_at = rows[0]
+        run = reading.find(run_id) if name not in known and ready_at < since else None
+        if run is not None and not has_worker(reading, run):
+            unknown[name] = reading.rows("count_ready", (name,))[0][0], run_id
+    return unknown

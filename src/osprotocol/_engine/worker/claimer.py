@@ -1,0 +1,265 @@
+"""`Claims`: which of the ready runs a worker takes, and when it looks for more."""
+
+from __future__ import annotations
+
+from math import ceil, inf
+from typing import TYPE_CHECKING, NamedTuple
+
+from osprotocol._engine.runs import admission as places
+from osprotocol._engine.runs import overflow
+from osprotocol._engine.worker.crash_recovery import PRIME_SUSPECTS, UNSUSPECTED, Suspects
+from osprotocol._engine.worker.fair_share import Share
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.versions import Peer, is_selected
+from osprotocol._store.interface import Group
+from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
+from osprotocol._values.json import decode, encode
+from osprotocol.workflow import known_workflows
+
+if TYPE_CHECKING:
+    from osprotocol._engine.worker.worker import Worker
+
+_RETRY_S = 0.2
+
+
+class Ready(NamedTuple):
+    """What a search has found.
+
+    Attributes:
+        keys: the runs that are ready longest, whatever their workflow: a busy workflow starves no other.
+        has_more: further ones are ready.
+        has_suspects: so are runs that more workers have died with than was asked for.
+    """
+
+    keys: list[int]
+    has_more: bool
+    has_suspects: bool
+
+
+class Claims:
+    """Chooses runs for a worker: in the transaction that makes them ready, or by one search for all its workflows.
+
+    Attributes:
+        backlog: there may be ready runs that it has not seen.
+    """
+
+    def __init__(self, worker: Worker) -> None:
+        self._worker = worker
+        self.backlog = False
+        self._is_looking = False
+        self._suspects = Suspects(worker.loop, self.look)
+        self._share = Share(worker.loop, self._look_again)
+
+    # ------------------------------------------------------------ on the event loop
+
+    def joined(self) -> None:
+        """The worker is registered: take what waits."""
+        self._share.take_backlog()
+        self._look_again()
+
+    def others_changed(self, peers: list[Peer]) -> None:
+        """Workers came or went, and these take runs now. What was left to one that is gone is anybody's."""
+        self._worker.left.clear()
+        self._share.set_peers(peers, self._worker.selected)
+        self.look()
+
+    def look(self, runs: int = 1) -> None:
+        """About so many runs may be ready: claim them as soon as there is room."""
+        self._share.offer(runs, is_drained=self._is_drained)
+        self._look_again()
+
+    def _look_again(self) -> None:
+        self.backlog = True
+        self.claim_more()
+
+    @property
+    def _is_drained(self) -> bool:
+        return not self.backlog and not self._is_looking
+
+    def committed(self, group: Group) -> None:
+        """Count the runs that this process has made ready, also if it claimed them in the same commit."""
+        if self._share.costs:
+            ready = sum(change.state.ready_at is not None for change in group.changes.values())
+            ready += sum(len(group.changes[state.key].events) > 1 for state, _ in group.claimed)
+            if ready:
+                self._share.offer(ready, is_drained=self._is_drained)
+
+    def begins(self, state: RunState) -> None:
+        """A claimed run begins to execute."""
+        if state.deaths:
+            self._suspects.begins(state)
+        elif self._share.costs:
+            self._share.pay(state.key, state.workflow)
+
+    def stops(self, key: int) -> None:
+        """A run ended, or only waits now: there is room for another."""
+        self._suspects.stops(key)
+        if self._share.costs and self._share.refund(key):
+            self.backlog = True
+        if self.backlog:
+            self.claim_more()
+
+    def claim_more(self) -> None:
+        """Look for ready runs in the database, if there may be some and there is room."""
+        worker = self._worker
+        if self.backlog and not self._is_looking and worker.accepts and self._room(0) > 0:
+            self._is_looking, self.backlog = True, False
+            worker.writer.put(FunctionOperation(self._claim_ready, self._claimed_ready))
+
+    def _claimed_ready(self, operation: Operation) -> None:
+        self._is_looking = False
+        if operation.error is not None:
+            self.backlog = True
+            self._worker.loop.call_later(_RETRY_S, self.claim_more)
+            return
+        has_more, has_left = operation.result
+        if has_left:
+            self._share.wait(self._worker.store.lag_s)
+        elif not has_more:
+            self._share.stop_waiting()
+        self.backlog = self.backlog or has_more
+        self.claim_more()
+
+    # ------------------------------------------------------------ in a transaction
+
+    def claim_of_new(self, transaction: Transaction, workflow: str) -> c.Claim | None:
+        """With which a run is accepted that can begin here at once; None if it cannot."""
+        worker, known = self._worker, known_workflows().get(workflow)
+        if known is None or not worker.accepts or worker.key is None:
+            return None
+        if worker.selected is not None and workflow not in worker.selected:
+            return None
+        has_room = self._room(len(transaction.claimed) + len(transaction.rated_claims)) > 0
+        return c.Claim(worker.key, known.code) if has_room and self._is_registered(transaction) else None
+
+    def claim_touched(self, transaction: Transaction) -> None:
+        """In the transaction that made runs ready: take those that we can execute. No second commit, no polling."""
+        worker = self._worker
+        self._claim_rated(transaction)
+        overflow.let_in(transaction)
+        if not worker.accepts or worker.key is None or not self._is_registered(transaction):
+            return
+        ready = [one.state for one in transaction.altered if one.state.ready_at is not None]
+        if not ready:
+            return
+        if len(ready) > 1:
+            likely = ready[: max(0, self._room_in(transaction))]
+            places.prefetch_claims(transaction, likely)
+            transaction.preload_journals(likely)
+        credit = len(ready) + (self._credit_in(transaction, is_drained=self._is_drained) if self._share.costs else 0)
+        for run in ready:
+            if run.workflow not in known_workflows() or worker.left.get(run.key) == run.event:
+                continue
+            if worker.selected is not None and not is_selected(run, worker.selected, transaction.state_if_any):
+                continue
+            cost = self._cost_of(run)
+            if self._room_in(transaction) > 0 and not run.deaths and (credit > 0 or not cost):
+                if transaction.state(run.key).ready_at is not None:  # the claim of another may have changed it
+                    worker.claim(transaction, run.key)
+                credit -= cost
+
+    def _claim_rated(self, transaction: Transaction) -> None:
+        """Claim the runs under a rate that `_claim_ready` has chosen, before younger ones get places."""
+        keys, transaction.rated_claims = transaction.rated_claims, []
+        if keys:
+            lines = (transaction.state(key).line for key in keys)
+            places.lock_all(transaction, [*transaction.lines, *filter(None, lines)])
+            places.prefetch_claims(transaction, map(transaction.state, keys))
+        for key in keys:
+            self._worker.claim(transaction, key)
+
+    def _is_registered(self, transaction: Transaction) -> bool:
+        """Whether nobody has evicted this worker; looked up again whenever another process wrote."""
+        worker = self._worker
+        if worker.store.others_wrote:
+            if transaction.rows("worker_status", worker.key) != [("alive",)]:
+                worker.accepts = False
+                worker.loop.call_soon_threadsafe(worker.on_evicted)
+                return False
+            worker.store.others_wrote = False
+        return True
+
+    def _room(self, claimed: int) -> int:
+        return 0 if self._worker.threads.is_exhausted else self._worker.free - claimed
+
+    def _room_in(self, transaction: Transaction) -> int:
+        """How many more this transaction may claim; places are taken when it is committed."""
+        return self._room(len(transaction.claimed) + len(transaction.rated_claims))
+
+    def _cost_of(self, run: RunState) -> int:
+        """A run that is warm here is never left to a worker that would have to replay it."""
+        return 0 if run.key in self._worker.warm.copies else self._share.costs.get(run.workflow, 0)
+
+    def _credit_in(self, transaction: Transaction, *, is_drained: bool = False) -> float:
+        """What the claims of a transaction have left of the credit."""
+        costs = self._share.costs
+        spent = sum(costs.get(state.workflow, 0) for state, _ in transaction.claimed)
+        return self._share.credit(is_drained=is_drained) - spent
+
+    def _claim_ready(self, transaction: Transaction) -> tuple[bool, bool]:
+        """Claim what there is room for. Returns whether to look again, and whether runs are left to other workers."""
+        if not self._worker.accepts or not self._is_registered(transaction):
+            return False, False
+        room = self._room_in(transaction)
+        if room <= 0:
+            return True, False  # nobody has looked
+        known, costs, credit = list(known_workflows()), self._share.costs, self._credit_in(transaction)
+        names = known if credit > 0 else [name for name in known if name not in costs]
+        has_left = len(names) < len(known)
+        if not names:
+            return False, has_left
+        cheapest = min(costs.get(name, 0) for name in names) if costs else 0
+        most = room if credit >= room * cheapest or not cheapest else ceil(credit / cheapest)
+        found = self._search(transaction, names, UNSUSPECTED, most)
+        has_more = found.has_suspects and self._claim_suspects(transaction, names)
+        for key in found.keys:
+            if self._room_in(transaction) <= 0:
+                return True, has_left
+            if (cost := self._take(transaction, key, credit)) is not None:
+                credit -= cost
+            else:
+                has_left = True
+        # Runs that others have locked are theirs to claim, or to announce again.
+        return has_more or (found.has_more and bool(found.keys)), has_left
+
+    def _claim_suspects(self, transaction: Transaction, names: list[str]) -> bool:
+        """Claim those that may begin now; returns whether there were any."""
+        found = 0
+        for deaths, most in self._suspects.room_by_deaths().items():
+            room = min(most, self._room_in(transaction))
+            if room > 0 and not (deaths is PRIME_SUSPECTS and found):
+                for key in self._search(transaction, names, deaths, room).keys:
+                    self._take(transaction, key, inf)
+                    found += 1
+        return found > 0
+
+    def _take(self, transaction: Transaction, key: int, credit: float) -> int | None:
+        """Claim a run that a search has found, and return what it costs; None if it is left for lack of credit."""
+        try:
+            run = transaction.state(key)
+            cost, is_rated = self._cost_of(run), run.line is not None and places.is_rated(run)
+        except Exception as error:
+            if transaction.fails_all_items(error):
+                raise
+            cost, is_rated = 0, False  # its claim sets a damaged run aside
+        if cost and credit <= 0:
+            return None
+        if is_rated:
+            transaction.rated_claims.append(key)
+        else:
+            self._worker.claim(transaction, key)
+        return cost
+
+    def _search(self, transaction: Transaction, names: list[str], deaths: range, most: int) -> Ready:
+        """The oldest ready runs of some workflows that this worker may execute, without those left to others."""
+        worker, selected = self._worker, self._worker.selected
+        among = deaths[0], deaths[-1], encode([*worker.left.copy(), *worker.unusable]), most
+        own = names if selected is None else [name for name in names if name in selected]
+        rows = transaction.rows("ready_runs", encode(own), *among)
+        if selected is not None and len(own) < len(names):
+            others = [name for name in names if name not in selected]
+            rows += transaction.rows("ready_children", encode(others), *among, encode(list(selected)))
+        runs = sorted(run for row in rows for run in decode(row[0]))
+        has_more = len(runs) > most or any(row[1] for row in rows)
+        return Ready([key for _, key in runs[:most]], has_more, any(row[2] for row in rows))

@@ -1,0 +1,51 @@
+"""Reading the journal of a claimed run in pages, between which the event loop goes on."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from functools import partial
+from typing import Any
+
+from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._store.reader import Reading
+from osprotocol._store.reader_pool import Readers
+from osprotocol._store.transaction import checksum, event_of_row
+from osprotocol.errors import CorruptDatabaseError
+
+SHORT = 100
+"""A chapter of so many events is read in the transaction that claims its run, and is quickly replayed."""
+_PAGE = 200
+_ROWS_FROM_AFAR = 10_000
+"""Asked for at once where each question is a round trip. A thread waits for them."""
+
+
+async def pages_of(readers: Readers, run: RunState, first: int, *, is_near: bool) -> AsyncIterator[list[Event]]:
+    """The events of a run from a number on, up to the last that its state knows.
+
+    Raises:
+        CorruptDatabaseError: a row does not have its checksum, or a number is missing.
+        StoreError: the store cannot say.
+    """
+    while first <= run.event:
+        most = min(run.event - first + 1, _PAGE if is_near else _ROWS_FROM_AFAR)
+        rows = await readers.look(partial(_rows, run.key, first, most))
+        if not rows:
+            raise CorruptDatabaseError(f"journal of run {run.key}", f"records after number {first - 1} are missing")
+        for start in range(0, len(rows), _PAGE):
+            page = [_checked(run.key, number, row) for number, row in enumerate(rows[start : start + _PAGE], first)]
+            first += len(page)
+            yield page
+            if first <= run.event:
+                await asyncio.sleep(0)
+
+
+def _rows(key: int, first: int, most: int, reading: Reading) -> list[tuple[Any, ...]]:
+    return reading.rows("events_of_run", (key, first - 1, most))
+
+
+def _checked(key: int, number: int, row: tuple[Any, ...]) -> Event:
+    event = event_of_row(row[2:-1])
+    if event.number != number or checksum(key, event) != row[-1]:
+        raise CorruptDatabaseError(f"journal of run {key}", f"record {event.number} is damaged")
+    return event

@@ -1,0 +1,262 @@
+"""Runs' logs: lines from the context, from steps and from the standard `logging` module, bounded per run."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from osprotocol import _limits
+from osprotocol._clock import Clock
+from osprotocol._runtime.core.host import Place
+from osprotocol._runtime.core.running_steps import RunningStep, executing_attempt
+from osprotocol._store.reader_pool import Readers
+from osprotocol._store.transaction import FunctionOperation, LogRow, Operation, Transaction
+from osprotocol._store.writer import Writer
+from osprotocol._values.json import encode
+from osprotocol._values.problems import find_problem
+from osprotocol.context import CurrentStep
+from osprotocol.errors import EngineClosedError
+from osprotocol.workflow import running
+
+if TYPE_CHECKING:
+    from osprotocol._engine.worker.worker import Worker
+
+
+_ROUND_S = 0.02
+_LINES_PER_COMMIT = 2_000
+_RUNS_COUNTED = 10_000
+
+
+class RunLogs:
+    """Collects lines and stores them a few times a second, so that a flood of lines never delays a step."""
+
+    def __init__(self, readers: Readers, writer: Writer, clock: Clock, listen: Callable[[list[LogRow]], None]) -> None:
+        self._readers = readers
+        self._writer = writer
+        self._clock = clock
+        self._listen = listen
+        self._waiting: list[LogRow] = []
+        self._written: dict[int, tuple[int, int]] = {}
+        self._warned: dict[tuple[str, str], None] = {}
+        self._scheduled = False
+
+    @property
+    def is_idle(self) -> bool:
+        """No line waits to be stored."""
+        return not self._waiting
+
+    def add(
+        self,
+        run: int,
+        run_id: str,
+        attempt: int,
+        level: str,
+        message: str,
+        step: Place | None,
+        fields: dict[str, Any],
+        *,
+        always: bool = False,
+    ) -> None:
+        """Add a line; beyond LOG_LINES_PER_RUN or LOG_BYTES_PER_RUN one line says so and the rest is dropped.
+
+        What ended an attempt is kept `always`: else the log of a run that tells much would not say why it failed.
+        """
+        if run not in self._written:
+            self._count(run)
+        lines, size = self._written.get(run, (0, 0))
+        if lines > _limits.LOG_LINES_PER_RUN and not always:
+            return
+        full = None
+        if always:
+            pass
+        elif lines == _limits.LOG_LINES_PER_RUN:
+            full = f"LOG_LINES_PER_RUN = {lines}"
+        elif size >= _limits.LOG_BYTES_PER_RUN:
+            full = f"LOG_BYTES_PER_RUN = {_limits.LOG_BYTES_PER_RUN}"
+        if full is not None:
+            lines, level, fields = _limits.LOG_LINES_PER_RUN, "warning", {}
+            message = f"the log of run {run_id} is full ({full}); further lines are dropped"
+        data = message.encode("utf-8", "replace")[: _limits.LOG_LINE_BYTES]
+        text, more = data.decode("utf-8", "ignore").replace("\x00", "␀"), _fields_text(fields)
+        if run in self._written and not always:
+            self._written[run] = lines + 1, size + len(data) + len(more or "")
+        name, position = step or (None, None)
+        self._waiting.append(LogRow(run, self._clock.now(), level, text, attempt, name, more, position))
+        if not self._scheduled:
+            self._scheduled = True
+            asyncio.get_running_loop().call_later(_ROUND_S, self.flush)
+
+    def warn_once(self, run: int, run_id: str, attempt: int, message: str) -> None:
+        """Add a warning, unless this process or another one has added it before."""
+        if (run_id, message) in self._warned:
+            return
+        self._warned[run_id, message] = None
+        if len(self._warned) > _RUNS_COUNTED:
+            self._warned.pop(next(iter(self._warned)))
+        row = LogRow(run, self._clock.now(), "warning", message, attempt, None, None)
+
+        def write(transaction: Transaction) -> bool:
+            is_new = not transaction.rows("log_with_message", run, message)
+            if is_new:
+                transaction.log(row)
+            return is_new
+
+        def written(operation: Operation) -> None:
+            if operation.error is None and operation.result:
+                self._listen([row])
+
+        with suppress(EngineClosedError):
+            self._writer.put(FunctionOperation(write, written))
+
+    def is_half_full(self, run: int) -> bool:
+        """Whether the log of a run, as far as it is counted here, has more than half of what it may have."""
+        lines, size = self._written.get(run, (0, 0))
+        return lines > _limits.LOG_LINES_PER_RUN // 2 or size > _limits.LOG_BYTES_PER_RUN // 2
+
+    def count_anew(self, run: int) -> None:
+        """Lines of a run were deleted."""
+        self._written.pop(run, None)
+
+    def _count(self, run: int) -> None:
+        """Add the lines and bytes that are stored to those counted here; again later if the store cannot say."""
+
+        def told(stored: tuple[int, int] | None, error: BaseException | None) -> None:
+            if stored is None:
+                self._written.pop(run, None)
+            elif run in self._written:
+                lines, size = self._written[run]
+                self._written[run] = lines + stored[0], size + stored[1]
+
+        self._written[run] = 0, 0
+        if len(self._written) > _RUNS_COUNTED:
+            self._written.pop(next(iter(self._written)))
+        self._readers.tell(lambda reading: reading.rows("count_logs", (run,))[0], told)
+
+    def flush(self) -> None:
+        """Store what has been collected."""
+        self._scheduled = False
+        while self._waiting:
+            rows, self._waiting = self._waiting[:_LINES_PER_COMMIT], self._waiting[_LINES_PER_COMMIT:]
+            self._put(rows)
+
+    def _put(self, rows: list[LogRow]) -> None:
+        def write(transaction: Transaction) -> None:
+            for row in rows:
+                transaction.log(row)
+
+        def written(operation: Operation) -> None:
+            if operation.error is None:
+                self._listen(rows)
+
+        with suppress(EngineClosedError):  # a thread that nobody waits for tells of something
+            self._writer.put(FunctionOperation(write, written))
+
+
+def _fields_text(fields: dict[str, Any]) -> str | None:
+    if not fields:
+        return None
+    plain = {name: value if find_problem(value) is None else repr(value) for name, value in fields.items()}
+    try:
+        text = encode(plain)
+    except ValueError:
+        text = encode({name: repr(value) for name, value in fields.items()})
+    return text if len(text) <= _limits.LOG_LINE_BYTES else encode({"dropped": f"{len(text)} bytes of fields"})
+
+
+def run_of(record: logging.LogRecord) -> str | None:
+    """The id of the run that a record is about, as a notice says, or in which it is made now."""
+    attempt = executing_attempt.get()
+    about: str | None = getattr(record, "run_id", None)
+    return about or (None if attempt is None else attempt.id)
+
+
+class RunHandler(logging.Handler):
+    """Sends records that are made while a run of its worker executes to that run's log.
+
+    Args:
+        worker: whose runs; a process may have several.
+        level: records below it are left out.
+        before: the root logger's level without any handler of ours.
+    """
+
+    def __init__(self, worker: Worker, level: int, before: int) -> None:
+        super().__init__(level)
+        self.worker = worker
+        self.before = before
+
+    def emit(self, record: logging.LogRecord) -> None:
+        attempt = executing_attempt.get()
+        if hasattr(record, "run_id"):
+            attempt = None  # a notice, made wherever the commit was: the run that it is about has its own lines
+        current = running.get()
+        in_step = isinstance(current, CurrentStep)
+        if (
+            attempt is not None
+            and attempt.worker is self.worker
+            and not attempt.unwinding
+            and (in_step or attempt.is_new(attempt.branch_here()))
+        ):
+            step = current.place if isinstance(current, RunningStep) else None
+            try:
+                message = record.getMessage()
+                if record.exc_info:
+                    message += "\n" + logging.Formatter().formatException(record.exc_info)
+                elif record.exc_text:  # from a step process
+                    message += "\n" + record.exc_text
+            except Exception:  # noqa: BLE001 - logging never raises into the code that logs
+                self.handleError(record)
+                return
+            worker = self.worker
+            worker.on_loop(worker.log, attempt, record.levelname.lower(), message, step, {"logger": record.name})
+        handlers = logging.getLogger().handlers
+        if handlers == _ours() and self is handlers[0] and record.levelno >= logging.WARNING and sys.stderr is not None:
+            # There is no handler but ours because nobody configured logging: keep what Python would print then.
+            logging.lastResort.handle(record) if logging.lastResort else None
+
+
+class _AsBefore(logging.Filter):
+    """Keeps the program's own handlers from printing what they would not have printed without us."""
+
+    def __init__(self, level: int) -> None:
+        super().__init__()
+        self.level = level
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        if record.levelno >= self.level:
+            return True
+        logger: logging.Logger | None = logging.getLogger(record.name)
+        while logger is not None and logger.parent is not None:
+            if logger.level:
+                return True
+            logger = logger.parent
+        return False
+
+
+def _ours() -> list[RunHandler]:
+    return [handler for handler in logging.getLogger().handlers if isinstance(handler, RunHandler)]
+
+
+def install(worker: Worker, level: int) -> Callable[[], None]:
+    """Make the standard logging module feed the logs of a worker's runs; gives what takes it back."""
+    root, ours = logging.getLogger(), _ours()
+    before = ours[0].before if ours else root.level
+    handler, as_before = RunHandler(worker, level, before), _AsBefore(before)
+    others = [other for other in root.handlers if other not in ours] if level < before else []
+    for other in others:
+        other.addFilter(as_before)
+    root.addHandler(handler)
+    root.setLevel(min(root.level, level))
+
+    def remove() -> None:
+        lowest = min(one.level for one in _ours())
+        root.removeHandler(handler)
+        for other in others:
+            other.removeFilter(as_before)
+        if root.level == lowest:  # else the program has set another one meanwhile
+            root.setLevel(min([before, *(one.level for one in _ours())]))
+
+    return remove

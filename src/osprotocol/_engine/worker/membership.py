@@ -1,0 +1,275 @@
+"""Being one of the workers of a store: joining, signs of life, and what becomes of the runs of dead ones."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Any
+
+from osprotocol import _limits
+from osprotocol._clock import US_PER_MS, US_PER_S, Clock
+from osprotocol._engine.worker.deployed_limits import DeployedLimits
+from osprotocol._engine.worker.versions import columns_for, own_definitions, reconsider
+from osprotocol._engine.worker.worker import Worker
+from osprotocol._error_log import is_outage
+from osprotocol._ids import Ids
+from osprotocol._lifecycle import commands as c
+from osprotocol._runtime.versions import Definition, Peer
+from osprotocol._store import restore
+from osprotocol._store.interface import Store
+from osprotocol._store.reader_pool import Readers
+from osprotocol._store.transaction import FunctionOperation, Transaction
+from osprotocol._store.writer import Writer
+from osprotocol.engine import acting
+from osprotocol.errors import AmbiguousRunIdError, WorkerNotFoundError
+
+_TAKEOVER_S = 0.5
+_ALONE_S = 1.0
+_LIFE_SIGN_US = 2 * US_PER_S
+
+
+class Membership:
+    """This process as a worker among others: registered, alive while its lock is held, heir of the dead.
+
+    Args:
+        on_look: called each time that it has looked after the others, with whether it is the oldest of them.
+    """
+
+    def __init__(
+        self,
+        store: Store,
+        writer: Writer,
+        worker: Worker,
+        clock: Clock,
+        ids: Ids,
+        on_look: Callable[[bool], Awaitable[None]],
+    ) -> None:
+        self._store = store
+        self._writer = writer
+        self._worker = worker
+        self._clock = clock
+        self._ids = ids
+        self._on_look = on_look
+        self.worker_id: str | None = None
+        self._enlisted: int | None = None
+        self._handle: asyncio.TimerHandle | None = None
+        self._seen_at = 0
+        self._abandoned = 0
+        self._definitions: dict[str, Definition] = {}
+        self._neighbours: list[Any] = []
+        self._living: list[tuple[Any, ...]] = []
+        self._revision: int | None = None
+        self._is_looking = False
+        self._limits = DeployedLimits(writer)
+        self._stopped = False
+        worker.on_evicted = self._evicted
+
+    async def join(self) -> None:
+        """Register this process and take over what dead ones held."""
+        worker_id = self.worker_id = self._ids.run_id(self._clock.now())
+        name = f"{socket.gethostname()}:{os.getpid()}"
+        self._definitions = own_definitions()
+        names, accepts = columns_for(self._definitions, self._worker.selected)
+        now = self._seen_at = self._clock.now()
+        abandoned = self._abandoned = len(self._worker.threads.abandoned)
+
+        def register(transaction: Transaction) -> int:
+            transaction.change("forget_workers")
+            key = int(transaction.rows("add_worker", worker_id, name, now, now, names)[0][0])
+            transaction.change("describe_worker", key, names, accepts)
+            transaction.change("touch_worker", key, now, abandoned)
+            self._dismiss()
+            self._store.living.enlist(key)  # before anybody can see the row and ask who lives
+            self._enlisted = key
+            return key
+
+        try:
+            self._worker.key = self._store.owner = await self._writer.execute(register)
+            self._revision = None
+            await self._bury_dead()
+            if await _ask(self._store, self._writer, "find_setting", restore.MARK):
+                while await self._writer.execute(restore.hold_back):
+                    pass
+        except BaseException:
+            self._dismiss()  # whoever tries again is another
+            raise
+        self._worker.accepts = True
+        self._worker.claims.joined()
+        self._worker.on_joined()
+        reconsider(self._worker)
+        self._next()
+
+    def _dismiss(self) -> None:
+        if self._enlisted is not None:
+            self._store.living.dismiss(self._enlisted)
+            self._enlisted = None
+
+    def _next(self) -> None:
+        if not self._stopped:
+            if self._handle is not None:
+                self._handle.cancel()
+            wait_s = _ALONE_S if len(self._living) == 1 else _TAKEOVER_S
+            self._handle = asyncio.get_running_loop().call_later(wait_s, self._look)
+
+    def notice(self) -> None:
+        """Other processes have told of something: if it is about workers, look now."""
+        if self._store.living.revision != self._revision and self._worker.accepts and not self._stopped:
+            self._look()
+
+    def _look(self) -> None:
+        if not self._is_looking:
+            self._is_looking = True
+            self._worker.spawn(self._look_once())
+
+    async def _look_once(self) -> None:
+        try:
+            self._store.check_file()
+            self._beat()
+            self._describe()
+            with self._worker.errors.guard("cannot take over the runs of dead workers"):
+                await self._bury_dead()
+            await self._on_look(bool(self._living) and self._living[0][0] == self._worker.key)
+        except Exception as error:  # noqa: BLE001 - we look again
+            self._worker.errors.report("cannot look for other workers and schedules", error)
+        finally:
+            self._is_looking = False
+            self._next()
+
+    def _beat(self) -> None:
+        """Show that the event loop turns. When this stops, others report the worker as blocked."""
+        now, abandoned = self._clock.now(), len(self._worker.threads.abandoned)
+        pause_us = _LIFE_SIGN_US if self._worker.attempts else _limits.IDLE_HEARTBEAT_MS * US_PER_MS
+        if abs(now - self._seen_at) > pause_us or abandoned != self._abandoned:
+            self._seen_at, self._abandoned = now, abandoned
+            self._write("touch_worker", now, abandoned)
+
+    def _describe(self) -> None:
+        """Tell of workflows that were defined since the last time: there may be runs that wait for just those."""
+        definitions = own_definitions()
+        if definitions != self._definitions:
+            self._definitions = definitions
+            self._write("describe_worker", *columns_for(definitions, self._worker.selected))
+            self._worker.claims.look()
+            self._worker.on_joined()
+            reconsider(self._worker)
+
+    def _write(self, query: str, *values: int | str) -> None:
+        key = self._worker.key
+        self._writer.put(FunctionOperation(lambda transaction: transaction.change(query, key, *values)))
+
+    async def _bury_dead(self) -> None:
+        revision = self._store.living.revision
+        if revision is None or revision != self._revision:
+            self._note_living(await bury_dead(self._store, self._writer, self._worker.key))
+            self._revision = revision
+        if self._worker.key is not None and not self._stopped:
+            await self._limits.update(self._worker.key, [(row[0], row[3]) for row in self._living])
+
+    def _note_living(self, living: list[tuple[Any, ...]]) -> None:
+        self._living, now = living, self._clock.now()
+        peers = [peer for peer in map(Peer._make, living) if peer.key != self._worker.key]
+        neighbours = [(peer.key, peer.workflows, peer.accepts, peer.takes_runs(now)) for peer in peers]
+        if neighbours != self._neighbours:
+            self._neighbours = neighbours
+            self._worker.claims.others_changed([peer for peer in peers if peer.takes_runs(now)])
+
+    def before_start(self, workflow: str) -> None:
+        """A limit that was defined after the last look applies to the run that this process starts now."""
+        if self._worker.key is not None and self._limits.is_outdated(workflow):
+            self._describe()
+            self._limits.publish(self._worker.key)
+
+    def _evicted(self) -> None:
+        """Another process took our runs: what we execute is fenced; we go on as a new worker."""
+        for attempt in list(self._worker.attempts.values()):
+            attempt.fence()
+        self._dismiss()
+        if not self._stopped:
+            if self._handle is not None:
+                self._handle.cancel()
+            self._worker.spawn(self._join_again())
+
+    async def _join_again(self) -> None:
+        while not self._stopped:
+            try:
+                return await self.join()
+            except Exception as error:  # noqa: BLE001 - we try again
+                self._worker.errors.report("cannot register this worker again", error)
+                await asyncio.sleep(_TAKEOVER_S)
+
+    def rest(self) -> None:
+        """Look after nobody any more: what nobody waits for would keep a store that hangs busy for ever."""
+        self._stopped = True
+        if self._handle is not None:
+            self._handle.cancel()
+
+    async def leave(self) -> None:
+        """Say that this worker has stopped."""
+        self.rest()
+        key = self._worker.key
+        if key is not None:
+            with self._worker.errors.guard("cannot record that this worker stopped"):  # the lock tells it too
+                await self._writer.execute(lambda transaction: bury(transaction, key, self._clock.now(), "stopped"))
+        self._dismiss()
+
+
+async def _ask(store: Store, writer: Writer, query: str, *arguments: object) -> list[tuple[Any, ...]]:
+    """The rows of a query. A server is asked through the writer: a worker may never need a connection for reading."""
+    if store.is_near:
+        return store.here.shown(query, arguments)
+    return await writer.execute(lambda transaction: transaction.rows(query, *arguments))
+
+
+async def bury_dead(store: Store, writer: Writer, me: int | None) -> list[tuple[Any, ...]]:
+    """Find the workers whose process is gone, and make their runs claimable; `me` is this process's own.
+
+    Gives the rows of those who live.
+    """
+    orphans, workers = await _ask(store, writer, "orphans"), await _ask(store, writer, "living_workers")
+    living, dead = [], [(key, 0) for (key,) in orphans]
+    for row in workers:
+        if row[0] == me or store.living.is_alive(row[0]):
+            living.append(row)
+        else:
+            dead.append((row[0], row[2]))
+    for key, last_seen in dead:
+        with writer.errors.guard(f"cannot take over the runs of the worker in row {key}", unless=is_outage):
+            await writer.execute(partial(bury, key=key, last_seen=last_seen, status="dead"))
+    return living
+
+
+async def evict(store: Store, writer: Writer, readers: Readers, worker_id: str, by: str) -> int:
+    """Take all runs away from the worker with this id, which may be shortened. Gives how many they were."""
+    rows = await readers.look(lambda reading: reading.rows("worker_by_id", (worker_id,)) if worker_id else [])
+    if len(rows) > 1:
+        raise AmbiguousRunIdError(worker_id, tuple(row[1] for row in rows))
+    if not rows:
+        raise WorkerNotFoundError(worker_id)
+    key, _, seen_at = rows[0]
+    who = acting.get()
+
+    def take_away(transaction: Transaction) -> int:
+        transaction.check_reply(who)
+        count = bury(transaction, key, seen_at, "evicted")
+        store.others_wrote = True  # it may be this process's own worker, which has to notice
+        transaction.note("worker.evict", who, None, {"worker": rows[0][1], "runs": count}, by=by)
+        return count
+
+    return await writer.execute(take_away, human=True)
+
+
+def bury(transaction: Transaction, key: int, last_seen: int, status: str) -> int:
+    """A worker is gone: mark it, and make its runs claimable. Gives how many they were."""
+    was_stopping = bool(transaction.rows("stopping_worker", key))
+    if transaction.rows("worker_status", key) == [("alive",)]:
+        transaction.change("end_worker", key, "stopped" if was_stopping and status == "dead" else status)
+    claimed = [state.key for state in transaction.states() if state.owner == key]
+    transaction.change("forget_parts", key)
+    held = list(dict.fromkeys((*transaction.keys("owned_runs", key), *claimed)))
+    for run in held:
+        worked = max(last_seen, next(iter(transaction.keys("last_at", run)), 0))
+        transaction.try_apply(run, c.WorkerDied(key, worked, transaction.next_request_key(), was_stopping))
+    return len(held)

@@ -1,0 +1,108 @@
+"""`Shutdown`: a worker stops taking work, lets its steps finish until one deadline, and hands over its runs."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+
+from osprotocol._clock import loop_s
+from osprotocol._engine.worker.worker import Worker
+from osprotocol._exit import process_exit
+from osprotocol.errors import OSProtocolError
+
+_LAST_S = 1.0
+"""Callbacks and cancelled steps get this long even after the deadline, all together."""
+_log = logging.getLogger("osprotocol")
+
+
+class Shutdown:
+    """Stops a worker. No run is cancelled.
+
+    Attributes:
+        grace_s: the time that running steps have to finish.
+        keeps_runs: steps were still executing at the deadline, so their runs stay ours until the process has ended.
+    """
+
+    def __init__(self, worker: Worker, grace_s: float) -> None:
+        self._worker = worker
+        self.grace_s = grace_s
+        self.keeps_runs = False
+        self._deadline_s: float | None = None
+
+    @property
+    def left_s(self) -> float:
+        """The time until the deadline."""
+        assert self._deadline_s is not None, "only after begin"
+        return max(0.0, self._deadline_s - loop_s(self._worker.loop))
+
+    def begin(self) -> None:
+        """Take no more runs and begin no more steps. The grace time starts with the first call."""
+        worker = self._worker
+        if self._deadline_s is None:
+            self._deadline_s = loop_s(worker.loop) + self.grace_s
+            worker.store.hurry(self.grace_s)
+        worker.accepts = False
+        worker.hand_over_runs()
+
+    async def finish(self) -> None:
+        """Wait for the running steps until the deadline, then give them up."""
+        worker = self._worker
+        self.begin()
+        with contextlib.suppress(OSProtocolError):
+            await worker.writer.drain()  # what was being claimed begins, and is given back
+        self.begin()
+        if worker.running.steps:
+            self._record_stop()
+        await worker.wait_until_idle(self.left_s)
+        self._give_up_steps()
+        self._deadline_s = loop_s(worker.loop) + max(self.left_s, _LAST_S)
+        while worker._tasks and self.left_s:
+            await asyncio.wait(worker._tasks, timeout=self.left_s)
+        stuck = [task for attempt in worker.attempts.values() for task in attempt.branches]
+        for task in stuck:
+            task.cancel()
+        if stuck:
+            await asyncio.wait(stuck, timeout=min(self.left_s, _LAST_S))
+        worker.threads.shutdown(wait=False)
+        await worker.processes.close()
+        process_exit.has_leftovers |= process_exit.is_ours and worker.running.has_given_up
+
+    def close_store(self) -> None:
+        """Close the store. Runs that were kept become free only with the end of the process."""
+        if self.keeps_runs:
+            process_exit.releases.append(self._release)
+        else:
+            self._worker.store.close()
+
+    def _release(self) -> None:
+        store, key = self._worker.store, self._worker.key
+        if key is not None and not store.living.ends_with_process:
+            store.living.dismiss(key)
+            store.close()
+
+    def _give_up_steps(self) -> None:
+        worker = self._worker
+        names = ", ".join(sorted({repr(step.name) for step in worker.running.steps}))
+        if names:
+            _log.warning(
+                "the grace time of %g s is over, and these steps will run again: %s; "
+                "allow more time with --grace or connect(grace=...)",
+                self.grace_s,
+                names,
+            )
+        # Python cannot stop a thread, and async code may have started one: only the end of the process stops both.
+        self.keeps_runs = process_exit.is_ours and bool(names)
+        executing = {step.run for step in worker.running.steps} if self.keeps_runs else ()
+        for attempt in list(worker.attempts.values()):
+            if attempt in executing:
+                attempt.leave(None)
+            else:
+                attempt.park_now()
+        if self.keeps_runs:
+            self._record_stop()
+
+    def _record_stop(self) -> None:
+        """From now on, the end of this process is no crash that a run could be blamed for."""
+        key = self._worker.key
+        self._worker.put_quietly(lambda transaction: transaction.change("stop_worker", key, transaction.now))

@@ -1,0 +1,131 @@
+"""Timers that are due: sleeps, deadlines, expiries and retries of every run in the store, and schedules."""
+
+from __future__ import annotations
+
+from osprotocol._clock import US_PER_S, Clock, Timer
+from osprotocol._engine.runs import schedules
+from osprotocol._engine.worker.worker import Worker
+from osprotocol._lifecycle import commands as c
+from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
+from osprotocol._store.writer import Writer
+from osprotocol.errors import CorruptDatabaseError
+
+_DUE_AT_ONCE = 500
+_OTHERS_DUE_US = US_PER_S
+_POSTPONED_US = 10 * US_PER_S
+
+
+class DueTimers:
+    """One timer for the whole database: the earliest of the index of what is due.
+
+    Its items are runs, by their keys, and schedules, by their names. One that fails is postponed.
+    """
+
+    def __init__(self, worker: Worker, writer: Writer, clock: Clock) -> None:
+        self._worker = worker
+        self._writer = writer
+        self._clock = clock
+        self._timer: Timer | None = None
+        self._when: int | None = None
+        self._sweeping = False
+        self._noted: int | None = None
+        self._stopped = False
+        self._at_once = _DUE_AT_ONCE
+        self._items: list[int | str] = []
+        self._retry_at_by_item: dict[int | str, int] = {}
+        self._rejections: tuple[type[Exception], ...] = ()
+
+    def note(self, due: int | None) -> None:
+        """Something is due then."""
+        if due is None or self._stopped:
+            return
+        if self._sweeping:
+            self._noted = due if self._noted is None else min(self._noted, due)
+        elif self._when is None or due < self._when:
+            self._arm(due)
+
+    def _arm(self, when: int) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._when = when
+        self._timer = self._clock.call_at(when, self.sweep)
+
+    def sweep(self) -> None:
+        """Do what is due, a bounded number at a time, and set the timer for the next."""
+        if self._sweeping or self._stopped:
+            return
+        self._sweeping, self._when, self._noted, self._items = True, None, None, []
+        self._writer.put(FunctionOperation(self._do_due, self._done))
+
+    def _do_due(self, transaction: Transaction) -> tuple[list[int], int | None]:
+        me, now = self._worker.key, transaction.now
+        ours: list[int] = []
+        self._items, self._rejections = [], transaction.rejections
+        postponed = self._retry_at_by_item = {item: at for item, at in self._retry_at_by_item.items() if at > now}
+        found = transaction.keys("due_runs", now, me, now - _OTHERS_DUE_US, self._at_once + len(postponed))
+        keys = [key for key in found if key not in postponed][: self._at_once]
+        self._items += keys
+        transaction.preload(keys)
+        for key in keys:
+            failed = len(transaction.item_errors)
+            with transaction.isolated(f"cannot run the timer of the run in row {key}"):
+                if transaction.state(key).owner == me:
+                    ours.append(key)
+                transaction.apply(key, c.TimerDue())
+            if len(transaction.item_errors) > failed:
+                postponed[key] = now + _POSTPONED_US
+        upcoming = [state.due_at for state in transaction.states() if state.due_at is not None and state.due_at > now]
+        upcoming += [at for (at,) in transaction.rows("next_due", now) if at is not None]
+        elsewhere = transaction.rows("due_elsewhere", now - _OTHERS_DUE_US, now, me)
+        upcoming += [at + _OTHERS_DUE_US for (at,) in elsewhere if at is not None]
+        scheduled = schedules.start_due(transaction, self._worker, self._take_schedule)
+        upcoming += [*postponed.values(), *([] if scheduled is None else [scheduled])]
+        if len(self._items) >= self._at_once:
+            upcoming.append(now)  # more may be due
+        elif keys:
+            upcoming.append(now + _OTHERS_DUE_US)  # a timeout may be another worker's to judge
+        return ours, min(upcoming, default=None)
+
+    def _take_schedule(self, name: str) -> bool:
+        """Whether this sweep handles a due schedule: always, unless it is postponed or a failing item is looked for."""
+        if name in self._retry_at_by_item or (self._at_once < _DUE_AT_ONCE and len(self._items) >= self._at_once):
+            return False
+        self._items.append(name)
+        return True
+
+    def _done(self, operation: Operation) -> None:
+        self._sweeping = False
+        if self._stopped:
+            return
+        self.note(self._noted)
+        if operation.error is not None:  # the writer has logged it
+            if self._items and self._is_of_an_item(operation.error):
+                self._find_failing_item(operation.error)
+            else:
+                self._arm(self._clock.now() + US_PER_S)
+            return
+        self._at_once = min(2 * self._at_once, _DUE_AT_ONCE)
+        ours, upcoming = operation.result
+        for key in ours:
+            self._worker.timer_due(key)
+        if upcoming is not None:
+            self.note(upcoming)
+
+    def _is_of_an_item(self, error: BaseException) -> bool:
+        """Whether one item can have failed the whole commit. Otherwise the database is in trouble."""
+        return isinstance(error, CorruptDatabaseError) or isinstance(error.__cause__, self._rejections)
+
+    def _find_failing_item(self, error: BaseException) -> None:
+        """Continue one by one, until an item fails alone."""
+        if len(self._items) == 1:
+            [item] = self._items
+            self._retry_at_by_item[item] = self._clock.now() + _POSTPONED_US
+            what = f"start schedule {item}" if isinstance(item, str) else f"run the timer of the run in row {item}"
+            self._worker.errors.report(f"cannot {what}", error)
+        self._at_once = 1
+        self._arm(self._clock.now())
+
+    def stop(self) -> None:
+        self._stopped = True
+        if self._timer is not None:
+            self._timer.cancel()

@@ -1,0 +1,67 @@
+"""Old and new code on one database: a run that does not fit the code here is left to others, or waits for some to come.
+
+Each worker says in its row which workflows it executes, and which code they are. What one code cannot go on with, each
+other code tries once, before a person is asked and whenever some comes that has not tried.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import TYPE_CHECKING, Any
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._runtime.core.mismatch import INPUT
+from osprotocol._runtime.versions import Definition, is_selected
+from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
+from osprotocol._values.json import decode, encode
+from osprotocol.workflow import Workflow, known_workflows
+
+if TYPE_CHECKING:
+    from osprotocol._engine.worker.worker import Worker
+
+_AT_ONCE = 500
+
+
+def own_definitions() -> dict[str, Definition]:
+    """The workflows of this process."""
+    return {name: _definition_of(known) for name, known in sorted(known_workflows().items())}
+
+
+def _definition_of(workflow: Workflow[..., Any]) -> Definition:
+    return Definition(workflow.code, workflow._input_code, workflow.version)
+
+
+def columns_for(definitions: dict[str, Definition], selected: Collection[str] | None) -> tuple[str, str]:
+    """The columns ``workflows`` and ``accepts`` of a worker that executes the `selected` workflows, or all."""
+    codes = {name: one.code for name, one in definitions.items() if selected is None or name in selected}
+    return encode(codes), encode({name: list(one) for name, one in definitions.items()})
+
+
+def reconsider(worker: Worker) -> None:
+    """Let runs go on that no code fitted so far, if the code here has not tried; some at once, then the next."""
+    known, selected = own_definitions(), worker.selected
+
+    def is_ours(transaction: Transaction, key: int) -> bool:
+        return selected is None or is_selected(transaction.state(key), selected, transaction.state_if_any)
+
+    def take_up(transaction: Transaction) -> bool:
+        taken = 0
+        for key, workflow, payload in transaction.rows("stopped_runs"):
+            if workflow not in known:
+                continue
+            with transaction.isolated(f"cannot continue the stopped run in row {key}"):
+                about = decode(payload)
+                code = known[workflow].input_code if about.get("key") == INPUT else known[workflow].code
+                if code not in about.get("tried", (code,)) and is_ours(transaction, key):
+                    transaction.apply(key, c.Reconsider(code))
+                    taken += 1
+            if taken == _AT_ONCE:
+                return True
+        return False
+
+    def taken_up(operation: Operation) -> None:
+        if operation.error is None and operation.result:
+            reconsider(worker)
+
+    if worker.accepts:
+        worker.writer.put(FunctionOperation(take_up, taken_up))

@@ -1,0 +1,110 @@
+"""Warm runs: a worker keeps the code of parked runs in memory where it stands, if replaying them would take long.
+
+Such a run is parked in the store like any other, and any worker may claim it. The copy only counts if the next claim is
+made here. Code that has cleanup to do is never kept, so nobody can notice when a copy is thrown away.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine, Iterator
+from contextvars import Context
+from typing import Any, NamedTuple
+
+from osprotocol import _limits
+from osprotocol._engine.worker.journal_loader import SHORT
+from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.cleanup import has_cleanup
+from osprotocol.workflow import Workflow
+
+_EVENT_BYTES = 1_024
+_BRANCH_BYTES = 8_192
+_WORTH_BYTES = SHORT * _EVENT_BYTES
+"""Smaller runs are replayed in a few milliseconds."""
+
+
+class _Copy(NamedTuple):
+    attempt: Attempt
+    size: int
+    expiry: asyncio.TimerHandle
+
+
+def _size_of(attempt: Attempt) -> int:
+    return attempt.replay.size + attempt.state.length * _EVENT_BYTES
+
+
+def _is_worth_keeping(attempt: Attempt) -> bool:
+    """Without a linger time, a test asks for a replay at every wait."""
+    return attempt.worker.linger_s > 0 and _size_of(attempt) >= _WORTH_BYTES
+
+
+class WarmRuns:
+    """The copies that one worker keeps, by the keys of their runs. The oldest gives way first.
+
+    Args:
+        spawn: runs a coroutine for which the worker waits before it stops.
+
+    Attributes:
+        size: of all copies, as `WARM_BYTES` counts it.
+    """
+
+    def __init__(self, spawn: Callable[[Coroutine[Any, Any, Any]], None]) -> None:
+        self.copies: dict[int, _Copy] = {}
+        self.size = 0
+        self._spawn = spawn
+
+    def __iter__(self) -> Iterator[Attempt]:
+        return (copy.attempt for copy in self.copies.values())
+
+    def add(self, attempt: Attempt) -> bool:
+        """Keep an attempt that stands still, if that pays and is harmless; whether it is kept."""
+        if not _is_worth_keeping(attempt) or attempt.last is None or attempt.misuse is not None:
+            return False
+        size = _size_of(attempt) + len(attempt.branches) * _BRANCH_BYTES
+        if size > _limits.WARM_BYTES or any(map(has_cleanup, attempt.moved.values())):
+            return False
+        # The loop holds even a cancelled timer for a while, with its context variables, which may have an attempt.
+        expiry = attempt.loop.call_later(_limits.WARM_MS / 1_000, self.evict, attempt.key, context=Context())
+        self.copies[attempt.key] = _Copy(attempt, size, expiry)
+        self.size += size
+        while len(self.copies) > _limits.WARM_RUNS or self.size > _limits.WARM_BYTES:
+            self.evict(next(iter(self.copies)))
+        return True
+
+    def take(self, claimed: RunState, workflow: Workflow[..., Any]) -> Attempt | None:
+        """The copy of a run that was just claimed here, if the claim before was its own and the code is the same."""
+        attempt = self.copies[claimed.key].attempt
+        is_next = (attempt.id, attempt.epoch + 1) == (claimed.id, claimed.epoch)
+        if is_next and attempt.workflow is workflow and not attempt.unwinding and attempt.misuse is None:
+            return self._remove(claimed.key)
+        self.evict(claimed.key)
+        return None
+
+    def changed(self, state: RunState, worker: int | None) -> None:
+        """Something was committed for a run of which there is a copy: it is of no use if others have the run."""
+        if state.is_final or state.owner not in (None, worker):
+            self.evict(state.key)
+
+    def ended(self, attempt: Attempt) -> None:
+        """The code of a copy was unwound, for whichever reason."""
+        if attempt.key in self.copies and self.copies[attempt.key].attempt is attempt:
+            self.evict(attempt.key)
+
+    def evict(self, key: int) -> None:
+        """Throw a copy away."""
+        attempt = self._remove(key)
+        attempt.leave(None)
+        if attempt.branches:
+            self._spawn(asyncio.wait(list(attempt.branches)))
+
+    def clear(self) -> None:
+        """Throw all copies away."""
+        for key in list(self.copies):
+            self.evict(key)
+
+    def _remove(self, key: int) -> Attempt:
+        attempt, size, expiry = self.copies.pop(key)
+        expiry.cancel()
+        self.size -= size
+        return attempt

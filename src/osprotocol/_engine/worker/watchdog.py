@@ -1,0 +1,61 @@
+"""Naming whatever holds the event loop."""
+
+from __future__ import annotations
+
+import logging
+import sys
+import threading
+import traceback
+from typing import Any
+
+from osprotocol import _limits
+from osprotocol._clock import monotonic_s
+from osprotocol._engine.worker.worker import Worker
+
+_log = logging.getLogger("osprotocol")
+
+
+class Watchdog:
+    """A thread that names whatever holds the event loop: a step or workflow code that blocks."""
+
+    def __init__(self, worker: Worker) -> None:
+        self._worker = worker
+        self._stop = threading.Event()
+        self._told = 0.0
+        self._loop_thread = threading.get_ident()
+        self._thread = threading.Thread(target=self._watch, name="osprotocol-watchdog", daemon=True)
+        self._thread.start()
+
+    def _watch(self) -> None:
+        limit_s = _limits.BLOCKED_LOOP_MS / 1_000
+        while not self._stop.wait(limit_s):
+            with self._worker.errors.guard("cannot tell what blocks the event loop"):
+                self._look(limit_s)
+
+    def _look(self, limit_s: float) -> None:
+        stall = self._worker.stall
+        branch, since = stall.branch, stall.since
+        step = None if branch is None else branch.step
+        if branch is None or since == self._told or monotonic_s() - since < limit_s:
+            return
+        self._told = since
+        attempt = next((a for a in list(self._worker.attempts.values()) if branch in a.branches.values()), None)
+        if attempt is None:
+            return
+        what = f"step {step[0]!r}" if step else f"code of workflow {attempt.workflow.name!r}"
+        message = (
+            f"{what} has blocked the event loop for over {limit_s:g} s at {self._where()}; "
+            f"move the blocking code to a plain 'def' step, which runs in a thread"
+        )
+        _log.warning("run %s: %s", attempt.id, message)
+        self._worker.on_loop(self._worker.log, attempt, "warning", message, step, {})
+
+    def _where(self) -> str:
+        frame: Any = sys._current_frames().get(self._loop_thread)
+        if frame is None:
+            return "an unknown line"
+        last = traceback.extract_stack(frame)[-1]
+        return f"{last.filename}:{last.lineno}"
+
+    def stop(self) -> None:
+        self._stop.set()

@@ -1,0 +1,180 @@
+"""Questions to people: what is checked before one is asked, how it is asked, and what its answer means."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from osprotocol import _limits
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.edits import Editable, shown_digest
+from osprotocol._lifecycle.eligibility import GROUP, check_quorum, identity, is_group
+from osprotocol._lifecycle.schema import from_type
+from osprotocol._values.attachments import with_files
+from osprotocol._values.codec import Codec
+from osprotocol._values.given import given_text
+from osprotocol._values.json import encode
+from osprotocol._values.problems import find_problem
+from osprotocol.documents import contents_in
+from osprotocol.errors import InvalidOptionError, LimitExceededError
+from osprotocol.protocol.approval import ApprovalConfig
+from osprotocol.protocol.request import Approval, Request
+
+
+def check_config(config: ApprovalConfig, starters: Sequence[str] = ()) -> None:
+    """Refuse an approval that could never be given, and an escalation that could never happen.
+
+    Args:
+        config: says who decides, and until when.
+        starters: who started the run, as far as that is known.
+
+    Raises:
+        InvalidOptionError: it needs more approvals than there are approvers, or its escalation makes no sense.
+    """
+    for option in ("approvers", "escalate_to"):
+        if not {"", GROUP}.isdisjoint(map(identity, getattr(config, option))):
+            raise InvalidOptionError(f"ApprovalConfig.{option}", "has an empty name")
+    if any(map(is_group, config.not_by)):
+        raise InvalidOptionError("ApprovalConfig.not_by", "must be names of people, not of groups")
+    excluded = (*config.not_by, *(starters if config.four_eyes else ()))
+    check_quorum((*config.approvers, *config.escalate_to), config.required_approvals, excluded)
+    problem = None
+    if config.escalate_ms is None and config.escalate_to:
+        problem = "is required with escalate_to"
+    elif config.escalate_ms is not None and not config.escalate_to:
+        problem = "needs escalate_to, the people who may answer then"
+    elif config.escalate_ms is not None and not config.approvers:
+        problem = "needs approvers; without them, anyone may answer from the start"
+    elif config.escalate_ms is not None and config.timeout_ms is not None and config.escalate_ms >= config.timeout_ms:
+        problem = "must be less than the timeout"
+    if problem is not None:
+        raise InvalidOptionError("ApprovalConfig.escalate_ms", problem)
+
+
+def payload_text(payload: Any, what: str, *, is_read: bool = False) -> str | None:
+    """JSON of what is shown to people; with its annex if code will read it back.
+
+    Raises:
+        InvalidValueError: it has no JSON form. LimitExceededError: it is too large.
+    """
+    return None if payload is None else given_text(payload, what, "PAYLOAD_BYTES", is_read=is_read)
+
+
+def approval_text(payload: Any, what: str, *, is_read: bool) -> str | None:
+    """As `payload_text`, for an approval: the contents of its files are beside the JSON, not in it."""
+    if payload is None:
+        return None
+    contents: dict[str, bytes] = {}
+    with contents_in(contents):
+        text = payload_text(payload, what, is_read=is_read)
+    return text and with_files(text, contents)
+
+
+def check_prompt(prompt: str, what: str) -> str:
+    """A question that can be shown.
+
+    Raises:
+        InvalidOptionError: it is not text or empty. LimitExceededError: it is too long.
+    """
+    if not str(prompt).strip() or find_problem(prompt) is not None:
+        raise InvalidOptionError(what, "must be readable text and not empty")
+    if len(prompt) > _limits.TEXT_CHARACTERS:
+        raise LimitExceededError(what, len(prompt), "TEXT_CHARACTERS", _limits.TEXT_CHARACTERS)
+    return prompt
+
+
+def approval_request(
+    key: int,
+    epoch: int | None,
+    position: str | None,
+    message: str,
+    config: ApprovalConfig,
+    payload: str | None,
+    on_reject: str = "return",
+    editable: Editable | None = None,
+) -> c.OpenRequest:
+    """The command that asks for an approval."""
+    return c.OpenRequest(
+        epoch=epoch,
+        key=key,
+        kind="approval",
+        position=position,
+        prompt=message,
+        payload=payload,
+        digest=shown_digest(message, payload),
+        schema=None if editable is None else encode(editable.stored_schema),
+        timeout_ms=config.timeout_ms,
+        required=config.required_approvals,
+        threshold=config.reject_threshold,
+        auto_approve=config.auto_approve_on_timeout,
+        channels=config.channels,
+        on_reject=on_reject,
+        **who_may(config),
+    )
+
+
+def who_may(config: ApprovalConfig) -> dict[str, Any]:
+    """The fields of `OpenRequest` that say who may answer, from when on, and how often they are asked."""
+    names = ("approvers", "four_eyes", "not_by", "escalate_ms", "escalate_to", "remind_ms")
+    return {name: getattr(config, name) for name in names}
+
+
+def rules_of(config: ApprovalConfig) -> tuple[dict[str, Any], ...]:
+    """Who may answer, besides the approvers, as the journal compares it; empty without such rules."""
+    told = {name: value for name, value in who_may(config).items() if name not in ("approvers", "remind_ms") and value}
+    return (told,) if told else ()
+
+
+def input_request(
+    key: int, epoch: int | None, position: str | None, prompt: str, answer: Codec[Any], timeout_ms: int | None
+) -> c.OpenRequest:
+    """The command that asks for an input."""
+    schema = answer.schema()
+    return c.OpenRequest(
+        epoch=epoch,
+        key=key,
+        kind="input",
+        position=position,
+        prompt=prompt,
+        payload=None,
+        digest=shown_digest(prompt, encode(schema)),
+        schema=encode(from_type(schema)),
+        timeout_ms=timeout_ms,
+    )
+
+
+def topic_of(name: str, key: str) -> str:
+    """What a message and those who wait for it have in common."""
+    return encode([name, key])
+
+
+def message_request(
+    key: int,
+    epoch: int | None,
+    position: str | None,
+    name: str,
+    topic: str,
+    answer: Codec[Any],
+    timeout_ms: int | None,
+) -> c.OpenRequest:
+    """The command that waits for a message."""
+    asked = input_request(key, epoch, position, name, answer, timeout_ms)
+    return asked._replace(kind="message", topic=topic)
+
+
+def approval_of(request: Request) -> Approval:
+    """What came of an approval request that is closed."""
+    expired = request.status == "expired"
+    last = request.responses[-1] if request.responses and not expired else None
+    approved = request.status == "approved" or (expired and request.auto_approve_on_timeout)
+    value = {"value": request.payload} if approved and request.schema_ is not None else {}
+    return Approval(
+        approved=approved,
+        reason=last.reason if last else None,
+        approved_by=last.by if last else None,
+        timestamp=request.closed_at or request.opened_at,
+        outcome="expired" if expired else ("approved" if request.status == "approved" else "rejected"),
+        responses=request.responses,
+        run_id=request.run_id,
+        **value,
+    )

@@ -1,0 +1,271 @@
+"""The change that a command makes: fields and events are collected, then everything derived is settled in one place."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from osprotocol._lifecycle.policy import Policy, parse_policy
+from osprotocol._lifecycle.rules import escalates_at
+from osprotocol._lifecycle.state import Decision, Event, Followup, RequestState, RunState, made_of
+from osprotocol._values.json import encode
+from osprotocol.errors import FencedError, InvalidTransitionError
+from osprotocol.protocol.run import RunStatus
+
+_US_PER_MS = 1_000
+
+
+def category(state: RunState | None) -> str:
+    """How a child counts for its parent: ``moving``, ``waiting``, ``ended``, or "" before it exists."""
+    if state is None:
+        return ""
+    if state.is_final:
+        return "ended"
+    return "waiting" if state.status is RunStatus.AWAITING else "moving"
+
+
+class Change:
+    """One command's changes to one run, under construction."""
+
+    __slots__ = ("before", "error", "events", "followups", "now", "reply", "requests", "state")
+
+    def __init__(self, state: RunState, now: int, before: RunState | None) -> None:
+        self.state = state
+        self.now = now
+        self.before = before
+        self.events: list[Event] = []
+        self.requests: Sequence[RequestState] = ()
+        self.followups: Sequence[Followup] = ()
+        self.reply: Any = None
+        self.error: Exception | None = None
+
+    @property
+    def policy(self) -> Policy:
+        return parse_policy(self.state.policy)
+
+    def set(self, **fields: Any) -> None:
+        state = self.state
+        for name, value in fields.items():
+            setattr(state, name, value)
+
+    def emit(
+        self,
+        type: str,
+        value: Any = None,
+        position: str | None = None,
+        name: str | None = None,
+        *,
+        status: RunStatus | None = None,
+        text: str | None = None,
+    ) -> int:
+        """Add an event and give its number. `value` is plain data, `text` is JSON already."""
+        number = self.state.event + len(self.events) + 1
+        if value is not None:
+            text = encode(value)
+        self.events.append(made_of(Event, (number, self.now, type, status, position, name, None, None, text, None)))
+        return number
+
+    def follow(self, target: str, command: Any) -> None:
+        """Have a command decided for the parent or the children too."""
+        self.followups = [*self.followups, Followup(target, command)]
+
+    def put(self, request: RequestState) -> None:
+        """Store a request as it now is. One that closes stays at hand until another changes, for who waits for it."""
+        self.requests = [known for known in self.requests if known.key != request.key] + [request]
+        others = [known for known in self.state.requests if known.is_open and known.key != request.key]
+        self.set(requests=(*others, request), open_requests=len(others) + request.is_open)
+
+    def close_open_requests(self, position: str | None = None) -> None:
+        """Nobody is asked any more; with a position, only what was asked there closes."""
+        for request in self.state.requests:
+            if request.is_open and position in (None, request.position):
+                self.put(request._replace(status="cancelled", closed_at=self.now))
+                told = {"requestId": request.id, "outcome": "cancelled"}
+                self.emit("request.closed", told, request.position, request.kind)
+
+    def wake(self, number: int) -> None:
+        """The event gives the code something to do."""
+        self.state.wake = number
+
+    def refuse(self, command: str, advice: str = "") -> InvalidTransitionError:
+        """The error for a command that the status does not allow."""
+        status = "cancelling" if self.state.cancel == "cancelling" else self.state.status.value
+        return InvalidTransitionError(self.state.id, command, status, advice)
+
+    def fence(self, epoch: int) -> None:
+        """Refuse what an attempt writes that no longer owns the run.
+
+        Raises:
+            FencedError: the run has another epoch, no owner (given back, taken away, final).
+        """
+        if not self.state.is_owned(epoch):
+            raise FencedError(self.state.id)
+
+    def clear_pause(self) -> None:
+        """End a pause; sleeps and retry delays are prolonged by the time that stood still."""
+        state = self.state
+        stood = max(0, self.now - state.pause_settled_at) if state.pause_settled_at is not None else 0
+        self.set(
+            pause_at=None,
+            pause_settled_at=None,
+            pause_by=None,
+            pause_reason=None,
+            paused_us=state.paused_us + stood,
+            # When a run is to begin is an instant, which no pause moves.
+            wake_at=state.wake_at if state.wake_at is None or not state.attempt else state.wake_at + stood,
+            retry_at=None if state.retry_at is None else state.retry_at + stood,
+        )
+
+    def end(
+        self, status: RunStatus, type: str, value: Any, *, text: str | None = None, error: str | None = None
+    ) -> None:
+        """Make the run final: every open request closes, every living child is told."""
+        state = self.state
+        if state.open_requests:
+            self.close_open_requests()
+        self.emit(type, value, status=status, text=text)
+        if state.children_moving or state.children_waiting:
+            from osprotocol._lifecycle.commands import Cancel
+
+            reason = f"the parent run ended {status.value}"
+            self.follow("children", Cancel(f"run:{state.id}", reason, None, following=True))
+        if state.executing and status is RunStatus.CANCELLED:
+            state.epoch += 1
+        state.status = status
+        state.ended_at = self.now
+        state.owner = state.retry_at = None
+        if state.attempt:  # else it is when the run was to begin, which its retry keeps
+            state.wake_at = None
+        state.executing = False
+        state.requests = ()
+        state.wake = 0
+        state.cancel = "none"
+        state.cancel_deadline = state.pause_at = state.pause_settled_at = None
+        state.error = error
+
+    def decision(self) -> Decision:
+        """Settle what is derived and give the decision."""
+        if not self.events and self.before is not None and self.before.is_final:
+            return Decision(self.before, [], [], [], self.reply, self.error)
+        state = self.state
+        if (
+            state.pause_at is not None
+            and state.pause_settled_at is None
+            and not state.executing
+            and state.ended_at is None
+        ):
+            state.pause_settled_at = self.now
+            # An event of its own, unless the pause settles where it was asked for: one event tells both.
+            if not self.events or self.events[-1].type != "run.paused":
+                self.emit("run.pause-settled")
+        held = state.is_held
+        if state.owner is not None and state.wake and not held and not state.executing:
+            # The attempt that holds the run in memory goes on with it, without a word of its own.
+            state.executing = True
+        status = state.status if state.ended_at is not None else _status(state, held)
+        if status is not state.status:
+            self._tell_status(status)
+        _settle_clock(state, status, self.now)
+        state.status = status
+        state.event += len(self.events)
+        if state.ended_at is not None or state.owner is not None or not _is_ready(state, held):
+            state.ready_at = None
+        elif not state.ready_at:
+            state.ready_at = self.now - state.head_start
+        state.updated_at = self.now
+        state.due_at = None if state.ended_at is not None else _due_at(state, held)
+        if state.parent is not None:
+            self._tell_parent(state)
+        return made_of(Decision, (state, self.events, self.requests, self.followups, self.reply, self.error))
+
+    def _tell_status(self, status: RunStatus) -> None:
+        """A change of status is always seen in an event: the last one of this decision, or one of its own."""
+        if not self.events or self.events[-1].status is not None:
+            self.emit("run.status")
+        last = self.events[-1]
+        self.events[-1] = made_of(Event, (last.number, last.at, last.type, status, *last[4:]))
+
+    def _tell_parent(self, state: RunState) -> None:
+        was, now_is = category(self.before), category(state)
+        if was != now_is:
+            from osprotocol._lifecycle.commands import ChildChanged
+
+            change = ChildChanged(state.id, state.position or "", was, now_is)
+            self.follow("parent", change)
+
+
+def _status(state: RunState, held: bool) -> RunStatus:
+    if state.attempt == 0:
+        return RunStatus.PENDING
+    if state.executing or state.cancel == "cancelling" or (state.wake and not held) or state.children_moving:
+        return RunStatus.IN_PROGRESS
+    if state.open_requests or state.pause_settled_at is not None or state.children_waiting:
+        return RunStatus.AWAITING
+    return RunStatus.IN_PROGRESS
+
+
+def _settle_clock(state: RunState, status: RunStatus, now: int) -> None:
+    """Start or stop the active clock, which counts the attempt's time."""
+    counting = (
+        status is RunStatus.IN_PROGRESS
+        and state.attempt_at is not None
+        and not (state.owner is None and state.wake)
+        and state.pause_settled_at is None
+    )
+    if state.active_since is None:
+        if counting:
+            state.active_since = now
+    elif not counting:
+        state.active_us += max(0, now - state.active_since)
+        state.active_since = None
+
+
+def _is_ready(state: RunState, held: bool) -> bool:
+    """Whether a worker may claim a run that has not ended and has no owner."""
+    if state.cancel == "cancelling" or (state.cancel == "asked" and state.retry_at is None):
+        return True
+    if state.attempt == 0:
+        return not held and state.wake_at is None and (state.line is None or state.placed_at is not None)
+    # An answer or a child's end does not shorten the delay before a retry.
+    return not held and state.retry_at is None and state.wake > 0
+
+
+def timeout_at(state: RunState) -> int | None:
+    """When the attempt's timeout passes, as things stand."""
+    if state.policy == "{}":
+        return None
+    policy = parse_policy(state.policy)
+    if policy.timeout_ms is None or state.timed_out or state.attempt_at is None or state.cancel == "cancelling":
+        return None
+    if policy.timeout_clock == "wall":
+        return state.attempt_at + policy.timeout_ms * _US_PER_MS
+    if state.active_since is None:
+        return None
+    return state.active_since + policy.timeout_ms * _US_PER_MS - state.active_us
+
+
+def timeout_left(state: RunState) -> int | None:
+    """What is left of the attempt's timeout, in microseconds, while its clock stands still; None while it runs."""
+    policy = parse_policy(state.policy)
+    if policy.timeout_ms is None or state.timed_out or state.attempt_at is None or state.is_final:
+        return None
+    if policy.timeout_clock == "wall" or state.active_since is not None or state.cancel == "cancelling":
+        return None
+    return max(0, policy.timeout_ms * _US_PER_MS - state.active_us)
+
+
+def _due_at(state: RunState, held: bool) -> int | None:
+    """When the next timer of a run that has not ended is due."""
+    timeout = None
+    if not (state.owner is None and (state.wake or held)):
+        timeout = timeout_at(state)
+    is_moving = state.pause_settled_at is None
+    retry_at = state.retry_at if is_moving else None
+    wake_at = state.wake_at if is_moving and state.owner is None and not state.wake else None
+    cancel_at = None if state.owner is None else state.cancel_deadline
+    if not state.open_requests and timeout is retry_at is wake_at is cancel_at is None:
+        return None
+    due = [request.expires_at for request in state.requests if request.is_open]
+    due += [escalates_at(request.rules) for request in state.requests if request.is_open]
+    due += [timeout, retry_at, wake_at, cancel_at]
+    return min([at for at in due if at is not None], default=None)

@@ -1,0 +1,32 @@
+"""`PostgresMachine`: a machine whose store is on another one."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from osprotocol._clock import Clock
+from osprotocol._engine.backend import Machine
+from osprotocol._postgres.address import Address
+from osprotocol._postgres.change_queue import Inbox
+from osprotocol._postgres.store import Save, Store
+
+
+class PostgresMachine(Machine):
+    """The database at an address, which tells of commits by itself.
+
+    Args:
+        address: of it.
+        save: copies all of it into a file.
+    """
+
+    def __init__(self, address: Address, save: Save) -> None:
+        self._address = address
+        self._save = save
+        self._store: Store | None = None
+
+    def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> Store:
+        self._store = Store(self._address, clock, durability, self._save)
+        return self._store
+
+    def watch_file(self, path: Path) -> Inbox | None:
+        return None if self._store is None else self._store.inbox

@@ -1,0 +1,216 @@
+"""`Neighbours`: what this process and the others tell each other, on a thread and a connection of its own.
+
+A notification is never part of a commit: it would make the server sync one commit after another. It is a doorbell.
+What has happened is read from the journal, by the numbers of events that are known; and where no bell can be heard,
+behind a pooler, it is looked for now and then.
+"""
+
+from __future__ import annotations
+
+import select
+import threading
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Final
+
+import psycopg
+
+from osprotocol._clock import monotonic_s
+from osprotocol._error_log import ErrorLog
+from osprotocol._postgres.connection import Connection, failure_of
+from osprotocol._postgres.heartbeat import BEAT_S
+from osprotocol._postgres.notify_payload import News, read_news
+from osprotocol._postgres.wakeup import Bell
+
+if TYPE_CHECKING:
+    from osprotocol._postgres.store import Store
+
+_RING_EVERY_S: Final = 0.002
+_GATHER_S: Final = 0.02
+"""What is not urgent is told so often. A quick run ends before, and those who watch it read it once."""
+_LOOK_EVERY_S: Final = 0.5
+"""Without a bell."""
+_CHECK_EVERY_S: Final = 5.0
+"""With one: whoever commits may be killed before it rings."""
+_FOLLOW_EVERY_S: Final = 0.005
+"""While events wait for an older transaction to end; less often the longer that stays open."""
+_AGAIN_S: Final = 0.5
+
+
+class Neighbours:
+    """Rings, listens, beats and looks until it is closed.
+
+    Args:
+        store: whose commits are told, and who is told of others'.
+        connect: gives a connection that may listen.
+        channel: the name under which the processes of one schema notify each other.
+        may_listen: False where nobody could be heard.
+    """
+
+    def __init__(self, store: Store, connect: Callable[[], Connection], channel: str, may_listen: bool) -> None:
+        self._store = store
+        self._connect = connect
+        self._channel = channel
+        self._may_listen = may_listen
+        self._lock = threading.Lock()
+        self._untold: News | None = None
+        self._connection: Connection | None = None
+        self._hears = False
+        self._closing = False
+        self._errors = ErrorLog()
+        self._bell = Bell()
+        self._rung_at = self._looked_at = self._beaten_at = self._told_at = 0.0
+        self._followed_at, self._follow_s = 0.0, _FOLLOW_EVERY_S
+        self._gather_until: float | None = None
+        store.pulse.on_leaving = self._bell.ring
+        self._thread = threading.Thread(target=self._work, name="osprotocol-neighbours", daemon=True)
+        self._thread.start()
+
+    # -------------------------------------------------------------- any thread
+
+    def tell(self, news: News) -> None:
+        """Let the others know what the writer has not told them itself."""
+        with self._lock:
+            if self._untold is None:
+                self._untold = news
+            else:
+                self._untold.add(news)
+            now = self._told_at = monotonic_s()
+            must_wake = news.is_urgent or self._gather_until is None
+            if self._gather_until is None:
+                self._gather_until = now + _GATHER_S
+        if must_wake:
+            self._bell.ring()
+
+    def take_untold(self) -> News | None:
+        """What has not been told yet, for somebody who rings now."""
+        with self._lock:
+            news, self._untold = self._untold, None
+        return news
+
+    @property
+    def lag_s(self) -> float:
+        """The time between two looks if no bell can be heard; else zero."""
+        return 0.0 if self._hears else _LOOK_EVERY_S
+
+    def close(self) -> None:
+        """Tell what is left, and end the thread."""
+        self._closing = True
+        self._bell.ring()
+        self._thread.join()
+        self._bell.close()
+
+    # -------------------------------------------------------------- its own thread
+
+    def _work(self) -> None:
+        while True:
+            is_last = self._closing
+            try:
+                self._attend()
+            except Exception as error:  # noqa: BLE001 - without this thread, the others take the worker for dead
+                if is_last:
+                    break
+                told = failure_of(error, self._store.address.shown) if isinstance(error, psycopg.Error) else error
+                self._errors.report("no notifications from other processes, trying again", told)
+                if self._connection is not None:
+                    self._connection.close()
+                self._wait((self._bell.fileno(),), _AGAIN_S)
+            if is_last:
+                break
+        if self._connection is not None:
+            self._connection.close()
+
+    def _attend(self) -> None:
+        connection = self._connection
+        if connection is None or connection.is_lost:
+            connection = self._open()
+        now = monotonic_s()
+        pulse, horizon = self._store.pulse, self._store.horizon
+        if now - self._beaten_at >= BEAT_S or pulse.is_leaving:
+            self._beaten_at = now
+            if pulse.is_leaving:
+                self.tell(News(has_workers=True))
+            self._store.beat(connection)
+        self._ring(connection, now)
+        if now - self._looked_at >= self._look_every_s:
+            self._looked_at = now
+            self._store.look(connection, None, is_deaf=not self._hears)
+        if not horizon.is_behind:
+            self._follow_s = _FOLLOW_EVERY_S
+        elif now - self._followed_at >= self._follow_s:
+            before, self._followed_at = horizon.event, now
+            has_moved = horizon.look(connection) != before
+            self._follow_s = _FOLLOW_EVERY_S if has_moved else min(2 * self._follow_s, _LOOK_EVERY_S)
+            if has_moved:
+                self._store.tell_readers()
+        # Last, because any statement takes notifications off the socket.
+        news = self._listen(connection)
+        if news is None:
+            self._wait((self._bell.fileno(), connection.session.fileno()), self._pause_s())
+            return
+        if news.has_workers:
+            self._beaten_at = 0.0
+        self._store.look(connection, news)
+
+    def _open(self) -> Connection:
+        connection = self._connection = self._connect()
+        connection.keep_plans()
+        self._hears = self._may_listen and not connection.is_pooled
+        if self._hears:
+            connection.execute(f'LISTEN "{self._channel}"')
+        self._looked_at = monotonic_s()
+        self._store.look(connection, None)  # what was rung before
+        return connection
+
+    def _listen(self, connection: Connection) -> News | None:
+        """What others rang since the last time."""
+        own = connection.backend, self._store.ringing_backend
+        heard = [text for backend, text in connection.notifications() if backend not in own]
+        if not heard:
+            return None
+        news = News()
+        for text in heard:
+            with self._errors.guard("ignoring a notification that is not from osprotocol"):
+                news.add(read_news([text]))
+        return news
+
+    def _ring(self, connection: Connection, now: float) -> None:
+        with self._lock:
+            is_time = self._gather_until is not None and now >= self._gather_until
+            if is_time:  # while commits keep coming, none has to wake this thread
+                self._gather_until = now + _GATHER_S if now - self._told_at < _GATHER_S else None
+            news = self._untold
+            is_urgent = news is not None and news.is_urgent and now - self._rung_at >= _RING_EVERY_S
+            if news is None or not (is_time or is_urgent or self._closing):
+                return
+            self._untold = None
+        self._rung_at = now
+        try:
+            connection.rows("ring", (self._channel, list(news.texts())))
+        except psycopg.Error:
+            self.tell(news)  # over the next connection
+            raise
+
+    @property
+    def _look_every_s(self) -> float:
+        return _CHECK_EVERY_S if self._hears else _LOOK_EVERY_S
+
+    def _pause_s(self) -> float:
+        """How long nothing has to be done unless something happens."""
+        now = monotonic_s()
+        pauses = [self._beaten_at + BEAT_S - now, self._looked_at + self._look_every_s - now]
+        with self._lock:
+            if self._gather_until is not None:
+                pauses.append(self._gather_until - now)
+            if self._untold is not None and self._untold.is_urgent:
+                pauses.append(self._rung_at + _RING_EVERY_S - now)
+        if self._store.horizon.is_behind:
+            pauses.append(self._followed_at + self._follow_s - now)
+        return max(0.0, min(pauses))
+
+    def _wait(self, descriptors: Iterable[int], seconds: float) -> None:
+        if not self._closing:
+            waiting = select.poll()
+            for descriptor in descriptors:
+                waiting.register(descriptor, select.POLLIN)
+            waiting.poll(1_000 * seconds)
+        self._bell.drain()

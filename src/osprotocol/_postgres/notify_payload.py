@@ -1,0 +1,70 @@
+"""`News`: what a process tells the others of its commits."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+
+from osprotocol._lifecycle.state import RunState
+from osprotocol._values.json import decode, encode
+
+_RUNS_AT_ONCE = 250
+"""So many fit into the 8000 bytes of a notification."""
+
+
+@dataclass(slots=True)
+class News:
+    """What happened in one or several commits.
+
+    Attributes:
+        first_by_run: the runs that changed, with the number of the first event that is new.
+        ready: how many of them wait for a worker, or became ready with those that do.
+        due_at: the earliest instant at which something of them is due.
+        has_deleted: runs were deleted.
+        has_workers: workers came, changed or went.
+        is_urgent: somebody may wait for it. Else it is only about how a worker's runs go on, and is told with more.
+    """
+
+    first_by_run: dict[int, int] = field(default_factory=dict)
+    ready: int = 0
+    due_at: int | None = None
+    has_deleted: bool = False
+    has_workers: bool = False
+    is_urgent: bool = True
+
+    def note(self, state: RunState, first: int) -> None:
+        """A run changed."""
+        self.first_by_run[state.key] = min(first, self.first_by_run.get(state.key, first))
+        self.ready += state.ready_at is not None
+        self._is_due(state.due_at)
+
+    def _is_due(self, at: int | None) -> None:
+        if at is not None:
+            self.due_at = at if self.due_at is None else min(at, self.due_at)
+
+    def add(self, more: News) -> None:
+        """Tell both at once."""
+        for run, first in more.first_by_run.items():
+            self.first_by_run[run] = min(first, self.first_by_run.get(run, first))
+        self.ready += more.ready
+        self._is_due(more.due_at)
+        self.has_deleted = self.has_deleted or more.has_deleted
+        self.has_workers = self.has_workers or more.has_workers
+        self.is_urgent = self.is_urgent or more.is_urgent
+
+    def texts(self) -> Iterator[str]:
+        """As notifications."""
+        facts = (self.due_at, self.has_deleted, self.has_workers)
+        runs = [*self.first_by_run.items()]
+        for start in range(0, max(1, len(runs)), _RUNS_AT_ONCE):
+            yield encode([0 if start else self.ready, *facts, runs[start : start + _RUNS_AT_ONCE]])
+
+
+def read_news(texts: Iterable[str]) -> News:
+    """What several notifications say together."""
+    heard = News()
+    for text in texts:
+        ready, due_at, has_deleted, has_workers, runs = decode(text)
+        ready = len(runs) if ready is True else int(ready)  # 62416b8 tells only whether there are any
+        heard.add(News(dict(runs), ready, due_at, has_deleted, has_workers))
+    return heard

@@ -1,0 +1,146 @@
+"""`PostgresReading`: a connection that only reads, and what is asked of it."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Any
+
+import psycopg
+
+from osprotocol._clock import monotonic_s
+from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS, RequestState, RunState
+from osprotocol._postgres.connection import Connection, translated
+from osprotocol._postgres.watermark import Horizon
+from osprotocol._store.reader import Reading
+from osprotocol._store.transaction import run_of_row
+
+_IN_ORDER = ("events_since", "newest_events", "heads_since")
+"""What reads all events, and takes as its last argument how far their order is final."""
+_ROWS_AT_ONCE = 1_000
+_IDLE_S = 3.0
+_OPEN_REQUESTS, _RUN = RUN_COLUMNS.index("open_requests"), REQUEST_COLUMNS.index("run")
+
+
+class PostgresReading(Reading):
+    """Questions to a database, each answered as of now. Used by one thread at a time.
+
+    Args:
+        shown: the database, for errors.
+        connect: gives a connection; it is made with the first question, and again when it was cut.
+        horizon: of all events.
+        check: called before each question; raises when it can be known that no answer would come.
+    """
+
+    def __init__(
+        self, shown: str, connect: Callable[[], Connection], horizon: Horizon, check: Callable[[], None]
+    ) -> None:
+        self._shown = shown
+        self._connect = connect
+        self._horizon = horizon
+        self._check = check
+        self._reader: Connection | None = None
+        self._as_of: int | None = None
+        self._in_use = threading.RLock()
+        self.used_at = 0.0
+        self._known: dict[tuple[str, tuple[object, ...]], list[tuple[Any, ...]]] = {}
+
+    def _connected(self) -> Connection:
+        if self._reader is None or self._reader.is_lost:
+            self._reader = self._connect()
+        return self._reader
+
+    def rows(self, query: str, arguments: Iterable[object] = ()) -> list[tuple[Any, ...]]:
+        """The rows of a named query, or of SQL made by `pages`."""
+        self._check()
+        given = tuple(arguments)
+        with translated(self._shown):
+            try:
+                return self._again_if_cut(lambda: self._ask(query, given))
+            except (UnicodeEncodeError, psycopg.DataError):
+                if any(isinstance(one, str) and not _can_be_stored(one) for one in given):
+                    return []  # it is in no row
+                raise
+
+    def _again_if_cut(self, ask: Callable[[], list[tuple[Any, ...]]]) -> list[tuple[Any, ...]]:
+        """Ask, and once more if the connection turns out to have been cut while nobody asked anything."""
+        try:
+            return ask()
+        except psycopg.OperationalError:
+            if self._as_of is not None or self._reader is None or not self._reader.is_lost:
+                raise
+            return ask()
+
+    def _ask(self, query: str, arguments: tuple[object, ...]) -> list[tuple[Any, ...]]:
+        reader = self._connected()
+        if query in _IN_ORDER:
+            arguments = (*arguments, self._horizon.look(reader) if self._as_of is None else self._as_of)
+        return reader.rows(query, arguments)
+
+    def shown(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
+        """As `rows`: PostgreSQL keeps no text that is none. As of one commit nothing is asked twice."""
+        if self._as_of is None:
+            return self.rows(query, arguments)
+        asked = query, tuple(arguments)
+        if asked not in self._known:
+            self._known[asked] = self.rows(query, arguments)
+        return self._known[asked]
+
+    def prepare(self, runs: Sequence[tuple[Any, ...]]) -> None:
+        requests: dict[int, list[tuple[Any, ...]]] = {row[0]: [] for row in runs if row[_OPEN_REQUESTS]}
+        for request in self.rows("requests_of_runs", (list(requests),)) if requests else ():
+            requests[request[_RUN]].append(request)
+        self._known |= {("open_requests", (run, None)): rows for run, rows in requests.items()}
+
+    def each(self, query: str) -> Iterator[tuple[Any, ...]]:
+        """The rows of a named query one after the other, however many there are; only in `as_of_one_commit`."""
+        self._check()
+        with translated(self._shown), self._connected().stream(query, _ROWS_AT_ONCE) as rows:
+            yield from rows
+
+    @contextlib.contextmanager
+    def as_of_one_commit(self) -> Iterator[None]:
+        self._check()
+        with self._in_use, translated(self._shown):
+            # Looked at before the snapshot, which then has all events up to there.
+            [(self._as_of,)] = self._again_if_cut(lambda: [(self._horizon.look(self._connected()),)])
+            reader = self._connected()
+            try:
+                reader.begin_long(is_snapshot=True)
+                yield
+            finally:
+                self._as_of, self.used_at = None, monotonic_s()
+                self._known.clear()
+                if not reader.is_lost:
+                    reader.end("ROLLBACK")
+
+    def release_if_idle(self) -> None:
+        """Let go of the connection if no question has come for a while; the next one opens another. From any thread."""
+        if monotonic_s() - self.used_at > _IDLE_S and self._in_use.acquire(blocking=False):
+            try:
+                self.release()
+            finally:
+                self._in_use.release()
+
+    def release(self) -> None:
+        """Let go of the connection."""
+        if self._reader is not None:
+            self._reader.close()
+
+
+def _can_be_stored(text: str) -> bool:
+    try:
+        return b"\0" not in text.encode()
+    except UnicodeEncodeError:
+        return False
+
+
+def with_requests(connection: Connection, runs: Iterable[tuple[Any, ...]]) -> dict[int, RunState]:
+    """Rows of ``runs`` as states, with their open requests."""
+    states = {state.key: state for state in map(run_of_row, runs)}
+    asking = [key for key, state in states.items() if state.open_requests]
+    requests: dict[int, list[RequestState]] = {}
+    for request in map(RequestState._make, connection.rows("requests_of_runs", (asking,)) if asking else ()):
+        requests.setdefault(request.run, []).append(request)
+    return states | {key: states[key].but(requests=tuple(found)) for key, found in requests.items()}

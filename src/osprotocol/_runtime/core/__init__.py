@@ -1,0 +1,1 @@
+"""The interpreter: runs one attempt of a workflow, schedules its branches and writes its journal."""

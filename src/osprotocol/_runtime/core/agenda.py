@@ -1,0 +1,261 @@
+"""What the code of an attempt waits for, in the order in which it happened: timers, answers, the ends of child runs.
+
+Nothing enters the journal when a worker notices it, but when it is next by its stored time. So a worker that comes
+late hands out the same order as one that was there.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import heapq
+import itertools
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._runtime.core.driver import Wait
+from osprotocol._runtime.signals import BranchStopped, Unwind
+
+if TYPE_CHECKING:
+    from osprotocol._clock import Timer
+    from osprotocol._lifecycle.state import Event
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._runtime.core.branches import Branch
+    from osprotocol._runtime.core.groups import Group
+    from osprotocol._store.transaction import Operation
+
+_AT_ONCE = 200
+"""So many outcomes are recorded before the code gets them: a late worker may find thousands."""
+
+
+class Moment(NamedTuple):
+    """When something happened. Of two things at the same instant, the one with the lower numbers was first.
+
+    Attributes:
+        event: number of the run's event that tells of it; for a timer, of the one that set it.
+        message: number of the message, if it is one.
+        is_early: it was there before the code waited for it.
+    """
+
+    at: int
+    event: int = 0
+    message: int = 0
+    is_early: bool = False
+
+
+class _Item(NamedTuple):
+    """An outcome, or a timer that becomes one.
+
+    Attributes:
+        entry: what the journal gets when it is handed out.
+        until: for a timer, its end without the pauses since it was set, and how long the run had been paused before.
+    """
+
+    moment: Moment
+    number: int
+    branch: Branch
+    wait: Wait
+    entry: c.Entry | None = None
+    value: Any = None
+    until: tuple[int, int] = (0, 0)
+
+
+class Agenda:
+    """The outcomes that the code of an attempt has yet to get, and its timers.
+
+    In a `ctx.first` they are handed out one at a time, so a branch can go on to its next wait before a later one comes.
+    """
+
+    def __init__(self, attempt: Attempt) -> None:
+        self._attempt = attempt
+        self._clock = attempt.worker.clock
+        self._numbers = itertools.count()
+        self._timers: list[_Item] = []
+        self._arrived: list[_Item] = []
+        self._steps: set[Wait] = set()
+        self._withdrawn: dict[Wait, Group | None] = {}
+        self._alarm: tuple[int, Timer] | None = None
+        self._checked_at = 0
+
+    # ------------------------------------------------------------ what is put on it
+
+    def add(self, moment: Moment, branch: Branch, wait: Wait, entry: c.Entry | None, value: Any) -> None:
+        """Something has happened that a branch waits for."""
+        moment = Moment(0, is_early=True) if wait in self._withdrawn else moment
+        heapq.heappush(self._arrived, _Item(moment, next(self._numbers), branch, wait, entry, value))
+
+    def add_timer(
+        self, until: int, paused_us: int, event: int, branch: Branch, wait: Wait, entry: c.Entry | None = None
+    ) -> None:
+        """End a wait at an instant, which the pauses move that the run has beyond `paused_us`."""
+        moment = Moment(self._end_of(until, paused_us), event)
+        heapq.heappush(self._timers, _Item(moment, next(self._numbers), branch, wait, entry, None, (until, paused_us)))
+
+    def shift(self) -> None:
+        """A pause has ended: the timers end later."""
+        self._timers = sorted(
+            item._replace(moment=item.moment._replace(at=self._end_of(*item.until))) for item in self._timers
+        )
+
+    def _end_of(self, until: int, paused_us: int) -> int:
+        end = until + self._attempt.state.paused_us - paused_us
+        for began, ended in reversed(self._attempt.replay.pauses):
+            if end <= ended:  # it was over before that pause, and nobody had looked
+                end = max(until, end - (ended - began))
+        return end
+
+    def withdraw(self, branch: Branch, wait: Wait) -> None:
+        """A child run has lost a `ctx.first`, which ends with it: when it ends decides nothing."""
+        self._withdrawn[wait] = branch.race
+        for item in [item for item in self._arrived if item.wait is wait]:
+            self._arrived.remove(item)
+            heapq.heapify(self._arrived)
+            self.add(item.moment, branch, wait, item.entry, item.value)
+
+    async def await_turn(self, branch: Branch, race: Group, outcome: c.Entry) -> None:
+        """A step has ended in a `ctx.first`: wait until what happened before that is in the journal."""
+        attempt = self._attempt
+        if not (attempt.answers or attempt.looking or self._next()):
+            return
+        event = race.event if race.lag else attempt.seen + 1
+        try:
+            await self._await(Moment(self._clock.now() - race.lag, event), branch)
+        except BaseException:
+            attempt.out.late(outcome)
+            raise
+
+    async def await_old_turn(self, branch: Branch, outcome: Event) -> None:
+        """A new try is offered an outcome in a `ctx.first`: wait for those that came before it then."""
+        if branch.race is not None:
+            await self._await(Moment(outcome.at, outcome.number, is_early=True), branch)
+
+    async def _await(self, moment: Moment, branch: Branch) -> None:
+        attempt = self._attempt
+        wait = Wait(loop=attempt.loop)
+        self.add(moment, branch, wait, None, None)
+        self._steps.add(wait)
+        attempt.busy += 1
+        try:
+            with contextlib.suppress(BranchStopped):  # it has lost, and is recorded all the same
+                await attempt.wait_on(branch, wait)
+        finally:
+            attempt.busy -= 1
+            self._steps.discard(wait)
+
+    # ---------------------------------------------------------------- what is next
+
+    @property
+    def has_arrived(self) -> bool:
+        """Whether something other than a timer is yet to be handed out."""
+        return _first(self._arrived) is not None
+
+    @property
+    def wake_at(self) -> int | None:
+        """When the earliest timer ends."""
+        timer = _first(self._timers)
+        return None if timer is None else timer.moment.at
+
+    def _next(self) -> _Item | None:
+        arrived, timer = _first(self._arrived), _first(self._timers)
+        if timer is None or timer.moment.at > self._clock.now():
+            return arrived
+        return timer if arrived is None else min(arrived, timer)
+
+    def hand_out(self) -> bool:
+        """Record what is next and queue it for the code; whether there was something. All branches stand still."""
+        attempt, has_moved = self._attempt, False
+        if attempt.is_held and not self._steps:
+            return False  # but the outcome of a step has to get into the journal, behind all that came before it
+        left = _AT_ONCE
+        while not attempt.looking and (item := self._next()) is not None:
+            race = item.branch.race
+            if race is not None and (has_moved or self._must_check(item) or self._must_wait(item, race)):
+                return has_moved
+            heapq.heappop(self._arrived if self._arrived and self._arrived[0] is item else self._timers)
+            self._give(item, race)
+            has_moved, left = True, left - 1
+            if race is not None or attempt.unwinding or not left:
+                return True
+        self._ring_at(None if attempt.looking else self.wake_at)
+        return has_moved
+
+    def _give(self, item: _Item, race: Group | None) -> None:
+        attempt = self._attempt
+        if self._withdrawn.pop(item.wait, None) is None and race is not None:
+            self._note_lag(item, race)
+        attempt.activate()
+        if item.wait in self._steps:
+            attempt.resolve(item.wait)
+            return
+        with contextlib.suppress(Unwind):  # the run was stopped on the way
+            if item.entry is not None:
+                attempt.out.record_delivery(item.entry)
+            attempt.queue(item.wait, item.value)
+
+    def _note_lag(self, item: _Item, race: Group) -> None:
+        """The code gets an outcome later than it happened: what follows from it in the race does not pay for that."""
+        branch, (at, event, _, is_early) = item.branch, item.moment
+        pauses = self._attempt.replay.pauses
+        at = next((ended for began, ended in pauses if began <= at < ended), at)
+        lag = max(0, self._clock.now() - at)
+        race.lag, race.event = min(lag, race.lag) if is_early else lag, event
+        before = branch.ready_since
+        if item.entry is not None and (before is not None or not is_early):
+            branch.last_wait = branch.count, max(at, before or at, pauses[-1][1] if pauses else at)
+
+    def _must_check(self, item: _Item) -> bool:
+        """Whether something earlier may be stored that nobody has told this process yet; if so, a commit finds out."""
+        attempt, at = self._attempt, item.moment.at
+        if at <= self._checked_at or not attempt.answers:
+            return False
+        expiries = (request.expires_at for request in attempt.state.requests if request.is_open)
+        if at <= attempt.state.updated_at and not any(end is not None and end <= at for end in expiries):
+            return False
+        now = self._clock.now()
+
+        def checked(operation: Operation) -> None:
+            attempt.busy -= 1
+            attempt.looking -= 1
+            self._checked_at = max(at, now)
+            if operation.error is not None:
+                attempt.refused(operation.error)
+            attempt.pump()
+
+        attempt.busy += 1
+        attempt.looking += 1
+        attempt.out.send(c.TimerDue(), checked)
+        return True
+
+    def _must_wait(self, item: _Item, race: Group) -> bool:
+        """Whether steps of a race that is behind still have the time that they would have had before this outcome."""
+        attempt, until = self._attempt, item.moment.at + race.lag
+        if not race.lag or until < self._clock.now() or self._steps:
+            return False  # what is next is no later than a step that has ended
+        is_ending = any(its is race and not wait.done() for wait, its in self._withdrawn.items())
+        if not is_ending and not (attempt.busy and any(one.works_in(race) for one in attempt.branches.values())):
+            return False
+        self._ring_at(until + 1)
+        return True
+
+    def _ring_at(self, at: int | None) -> None:
+        """Have the attempt look again then."""
+        if self._alarm is None or self._alarm[0] != at:
+            self.close()
+            if at is not None:
+                self._alarm = at, self._clock.call_at(at, self._ring)
+
+    def _ring(self) -> None:
+        self._alarm = None
+        self._attempt.pump()
+
+    def close(self) -> None:
+        """Nothing wakes the attempt any more."""
+        if self._alarm is not None:
+            self._alarm[1].cancel()
+            self._alarm = None
+
+
+def _first(heap: list[_Item]) -> _Item | None:
+    """The earliest item that a branch still waits for."""
+    while heap and heap[0].wait.done():
+        heapq.heappop(heap)
+    return heap[0] if heap else None

@@ -1,0 +1,727 @@
+"""One attempt of a run in this process: its branches, what they wait for, and what is handed to them in which order.
+
+The rule that makes replay exact: an outcome is handed to the code only while all of its branches stand still, one
+outcome at a time, in the order in which the outcomes entered the journal. Live and replayed outcomes go the same way.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections import deque
+from collections.abc import Callable, Coroutine, Iterable, Mapping
+from contextvars import Context
+from functools import partial
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+
+from osprotocol._clock import loop_s
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._lifecycle.transition import timeout_at
+from osprotocol._runtime.core.agenda import Agenda
+from osprotocol._runtime.core.attention import damaged, stop_for
+from osprotocol._runtime.core.awaitables import hosting, not_awaited
+from osprotocol._runtime.core.branches import Branch, stands_before
+from osprotocol._runtime.core.call_sites import Call, place_of
+from osprotocol._runtime.core.driver import Drive, Wait
+from osprotocol._runtime.core.map_progress import Tally
+from osprotocol._runtime.core.mismatch import Difference, unasked
+from osprotocol._runtime.core.pacing import FEW, SLICE_S, Pacer
+from osprotocol._runtime.core.write_buffer import Outbox
+from osprotocol._runtime.replay import ANSWERS, CANCEL, PAUSES, Replay
+from osprotocol._runtime.signals import BranchStopped, Unwind
+from osprotocol._store.transaction import Operation
+from osprotocol.errors import (
+    CorruptDatabaseError,
+    StoreError,
+    UsageError,
+    WrongTaskError,
+)
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.child_outcomes import ChildOutcomes
+    from osprotocol._runtime.core.host import Host
+    from osprotocol._runtime.core.running_steps import RunningStep
+    from osprotocol._store.transaction import Change
+    from osprotocol.workflow import StepDefinition, Workflow
+
+T = TypeVar("T")
+
+_NOTHING: frozenset[str] = frozenset()
+_SIGNALS = 64
+"""How often code that leaves memory is told so by its context operations, before it is abandoned where it stands.
+Cleanup that stands in other cleanup is told once for each, and swallows nothing."""
+
+
+class Draining(Protocol):
+    """What is waited for even when its branch is stopped: it goes on by itself."""
+
+    def withdraw(self) -> None:
+        """End it: its outcome is not needed any more."""
+
+
+class Attempt:
+    """The execution of a claimed run. Lives on the loop; everything that it decides goes through the writer.
+
+    Attributes:
+        runnable: branches whose code runs or is about to; outcomes are handed out when it is 0.
+        busy: steps that execute and commits that a branch waits for.
+        looking: reads and commits under way that may bring an outcome: the agenda waits for them.
+        settling: how often `ctx.host` looks whether its code only waits now.
+        telling: how often tasks of code in `ctx.host` are yet to hear that it is cancelled: nothing begins meanwhile.
+        unbegun: operations that the code has called and not awaited yet.
+        misuse: why the attempt fails, whatever its code does now.
+        replaced: where changed code does, or asks, something else than what had begun there.
+        intercept: for `testing.verify`: gives what is executed for a step.
+        moved: the branches that began to wait since it was last parked, each with its code.
+        last: the newest event that it was told of.
+        is_parked: its run is anybody's, and it stays in memory as a copy that stands still.
+        unread: while its worker reads the journal, the events that came after the claim.
+    """
+
+    intercept: Callable[[StepDefinition], StepDefinition] | None = None
+    last: Event | None = None
+    is_parked = False
+    unread: list[Event] | None = None
+    pacer: Pacer | None = None
+    child_outcomes: ChildOutcomes | None = None
+    _foreign = 0
+    _slice_ends_s: float | None = None
+
+    def __init__(self, worker: Host, workflow: Workflow[..., Any], state: RunState, replay: Replay) -> None:
+        self.worker = worker
+        self.workflow = workflow
+        self.key = state.key
+        self.id = state.id
+        self.epoch = state.epoch
+        self.state = state
+        self.replay = replay
+        self.stall = worker.stall
+        self.loop = worker.loop
+        self.runnable = 0
+        self.busy = 0
+        self.settling = 0
+        self.telling = 0
+        self.branches: dict[asyncio.Task[Any], Branch] = {}
+        self.moved: dict[Branch, Coroutine[Any, Any, Any]] = {}
+        self.waits: dict[str, Wait] = {}
+        self.unwinding = False
+        self.fenced = False
+        self.cancel_delivered = False
+        self.judging = False
+        self.timing_out = False
+        self.stopping = False
+        self._stood = stands_before(state)
+        self._paused_us = state.paused_us
+        self.seen = state.event
+        self.executing = True
+        self.root: Branch | None = None
+        self.asking = 0
+        self.draining: dict[str, Draining] = {}
+        self.answers: dict[str, Callable[[Mapping[int, Change]], None]] = {}
+        self.looking = 0
+        self._agenda: Agenda | None = None
+        self._tally: Tally | None = None
+        self._deliveries: deque[tuple[Wait, Any]] | None = None
+        self._gate: list[Wait] | None = None
+        self.out = Outbox(self)
+        self._linger: asyncio.TimerHandle | None = None
+        self._swallowed = 0
+        self.foreign_told = _NOTHING
+        self.unbegun: dict[int, Call] = {}
+        self.misuse: UsageError | None = None
+        self.replaced = _NOTHING
+
+    @property
+    def tally(self) -> Tally:
+        """What its maps have done."""
+        if self._tally is None:
+            self._tally = Tally(self)
+        return self._tally
+
+    @property
+    def agenda(self) -> Agenda:
+        """What its code waits for."""
+        if self._agenda is None:
+            self._agenda = Agenda(self)
+        return self._agenda
+
+    # ----------------------------------------------------------------- branches
+
+    def start(self, code: Coroutine[Any, Any, Any]) -> None:
+        """Begin to run the workflow's code."""
+        self.root = self.spawn(code, "", None, None)
+
+    def spawn(self, coroutine: Coroutine[Any, Any, Any], prefix: str, parent: Branch | None, group: Any) -> Branch:
+        """A new branch whose operations have positions that begin with `prefix`."""
+        branch = Branch(prefix, parent, group)
+        self.runnable += 1
+        task = branch.task = self.loop.create_task(self._execute(coroutine, branch))
+        self.branches[task] = branch
+        return branch
+
+    async def _execute(self, coroutine: Coroutine[Any, Any, Any], branch: Branch) -> None:
+        result, error = None, None
+        try:
+            result = await Drive(coroutine, self, branch)
+        except BaseException as raised:  # noqa: BLE001 - whatever the user's code raises ends its attempt
+            error = raised
+        finally:
+            if coroutine not in self.worker.abandoned:
+                coroutine.close()
+            self._leave(branch)
+        if branch.group is None:
+            # Not in a callback of the task: what the code returned shares a commit with its last step.
+            self.has_ended(error, result)
+            # Without cycles, all that the attempt holds is freed at once, and not by the garbage collector.
+            branch.task = self._agenda = self._tally = None
+        if isinstance(error, Unwind):
+            error.__traceback__ = None  # its frames have the wait that has it
+        del error
+
+    def has_ended(self, error: BaseException | None, result: Any) -> None:
+        """The workflow's function returned or raised."""
+        if self._agenda is not None:
+            self._agenda.close()
+        self.worker.attempt_ended(self, error, result)
+
+    def _leave(self, branch: Branch) -> None:
+        self.runnable -= 1
+        assert branch.task is not None
+        self.branches.pop(branch.task, None)
+        self.moved.pop(branch, None)
+        if self.runnable == 0 and branch.group is None:
+            return
+        if self.runnable == 0:
+            self.loop.call_soon(self.pump)
+
+    def pace(self, actions: Iterable[Callable[[], object]]) -> None:
+        """Set branches going in later rounds of the loop, behind those that wait for their turn already."""
+        if self.pacer is None:
+            self.pacer = Pacer(self, actions)
+        else:
+            self.pacer.actions.extend(actions)
+
+    def branch_here(self) -> Branch | None:
+        """The branch whose code executes now; None in a task that is none of this run's, and in threads."""
+        try:
+            task = asyncio.current_task()
+        except RuntimeError:
+            return None
+        return self.branches.get(task) if task is not None else None
+
+    def enter(self, call: Call) -> Branch:
+        """The branch that begins a context operation now.
+
+        Raises:
+            WrongTaskError: the calling task is none of this run's, or executes a step.
+            UsageError: its code misused the context before.
+        """
+        branch = self.branch_here()
+        if branch is None:
+            hosted = hosting.get()
+            if hosted is None or hosted.attempt is not self:
+                raise self.misused(WrongTaskError(call[0], place_of(call)))
+            branch = hosted.place(call)
+        if branch.step is not None:
+            raise WrongTaskError(call[0], place_of(call), branch.step[0])
+        if self.unwinding:
+            self._swallowed += 1
+            raise Unwind
+        if self.misuse is not None:
+            raise type(self.misuse)(*self.misuse.args)
+        return branch
+
+    @property
+    def is_deaf(self) -> bool:
+        """The code swallows every signal that it is over."""
+        return self.unwinding and self._swallowed >= _SIGNALS
+
+    def misused(self, error: UsageError) -> UsageError:
+        """The code lost an operation of its context: whatever it does now, nothing new begins and the attempt fails."""
+        if self.misuse is None:
+            self.misuse = error
+        return error
+
+    def verdict(self, error: BaseException | None) -> BaseException | None:
+        """What ends the attempt when its code does: what was lost comes before whatever the code made of it."""
+        if error is None and self.misuse is None and self.unbegun:
+            self.misuse = not_awaited(self.unbegun.popitem()[1])
+        return self.misuse or error
+
+    def missed(self, operation: int) -> None:
+        """An operation that the code called is gone, and never began."""
+        call = self.unbegun.pop(operation, None)
+        branch = self.branch_here()
+        if call is not None and not self.unwinding and not (branch is not None and branch.is_stopped):
+            self.misused(not_awaited(call))
+
+    def is_new(self, branch: Branch | None) -> bool:
+        """Whether the code that a branch executes now runs for the first time: what it tells was not told before."""
+        if not self.replay.is_over:
+            return False
+        # A branch that came to its next operation once has told before that what it tells now.
+        return branch is None or f"{branch.prefix}{branch.count + 1}" not in self.replay.recorded
+
+    # ------------------------------------------------------------------ waiting
+
+    def stands(self, branch: Branch, code: Coroutine[Any, Any, Any]) -> None:
+        """A branch begins to wait. Called by the driver."""
+        self.moved[branch] = code
+        self.runnable -= 1
+        if self.runnable == 0:
+            self.pump()
+
+    def awaits_foreign(self, branch: Branch, awaits: bool) -> None:
+        """A branch begins, or ends, to await what its context did not make. Called by the driver."""
+        self._foreign += awaits - branch.is_foreign
+        branch.is_foreign = awaits
+        self.runnable += -1 if awaits else 1
+        if self.runnable == 0:
+            self.loop.call_soon(self.pump)
+
+    def has_outcome(self, position: str) -> bool:
+        """Whether the journal holds an outcome for a position that is yet to be handed out."""
+        recorded = self.replay.recorded.get(position)
+        return recorded is not None and recorded.completed is not None and not self.replay.is_over
+
+    def resolve(self, wait: Wait, value: Any = None) -> None:
+        """Let a branch go on with a value."""
+        if not wait.done():
+            self.runnable += 1
+            wait.set_result(value)
+
+    def throw(self, wait: Wait, error: BaseException) -> None:
+        """Let a branch go on with an error."""
+        if not wait.done():
+            self.runnable += 1
+            wait.set_exception(error)
+
+    async def pass_boundary(self, branch: Branch, *, durable: bool) -> None:
+        """Wait until something new may start: replay is over, and nothing holds the run or may stop the branch.
+
+        With `durable` all that the code has seen is committed, and the run is still this worker's. What siblings did,
+        and nobody has seen, need not be.
+
+        Raises:
+            Unwind: the run leaves memory. BranchStopped: another branch failed.
+        """
+        is_confirmed = not durable
+        while True:
+            if self.unwinding:
+                raise Unwind
+            if branch.group is not None and branch.is_stopped:
+                raise BranchStopped
+            if self._is_gated(branch):
+                wait = Wait(loop=self.loop)
+                if self._gate is None:
+                    self._gate = []
+                self._gate.append(wait)
+                await self.wait_on(branch, wait)
+            elif durable and self._needs_sync():
+                await self._synced(branch)
+            elif not is_confirmed and self.worker.is_late:
+                self.out.send(c.Activate(self.epoch, self.seen))  # refused if others have taken the run
+                is_confirmed = True
+            else:
+                return
+
+    def may_begin(self, branch: Branch) -> bool:
+        """Whether `pass_boundary` with `durable` has nothing to wait for, nor to raise."""
+        must_wait = self._is_gated(branch) or self._needs_sync() or self.worker.is_late
+        return not (must_wait or self.unwinding or (branch.group is not None and branch.is_stopped))
+
+    def is_barred(self, branch: Branch) -> bool:
+        """Whether the branch may begin nothing now, even if all is committed."""
+        return self.unwinding or branch.is_stopped or self._is_gated(branch)
+
+    def _is_gated(self, branch: Branch) -> bool:
+        # Each step asks this three times, so the usual answer takes no further call.
+        return (
+            self.stopping
+            or self._stood
+            or self.telling > 0
+            or (self.state.cancel != "none" and self._must_cancel())
+            or (branch.group is not None and branch.may_be_stopped)
+            or self.replay.cursor < len(self.replay.order)
+        )
+
+    def _needs_sync(self) -> bool:
+        if self._linger is not None or not self.executing:
+            self.activate()
+        return self.out.durable < self.out.seen
+
+    async def _synced(self, branch: Branch) -> None:
+        wait = Wait(loop=self.loop)
+        self.out.when_synced(wait)
+        self.busy += 1
+        try:
+            await self.wait_on(branch, wait)
+        finally:
+            self.busy -= 1
+
+    async def wait_on(self, branch: Branch, wait: Wait) -> Any:
+        if self.unwinding and not wait.done():
+            raise Unwind  # the run left memory while the branch was on its way here
+        branch.wait = wait
+        try:
+            return await wait
+        finally:
+            branch.wait = None
+
+    async def outcome(self, branch: Branch, position: str, wait: Wait | None = None) -> Any:
+        """Wait for the outcome of the operation at a position."""
+        wait = wait or Wait(loop=self.loop)
+        wait.position = position
+        self.waits[position] = wait
+        try:
+            return await self.wait_on(branch, wait)
+        finally:
+            self.waits.pop(position, None)
+            self.answers.pop(position, None)
+
+    def replayed(self, branch: Branch, position: str) -> bool:
+        """Hand out a recorded outcome at once if it is the next, nobody else can run, and the loop can wait."""
+        replay = self.replay
+        if self.runnable != 1 or self._deliveries or replay.is_over or replay.order[replay.cursor] != position:
+            return False
+        if replay.cursor:
+            now_s = loop_s(self.loop)
+            if self._slice_ends_s is None:
+                self._slice_ends_s = now_s + SLICE_S
+            elif now_s > self._slice_ends_s:
+                self._slice_ends_s = None
+                return False
+        replay.cursor += 1
+        return True
+
+    @property
+    def is_held(self) -> bool:
+        """The run is paused, or a request stands in front of it: nothing new starts, no outcome is handed out."""
+        return self.stopping or self._stood
+
+    def begin_step(self, branch: Branch, step: RunningStep) -> None:
+        """The branch executes a step now: its code stands still meanwhile, the others may go on."""
+        branch.step = step.place
+        self.worker.running.begin(step)
+        self.busy += 1
+        self.runnable -= 1
+        if self.runnable == 0 and (self._deliveries or self._gate or self._agenda is not None):
+            self.loop.call_soon(self.pump)
+
+    def end_step(self, branch: Branch, step: RunningStep) -> None:
+        """The step has ended, one way or another; its branch runs again."""
+        self.worker.running.end(step)
+        branch.step = None
+        self.busy -= 1
+        self.runnable += 1
+
+    @property
+    def _is_alone(self) -> bool:
+        """Whether the branch that runs now may see an outcome at once."""
+        is_cancelled = self.state.cancel != "none" and self._must_cancel()
+        return self.runnable == 1 and not (self._deliveries or self.stopping or self._stood or is_cancelled)
+
+    async def conclude(self, branch: Branch, entry: c.Entry) -> None:
+        """Record the outcome of an operation, and come back when it is its turn to be seen by the code."""
+        if self._agenda is not None and entry.started_at is not None and (race := branch.race) is not None:
+            await self._agenda.await_turn(branch, race, entry)
+        number = self.out.record(entry, is_seen=False)
+        if not self._is_alone:
+            wait = Wait(loop=self.loop)
+            self.queue(wait, None)
+            assert entry.position is not None
+            with branch.failing(entry.type == "step.failed"):
+                await self.outcome(branch, entry.position, wait)
+        self.out.seen = max(self.out.seen, number)
+
+    # ---------------------------------------------------------------- hand-outs
+
+    def queue(self, wait: Wait, value: Any) -> None:
+        """Queue an outcome whose record is in the journal; it is handed out in turn."""
+        if self._deliveries is None:
+            self._deliveries = deque()
+        self._deliveries.append((wait, value))
+
+    def pump(self) -> None:
+        """All branches stand still: hand out what is next."""
+        if self.runnable or self.unwinding or self.telling or self.is_parked:
+            return
+        if not self.replay.is_over:
+            self._replay_next()
+        elif self.busy and not (self._deliveries or self._gate or self._agenda) and self.state.cancel == "none":
+            return  # it only waits for a step or a commit
+        elif self.misuse is not None:
+            self._stand_still()
+        elif self._deliveries and not self.is_held:
+            wait, value = self._deliveries.popleft()
+            if wait.done():
+                self.pump()
+                return
+            self.activate()
+            self.resolve(wait, value)
+        elif self._gate and not (self.is_held or self._must_cancel()):
+            gate, self._gate = self._gate, None
+            if len(gate) > FEW and self.replay.recorded:
+                self.pace(partial(self.resolve, wait) for wait in gate)
+                return
+            for wait in gate:
+                self.resolve(wait)
+            self.pump()  # for the case that nobody waited there any more
+        elif self._agenda is not None and self._agenda.hand_out():
+            self.pump()
+        elif self._must_cancel():
+            # After what is in the journal before it: replay hands out in that order.
+            self._deliver_cancel(live=True)
+        else:
+            self._stand_still()
+
+    def _replay_next(self) -> None:
+        replay = self.replay
+        position = replay.order[replay.cursor]
+        if position == CANCEL:
+            replay.cursor += 1
+            self._deliver_cancel(live=False)
+            return
+        wait = self.waits.get(position)
+        recorded = replay.recorded[position]
+        if wait is None:
+            if self.busy == 0 and not any(branch.wait is None for branch in self.branches.values()):
+                self.differs(unasked(position, recorded, "it is waiting for something else"))
+            return
+        replay.cursor += 1
+        self.resolve(wait, recorded.completed)
+
+    def _must_cancel(self) -> bool:
+        return self.state.cancel == "cancelling" and not self.cancel_delivered
+
+    def _deliver_cancel(self, *, live: bool) -> None:
+        self.cancel_delivered = True
+        self.unbegun.clear()  # nobody misses what the code cannot come to any more
+        if live:
+            with contextlib.suppress(Unwind):
+                self.out.record(c.Entry(CANCEL))
+                self.activate()
+        assert self.root is not None
+        self.cancel_branch(self.root)
+
+    def cancel_branch(self, branch: Branch) -> None:
+        """Raise `asyncio.CancelledError` where a branch waits now."""
+        if branch.wait is not None and not branch.wait.done():
+            self.throw(branch.wait, asyncio.CancelledError(self.state.cancel_reason or "cancelled"))
+        elif (branch.step is not None or branch.is_foreign) and branch.task is not None:
+            branch.task.cancel(self.state.cancel_reason or "cancelled")
+
+    # ------------------------------------------------------- standing and leaving
+
+    def _stand_still(self) -> None:
+        """Nothing runs and nothing is to be handed out: the run waits for a person, a timer or another run."""
+        if self.busy or self._foreign or self._must_cancel() or self.judging:
+            return
+        if self.misuse is not None and not self.is_held:
+            self.worker.give_up(self, self.misuse)
+            return
+        state = self.state
+        due = min((at for at in (self._wake_at, timeout_at(state)) if at is not None), default=None)
+        if not self.is_held and (self._has_more or (due is not None and due <= self.worker.clock.now())):
+            return  # it is handed out, or judged, as soon as the loop gets to it
+        for_people = self.asking or state.open_requests or state.pause_at is not None or state.children_waiting
+        linger_s = self.worker.linger_s
+        if self.stopping:
+            self.park_now()
+            return
+        if linger_s <= 0:
+            # Cleanup that sleeps, or is about to be refused a question, would be claimed again at once, for ever.
+            if state.cancel != "cancelling" or (self._wake_at is None and not self.looking):
+                self.park()
+            return
+        if self.executing and for_people:
+            self.executing = False
+            self.out.send(c.Yield(self.epoch, self.seen, self._wake_at, runnable=self._has_more))
+        if self._linger is None:
+            self._linger = self.loop.call_later(linger_s, self.park, context=Context())  # ours would outlive us
+            self.worker.lingers(self)
+
+    @property
+    def _wake_at(self) -> int | None:
+        return None if self._agenda is None else self._agenda.wake_at
+
+    @property
+    def _has_more(self) -> bool:
+        """Whether the code has something to go on with as soon as nothing holds it."""
+        return bool(self._gate or self._deliveries or (self._agenda is not None and self._agenda.has_arrived))
+
+    @property
+    def is_still(self) -> bool:
+        """Whether the attempt could be taken out of memory now."""
+        return self.runnable == 0 and self.busy == 0 and not (self._deliveries and not self.is_held)
+
+    def _stop_lingering(self) -> None:
+        if self._linger is not None:
+            self._linger.cancel()
+            self._linger = None
+            self.worker.works(self)
+
+    def activate(self) -> None:
+        """The code goes on."""
+        if self._linger is not None:
+            self._stop_lingering()
+        if not self.executing:
+            self.executing = True
+            self.out.send(c.Activate(self.epoch, self.seen))
+
+    def park(self) -> None:
+        """Give the run back; the journal brings it to a worker when there is something to do."""
+        if self._linger is not None:
+            self._linger.cancel()
+            self._linger = None
+        if self.unwinding or self.is_parked or not self.is_still or not self.replay.is_over:
+            return
+        is_ending = self.stopping or self.judging or self.timing_out or self.state.cancel != "none"
+        if is_ending or self.looking or self._foreign or not self.worker.keep(self):
+            self.park_now()
+            return
+        self.is_parked = True
+        self.moved.clear()
+        if self._tally is not None:
+            self._tally.tell()
+        if self._agenda is not None:
+            self._agenda.close()
+        self.out.send(self._release())
+
+    def reclaim(self, state: RunState) -> None:
+        """Its run was claimed here again, and nobody has executed it since it was parked."""
+        self.is_parked, self.executing = False, True
+        self.state = state
+        self.epoch = self.out.epoch = state.epoch
+
+    def park_now(self) -> None:
+        """Give the run back, to be gone on with as soon as nothing holds it if there is something to go on with."""
+        self.leave(self._release())
+
+    def _release(self) -> c.Yield:
+        more = bool(self.busy or self.runnable or self._has_more or not self.replay.is_over)
+        wake_at = None if more else self._wake_at
+        return c.Yield(self.epoch, self.seen, wake_at, release=True, runnable=more)
+
+    def leave(self, command: c.Command | None, done: Callable[[Operation], None] | None = None) -> None:
+        """Unwind the code; with a command, give the run back with it."""
+        if self.unwinding:
+            return
+        if self.busy:
+            self.worker.processes.kill_steps_of(self)  # first: the command lets another worker repeat them
+        if command is not None:
+            if self._tally is not None:
+                self._tally.tell()
+            self.out.send(command, done)
+        self.unwinding = True
+        if self._linger is not None:
+            self._linger.cancel()
+        if self._agenda is not None:
+            self._agenda.close()
+        if self.pacer is not None:
+            self.pacer.close()
+        if self.is_parked and len(self.branches) > FEW:  # it has no cleanup, so nobody waits for this
+            self.pace(partial(self.throw, one.wait, Unwind()) for one in self.branches.values() if one.wait is not None)
+            return
+        for branch in list(self.branches.values()):
+            if branch.wait is not None:
+                self.throw(branch.wait, Unwind())
+            elif (branch.step is not None or branch.is_foreign) and branch.task is not None:
+                branch.task.cancel("the run no longer runs here")
+
+    # ------------------------------------------------------------------ trouble
+
+    def codes_elsewhere(self, *, for_input: bool = False) -> set[str]:
+        """The other code that workers have for this run now, without what could not go on with it."""
+        found = self.read(self.worker.definitions_elsewhere, self.state)
+        if for_input:
+            return {one.input_code for one in found} - self.replay.gave_up - {self.workflow._input_code}
+        return {one.code for one in found} - self.replay.gave_up
+
+    def differs(self, difference: Difference) -> None:
+        """The code and its journal disagree: nothing more happens here."""
+        stop_for(self, difference)
+
+    def refused(self, error: BaseException) -> None:
+        """What the attempt sent was not taken: it is no longer its run, or the store is in trouble."""
+        if isinstance(error, StoreError):
+            self.worker.lost(self)
+        self.fence()
+
+    def read(self, question: Callable[..., T], *arguments: Any) -> T:
+        """Ask the store one of the rare questions that are answered on the spot.
+
+        Raises:
+            Unwind: there is no answer.
+        """
+        try:
+            return question(*arguments)
+        except StoreError as error:
+            self.unanswered(error)
+            raise Unwind from error
+
+    def unanswered(self, error: BaseException) -> None:
+        """The store could not answer: the run is given back, or a person is asked if it is damaged."""
+        if isinstance(error, CorruptDatabaseError):
+            damaged(self, error)
+        else:
+            self.refused(error)
+
+    def fence(self) -> None:
+        """The run is no longer ours: nothing that its code does here counts any more."""
+        if not self.fenced:
+            self.fenced = True
+            self.leave(None)
+
+    def judged(self, operation: Operation) -> None:
+        """What before_cancel said is committed."""
+        self.judging = False
+        if operation.error is not None:
+            self.refused(operation.error)
+        else:
+            self.pump()
+
+    # -------------------------------------------------------------- notification
+
+    def on_change(self, changes: Mapping[int, Change]) -> None:
+        """Something was committed for this run and maybe others, by us or by anybody."""
+        state, events = changes[self.key]
+        self.state = state
+        if self.unwinding:
+            return
+        if state.epoch != self.epoch or state.is_final or state.owner is None:
+            self.fence()
+            return
+        if self.unread is not None:
+            self.unread += events
+            return
+        self.seen, replay = state.event, self.replay
+        if state.executing and not self.executing:
+            self.executing = True
+            self._stop_lingering()
+        self._stood = stands_before(state)
+        for event in events:
+            self.last, value = event, event.value or ""
+            replay.counts[event.type] += 1
+            replay.size += len(value)
+            if value[:1] == " ":
+                replay.note_large(value)
+            if event.type in PAUSES:
+                replay.note_pause(event)
+            elif event.type in ANSWERS and (position := replay.note_answer(event)) is not None:
+                self._answer(position, changes)
+        if state.paused_us != self._paused_us:
+            self._paused_us = state.paused_us
+            if self._agenda is not None:
+                self._agenda.shift()
+        if state.cancel == "asked" and not self.judging:
+            self.worker.judge_cancel(self)
+        if self.runnable == 0:
+            self.pump()
+
+    def _answer(self, position: str, changes: Mapping[int, Change]) -> None:
+        handler = self.answers.get(position)
+        if handler is not None:
+            with contextlib.suppress(Unwind):  # the run was stopped on the way
+                handler(changes)

@@ -1,0 +1,94 @@
+"""Stopping a run because only a person can tell how it goes on: its code and journal disagree, or it grows too long."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from osprotocol import _limits
+from osprotocol._lifecycle import commands as c
+from osprotocol._runtime.core.mismatch import INPUT, Difference
+from osprotocol._runtime.replay import GAVE_UP, NEAR_LIMIT
+from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.versions import definitions_elsewhere
+from osprotocol._values.json import digest as digest_of
+from osprotocol._values.json import encode
+from osprotocol.errors import CorruptDatabaseError
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._store.transaction import Transaction
+
+
+def stop_for(attempt: Attempt, difference: Difference) -> None:
+    """The code and its journal disagree: stop before anything happens.
+
+    If other code works on the workflow now that has not given the run up, it is left to that; else a person is asked.
+    """
+    worker, key, workflow, for_input = attempt.worker, attempt.key, attempt.workflow, difference.key == INPUT
+    codes = {"code": workflow.code, "inputCode": workflow._input_code} if for_input else {"code": workflow.code}
+    tried = {*attempt.replay.gave_up, *codes.values()}
+    payload = encode({**difference.payload, "tried": sorted(tried)})
+    told = encode({**codes, "key": difference.key, "recorded": difference.recorded, "asked": difference.asked})
+
+    def give_up(transaction: Transaction) -> Any:
+        state = transaction.apply(key, c.Note(GAVE_UP, told)).state
+        living = transaction.rows("living_workers")
+        found = definitions_elsewhere(living, worker.key, state, transaction.state_if_any, transaction.now)
+        others = {one.input_code if for_input else one.code for one in found} - tried
+        if not others and not difference.gives_way:
+            return _ask(transaction, attempt, difference.prompt, payload)
+        decision = transaction.apply(key, c.Yield(attempt.epoch, attempt.seen, release=True, runnable=True))
+        if others:
+            worker.left[key] = decision.state.event
+        return decision
+
+    attempt.out.transact(give_up)
+    if not attempt.unwinding:
+        attempt.leave(None)
+
+
+def damaged(attempt: Attempt, error: CorruptDatabaseError) -> None:
+    """What the code needs from another record, a child's result or an answer, is damaged: stop and ask a person."""
+    prompt = f"A record that this run needs is damaged ({error}), so it was stopped. Cancel it, or restore a backup."
+    attend(attempt, prompt, {"reason": "damaged"})
+
+
+def check_length(attempt: Attempt) -> None:
+    """Stop a run whose journal grows without end.
+
+    Raises:
+        Unwind: it is as long as it may get; a person is asked.
+    """
+    most = _limits.EVENTS_PER_RUN
+    if attempt.state.event < most * 4 // 5:
+        return
+    length = attempt.state.length - attempt.replay.uncounted
+    if length >= most:
+        prompt = (
+            f"The run was stopped because its journal has {length} events, over the limit EVENTS_PER_RUN = {most}. "
+            f"Cancel the run, and split its work into child runs, or into chapters with ctx.continue_with(...)."
+        )
+        attend(attempt, prompt, {"reason": "limit", "limit": "EVENTS_PER_RUN"})
+        raise Unwind
+    if length >= most * 4 // 5 and not attempt.replay.knows_limit:
+        attempt.replay.knows_limit = True
+        told = encode({"events": length, "limit": most})
+        attempt.out.transact(lambda transaction: transaction.apply(attempt.key, c.Note(NEAR_LIMIT, told)))
+        line = f"stops at EVENTS_PER_RUN = {most}; move part of its work to child runs, or call ctx.continue_with(...)"
+        attempt.worker.log(attempt, "warning", f"this run has {length} events and {line}", None, {})
+
+
+def attend(attempt: Attempt, prompt: str, payload: dict[str, Any]) -> None:
+    """Give the run back and ask a person what to do with it."""
+    text = encode(payload)
+    attempt.out.transact(lambda transaction: _ask(transaction, attempt, prompt, text))
+    if not attempt.unwinding:
+        attempt.leave(None)
+
+
+def _ask(transaction: Transaction, attempt: Attempt, prompt: str, payload: str) -> Any:
+    digest = digest_of(payload.encode())
+    command = c.OpenRequest(
+        attempt.epoch, transaction.next_request_key(), "attention", None, prompt, payload, digest, release=True
+    )
+    return transaction.apply(attempt.key, command)

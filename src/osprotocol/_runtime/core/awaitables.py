@@ -1,0 +1,135 @@
+"""What `ctx.step(...)` and its like give: an operation, which begins when it is awaited.
+
+Code that forgets the `await` would go on as if a question had been answered. So an operation knows its name and its
+line, and the attempt fails with them if it never begins.
+"""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from collections.abc import Callable, Coroutine, Generator, Iterable
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from osprotocol._runtime.core.call_sites import Call, place_of
+from osprotocol._runtime.core.driver import Abandoned
+from osprotocol.errors import NotAwaitedError
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._runtime.core.hosting import Hosted
+
+hosting: ContextVar[Hosted | None] = ContextVar("osprotocol_hosting", default=None)
+"""Whose code executes in this task, if it is not one of the attempt's own."""
+
+
+class ContextOperation(Coroutine[Any, Any, Any]):
+    """A context operation that was called. Await it once, at once or later, or give it to `ctx.gather`.
+
+    Args:
+        attempt: whose code called it.
+        name: of the call, as the code writes it.
+        body: does it, in the branch that awaits it.
+        arguments: for the body, behind the attempt and the branch.
+    """
+
+    __slots__ = ("_arguments", "_attempt", "_body", "_call", "_running")
+
+    def __init__(
+        self, attempt: Attempt, name: str, body: Callable[..., Coroutine[Any, Any, Any]], *arguments: Any
+    ) -> None:
+        self._attempt = attempt
+        self._body: Callable[..., Coroutine[Any, Any, Any]] | None = body
+        self._arguments = arguments
+        self._running: Any = None
+        frame = sys._getframe(2)
+        self._call = attempt.unbegun[hash(self)] = name, frame.f_code, frame.f_lasti
+
+    def __await__(self) -> Generator[Any, Any, Any]:
+        body, self._body = self._body, None
+        if body is None:
+            raise RuntimeError(f"{self!r} was already awaited or closed; call {self._call[0]} again")
+        attempt = self._attempt
+        attempt.unbegun.pop(hash(self), None)
+        hosted = hosting.get()
+        if hosted is not None and hosted.attempt is attempt and attempt.branch_here() is None:
+            return hosted.perform(self._call, body, self._arguments).__await__()
+        if attempt.is_deaf:
+            return Abandoned().__await__()
+        try:
+            branch = attempt.enter(self._call)
+        except BaseException:
+            discard(self._arguments)
+            raise
+        return body(attempt, branch, *self._arguments).__await__()
+
+    @property
+    def asked(self) -> tuple[str, tuple[Any, ...]]:
+        """The name of the call, and its arguments."""
+        return self._call[0], self._arguments
+
+    # A task that the context did not make drives it by these.
+
+    def send(self, value: Any) -> Any:
+        if self._running is None:
+            self._running = self.__await__()
+        return self._running.send(value)
+
+    def throw(self, *error: Any) -> Any:
+        if self._running is None:
+            self._running = self.__await__()
+        return self._running.throw(*error)
+
+    def close(self) -> None:
+        if self._running is not None:
+            self._running.close()
+        self.discard()
+
+    def discard(self) -> None:
+        """It will not begin, and nobody misses it."""
+        if self._body is not None:
+            self._body = None
+            self._attempt.unbegun.pop(hash(self), None)
+            discard(self._arguments)
+
+    def __del__(self) -> None:
+        if self._body is not None:
+            self._attempt.missed(hash(self))
+            discard(self._arguments)
+
+    # What code does with it that takes it for its result.
+
+    def __repr__(self) -> str:
+        return f"<{self._call[0]} at {place_of(self._call)}>"
+
+    def _not_awaited(self) -> NoReturn:
+        raise self._attempt.misused(not_awaited(self._call))
+
+    def __bool__(self) -> bool:
+        self._not_awaited()
+
+    def __str__(self) -> str:
+        self._not_awaited()
+
+    def __eq__(self, other: object) -> bool:
+        return self is other or (not isinstance(other, ContextOperation) and self._not_awaited())
+
+    __hash__ = object.__hash__  # as unique as `id`, which would call every audit hook of the process
+
+    def __getattr__(self, name: str) -> Any:
+        raise AttributeError(f"{self!r} has no {name!r}; await it to get its result")
+
+
+def not_awaited(call: Call) -> NotAwaitedError:
+    """The error for a call that its code took for the result."""
+    return NotAwaitedError(call[0], place_of(call))
+
+
+def discard(operations: Iterable[object]) -> None:
+    """Close what was never begun, without a complaint; also coroutines of the user's own, of which Python would."""
+    for operation in operations:
+        if isinstance(operation, ContextOperation):
+            operation.discard()
+        elif inspect.iscoroutine(operation) and inspect.getcoroutinestate(operation) == inspect.CORO_CREATED:
+            operation.close()

@@ -1,0 +1,155 @@
+"""Branches of a run's code, and where in them an error was."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any
+
+from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.core.driver import Wait
+from osprotocol._runtime.signals import ChapterEnded
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.groups import Group
+    from osprotocol._runtime.core.host import Place
+
+
+class Withdrawn(Exception):
+    """The code that asked for a step does not wait for it any more, so it was cancelled."""
+
+    def __str__(self) -> str:
+        return "the code that asked for the step does not wait for it any more"
+
+
+class Branch:
+    """One line of execution of a run's code: the workflow itself, or a coroutine in a gather.
+
+    Attributes:
+        last_wait: in a `ctx.first`, the number of its last operation that was a wait, and when that was over.
+        marks: give what the records of its steps carry; see `marks.py`.
+    """
+
+    __slots__ = (
+        "count",
+        "group",
+        "is_foreign",
+        "is_joining",
+        "is_withdrawn",
+        "last_wait",
+        "marks",
+        "parent",
+        "prefix",
+        "step",
+        "task",
+        "wait",
+    )
+
+    def __init__(self, prefix: str, parent: Branch | None, group: Any) -> None:
+        self.prefix = prefix
+        self.parent = parent
+        self.group = group
+        self.count = 0
+        self.marks: tuple[Callable[[], str], ...] = () if parent is None else parent.marks
+        self.step: Place | None = None
+        self.task: asyncio.Task[Any] | None = None
+        self.wait: Wait | None = None
+        self.is_joining = False
+        self.is_foreign = False
+        self.is_withdrawn = False
+        self.last_wait: tuple[int, int] | None = None
+
+    def next_position(self) -> str:
+        self.count += 1
+        return f"{self.prefix}{self.count}"
+
+    @property
+    def race(self) -> Group | None:
+        """The outermost `ctx.first` in which it has rivals."""
+        found, branch = None, self
+        while branch.group is not None and branch.parent is not None:
+            if branch.group.is_race and len(branch.group.outcomes) > 1:
+                found = branch.group
+            branch = branch.parent
+        return found
+
+    @property
+    def ready_since(self) -> int | None:
+        """In a `ctx.first`, when the wait ended that its current operation directly follows."""
+        return self.last_wait[1] if self.last_wait is not None and self.last_wait[0] == self.count - 1 else None
+
+    def works_in(self, race: Group) -> bool:
+        """Whether it is part of that race, and waits neither for an outcome nor for other branches."""
+        return not self.is_joining and (self.wait is None or self.wait.position is None) and self.race is race
+
+    @property
+    def is_standing(self) -> bool:
+        """It waits or executes a step, so a cancel can be raised there."""
+        return self.step is not None or self.is_foreign or (self.wait is not None and not self.wait.done())
+
+    @property
+    def is_stopped(self) -> bool:
+        """Another branch failed: nothing new begins in this one."""
+        return self.group is not None and any(group.is_stopped for group in self._groups())
+
+    @property
+    def has_lost(self) -> bool:
+        """Another branch was first in a race: what this one waits for is withdrawn."""
+        return any(group.is_stopped and group.is_race for group in self._groups())
+
+    @property
+    def may_be_stopped(self) -> bool:
+        """A failure beside it is recorded, and what the code makes of it is yet to be seen."""
+        return self.group is not None and any(group.failing for group in self._groups())
+
+    @property
+    def ended_chapter(self) -> ChapterEnded | None:
+        """With what a branch beside it has ended the chapter."""
+        failures = (group.failure for group in self._groups())
+        return next((one for one in failures if isinstance(one, ChapterEnded)), None)
+
+    @contextmanager
+    def failing(self, fails: bool) -> Iterator[None]:
+        """As long as this lasts, a failure in this branch is recorded and the code has not seen it."""
+        group = self.group if fails and self.group is not None and self.group.stops else None
+        if group is not None:
+            group.failing += 1
+        try:
+            yield
+        finally:
+            if group is not None:
+                group.failing -= 1
+
+    def _groups(self) -> Iterator[Any]:
+        branch: Branch | None = self
+        while branch is not None and branch.group is not None:
+            yield branch.group
+            branch = branch.parent
+
+
+def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:
+    """Where the steps, child runs or inputs failed that led to an error.
+
+    The last one in the chain of causes, and of a group those of all of its members. A member that was raised again
+    leads back to its group, so what was `seen` is skipped.
+    """
+    seen = set() if seen is None else seen
+    current: BaseException | None = error
+    while current is not None and id(current) not in seen:
+        seen.add(id(current))
+        position: str | None = getattr(current, "__osp_position__", None)
+        if position is not None:
+            return [position]
+        if isinstance(current, BaseExceptionGroup):
+            found = [position for member in current.exceptions for position in causes_of(member, seen)]
+            if found:
+                return list(dict.fromkeys(found))
+        current = current.__cause__ or (None if current.__suppress_context__ else current.__context__)
+    return []
+
+
+def stands_before(state: RunState) -> bool:
+    """Whether a pause or a request holds the run; a cancel goes past both."""
+    held = state.pause_at is not None or (state.open_requests > 0 and any(one.holds for one in state.requests))
+    return held and state.cancel != "cancelling"

@@ -1,0 +1,75 @@
+"""How child runs have ended: one question to the store for all of which an attempt wants to know it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import TYPE_CHECKING
+
+from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.core.branches import Withdrawn
+from osprotocol._runtime.core.lookups import look_up
+from osprotocol._runtime.core.pacing import FEW
+from osprotocol._values.json import encode
+from osprotocol._values.large import with_last
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._store.interface import Reading
+
+WITHDRAWN = "another operation finished first"
+"""Why a child run is cancelled that lost a `ctx.first`."""
+_ON_THE_SPOT = 200
+"""More runs than this are looked up beside the event loop."""
+
+
+class ChildOutcomes:
+    """The questions that the branches of an attempt ask until all of them stand still. The agenda waits for them."""
+
+    def __init__(self, attempt: Attempt) -> None:
+        self.asked: list[tuple[str, Callable[[str | None], None]]] = []
+        self._attempt = attempt
+        attempt.busy += 1
+        attempt.looking += 1
+        attempt.loop.call_soon(self._send)
+
+    def _send(self) -> None:
+        attempt = self._attempt
+        if attempt.runnable and not attempt.unwinding:
+            attempt.loop.call_soon(self._send)
+            return
+        attempt.child_outcomes = None
+        if not attempt.unwinding:
+            ids = [run_id for run_id, _ in self.asked]
+            look_up(attempt, partial(read_outcomes, ids), self._tell, is_long=len(ids) > _ON_THE_SPOT)
+        attempt.busy -= 1
+        attempt.looking -= 1
+        attempt.pump()
+
+    def _tell(self, outcomes: dict[str, str]) -> None:
+        if len(self.asked) > FEW:
+            self._attempt.pace(partial(then, outcomes.get(run_id)) for run_id, then in self.asked)
+            return
+        for run_id, then in self.asked:
+            if not self._attempt.unwinding:
+                then(outcomes.get(run_id))
+
+
+def ask_outcome(attempt: Attempt, run_id: str, then: Callable[[str | None], None]) -> None:
+    """Call `then` in a later round of the loop, with JSON of how a run has ended, or with None if it has not."""
+    if attempt.child_outcomes is None:
+        attempt.child_outcomes = ChildOutcomes(attempt)
+    attempt.child_outcomes.asked.append((run_id, then))
+
+
+def read_outcomes(run_ids: Sequence[str], reading: Reading) -> dict[str, str]:
+    """JSON of how each of some runs has ended, without those that have not."""
+    return {state.id: outcome_of(state, result, error) for state, result, error in reading.ended_among(run_ids)}
+
+
+def outcome_of(state: RunState, result: str | None, error: str | None) -> str:
+    """JSON of how a child run has ended, as the journal of its parent has it."""
+    if state.cancel_reason == WITHDRAWN:
+        error = encode({"type": Withdrawn.__name__, "message": WITHDRAWN})
+    told = encode({"runId": state.id, "status": state.status.value})
+    return with_last(f'{told[:-1]},"error":{error or "null"},"result":', result or "null")

@@ -1,0 +1,133 @@
+"""Whether suspended code has cleanup to do: it may hold a lock, a connection or a file until it is unwound."""
+
+from __future__ import annotations
+
+import contextlib
+import dis
+import gc
+import os
+from collections.abc import Iterator
+from functools import lru_cache
+from itertools import takewhile
+from types import AsyncGeneratorType, CellType, CodeType, CoroutineType, FrameType, GeneratorType, MethodType
+from typing import Any, NamedTuple
+
+from osprotocol._runtime.core import hosting
+from osprotocol.context import Context
+
+_RUNTIME = os.path.dirname(os.path.dirname(__file__)) + os.sep
+_PREFIXES = {CoroutineType: ("cr", "await"), GeneratorType: ("gi", "yieldfrom"), AsyncGeneratorType: ("ag", "await")}
+_WRAPPERS, _ZIPPED = 4, 16
+"""How deep iterators are searched for generators, and how many they may combine."""
+_STEP_ASIDE = ("NOP", "EXTENDED_ARG")
+_IDLE_EXITS = (contextlib.suppress.__exit__, contextlib.nullcontext.__exit__, contextlib.nullcontext.__aexit__)
+_OPERATIONS = ("step", "run", "gather", "map", "first", "sleep", "log")
+"""The first of these ends a `finally` block of code that is unwound."""
+
+
+class _Cleanup(NamedTuple):
+    """What unwinding executes in one frame.
+
+    Attributes:
+        managers: how many context managers are exited.
+        contexts: variables on which a `finally` block begins with an operation.
+        has_other: any other block is executed.
+    """
+
+    managers: int
+    contexts: tuple[str, ...]
+    has_other: bool
+
+
+def has_cleanup(awaitable: Any) -> bool:
+    """Whether unwinding it would execute more than context operations, which do not work then.
+
+    Code in `ctx.host` always counts: nobody knows what its tasks hold. So does a generator that it has begun to read,
+    if that has cleanup to do.
+    """
+    pending, seen = [awaitable], set[FrameType]()
+    while pending:
+        for holder, frame in _frames(pending.pop()):
+            file = frame.f_code.co_filename
+            if file == hosting.__file__:
+                return True
+            if file.startswith(_RUNTIME) or frame in seen:
+                continue
+            seen.add(frame)
+            managers, contexts, has_other = _cleanup_at(frame.f_code, frame.f_lasti)
+            if has_other or (managers and managers > _idle_managers(holder)):
+                return True
+            if not all(isinstance(frame.f_locals.get(name), Context) for name in contexts):
+                return True
+            pending += _generators_of(holder, _WRAPPERS)
+    return False
+
+
+def _generators_of(holder: Any, depth: int) -> Iterator[Any]:
+    """Those in the variables and loops of a frame, also inside other iterators such as `enumerate` and `zip`."""
+    for held in gc.get_referents(holder):
+        kind = type(held)
+        if kind is GeneratorType or kind is AsyncGeneratorType:
+            yield held
+        elif depth and (kind is CellType or (kind is tuple and len(held) <= _ZIPPED) or _is_iterator(kind)):
+            yield from _generators_of(held, depth - 1)
+
+
+def _is_iterator(kind: type) -> bool:
+    return hasattr(kind, "__next__") or hasattr(kind, "__anext__")
+
+
+def _frames(awaitable: Any) -> Iterator[tuple[Any, FrameType]]:
+    """The coroutines and generators that wait for each other, outermost first, each with its frame."""
+    while awaitable is not None:
+        names = _PREFIXES.get(type(awaitable))
+        if names is None:  # such as the wrapper that `__await__` gives, which has no attribute for what it wraps
+            awaitable = next((one for one in gc.get_referents(awaitable) if type(one) in _PREFIXES), None)
+            continue
+        frame = getattr(awaitable, f"{names[0]}_frame")
+        if frame is None:
+            return
+        yield awaitable, frame
+        awaitable = getattr(awaitable, "_".join(names))
+
+
+def _idle_managers(holder: Any) -> int:
+    """How many of the context managers that a coroutine has entered hold nothing."""
+    held = (one.__func__ if type(one) is MethodType else one for one in gc.get_referents(holder))
+    return sum(one is idle for one in held for idle in _IDLE_EXITS)
+
+
+@lru_cache(maxsize=1_024)
+def _cleanup_at(code: CodeType, offset: int) -> _Cleanup:
+    """Follow an exception that no `except` clause names from an instruction, through the handlers around it."""
+    bytecode = dis.Bytecode(code)
+    instructions = [one for one in bytecode if one.opname not in _STEP_ASIDE]
+    table: list[Any] = bytecode.exception_entries  # type: ignore[attr-defined]
+    managers, contexts, visited = 0, list[str](), set[int]()
+    while (entry := next((one for one in table if one.start <= offset < one.end), None)) and offset not in visited:
+        visited.add(offset)
+        first, *handler = (one for one in instructions if one.offset >= entry.target)
+        if first.opname != "PUSH_EXC_INFO":  # the compiler's own, which passes it on
+            offset = first.offset
+            continue
+        offset = handler[0].offset
+        if handler[0].opname == "WITH_EXCEPT_START":
+            managers += 1
+        elif handler[0].opname.startswith(("LOAD_FAST", "LOAD_DEREF")) and handler[1].argval in _OPERATIONS:
+            contexts.append(handler[0].argval)
+        elif not _names_its_errors(handler):
+            return _Cleanup(managers, (), True)
+    return _Cleanup(managers, tuple(contexts), False)
+
+
+def _names_its_errors(handler: list[dis.Instruction]) -> bool:
+    """Whether a handler consists of `except` clauses, none of which takes every exception."""
+    while True:
+        test = list(takewhile(lambda one: one.opname.startswith(("LOAD_", "BUILD_TUPLE")), handler))
+        rest = handler[len(test) :]
+        if rest[0].opname != "CHECK_EXC_MATCH" or any(one.argval == "BaseException" for one in test):
+            return False
+        otherwise = next(one.argval for one in rest if one.opname.startswith("POP_JUMP"))
+        handler = [one for one in handler if one.offset >= otherwise]
+        if handler[0].opname == "RERAISE":
+            return True

@@ -1,0 +1,177 @@
+"""The port of an attempt: all that the code of a run needs of what surrounds it."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
+
+if TYPE_CHECKING:
+    from osprotocol._clock import Clock
+    from osprotocol._ids import Ids
+    from osprotocol._lifecycle import commands as c
+    from osprotocol._lifecycle.state import RequestState, RunState
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._runtime.core.driver import Stall
+    from osprotocol._runtime.core.running_steps import RunningSteps
+    from osprotocol._runtime.core.threads import StepThreads
+    from osprotocol._runtime.processes.pool import StepProcesses
+    from osprotocol._runtime.versions import Definition
+    from osprotocol._store.interface import Reading
+    from osprotocol._store.transaction import Operation, Transaction
+    from osprotocol.protocol.retry import Retry
+    from osprotocol.protocol.run import RunOptions
+    from osprotocol.workflow import Workflow
+
+Place: TypeAlias = tuple[str, str]
+"""The name of a step, and its position in the code."""
+
+
+class Queue(Protocol):
+    """Where operations are put to be committed.
+
+    Attributes:
+        round: grows with each group that is sent; what was put in this one is still waiting.
+        has_large: something that is put in this round brings a large value.
+    """
+
+    round: int
+    has_large: bool
+
+    def put(self, operation: Operation, *, lazy: bool = False) -> None:
+        """Queue an operation; one that nothing waits for is `lazy`."""
+
+    def replace(self, queued: Operation, operation: Operation) -> None:
+        """Do something else in place of what was put in this round."""
+
+
+class Host(Protocol):
+    """Executes attempts: the worker of this process."""
+
+    clock: Clock
+    ids: Ids
+    loop: asyncio.AbstractEventLoop
+    stall: Stall
+    running: RunningSteps
+    threads: StepThreads
+    processes: StepProcesses
+    accepts: bool
+    linger_s: float
+    abandoned: list[Any]
+    key: int | None
+    left: dict[int, int]
+    variables: contextvars.Context
+
+    @property
+    def writer(self) -> Queue:
+        """Where its commits go."""
+
+    @property
+    def is_late(self) -> bool:
+        """Whether others may take this process for dead, and execute its runs."""
+
+    # What an attempt tells.
+
+    def attempt_ended(self, attempt: Attempt, error: BaseException | None, result: Any) -> None:
+        """The code of an attempt returned or raised."""
+
+    def give_up(self, attempt: Attempt, error: Exception) -> None:
+        """Take the code of an attempt out of memory, and end the attempt with an error."""
+
+    def lost(self, attempt: Attempt) -> None:
+        """The store failed under the attempt: its run is given back."""
+
+    def lingers(self, attempt: Attempt) -> None:
+        """The attempt only waits now."""
+
+    def works(self, attempt: Attempt) -> None:
+        """It goes on after it only waited."""
+
+    def keep(self, attempt: Attempt) -> bool:
+        """The attempt is about to park its run: whether it stays in memory, in case the run is claimed here again."""
+
+    def abandon(self, attempt: Attempt, coroutine: Any) -> None:
+        """Code that cannot be taken out of memory stays where it is."""
+
+    def judge_cancel(self, attempt: Attempt) -> None:
+        """Ask before_cancel, and tell the run what it said."""
+
+    def log(
+        self,
+        attempt: Attempt,
+        level: str,
+        message: str,
+        step: Place | None,
+        fields: dict[str, Any],
+        *,
+        always: bool = False,
+    ) -> None:
+        """Add a line to the run's log."""
+
+    def warn_once(self, attempt: Attempt, message: str) -> None:
+        """Add a warning to the run's log, unless the log has it."""
+
+    def report_progress(self, attempt: Attempt, current: int, total: int, message: str | None) -> None:
+        """Store how far the run is."""
+
+    def on_loop(self, function: Callable[..., Any], *args: Any) -> None:
+        """Call on the event loop, from whichever thread this is."""
+
+    def put_quietly(self, run: Callable[[Transaction], Any]) -> None:
+        """Do something in a transaction that nobody waits for."""
+
+    # What it asks.
+
+    async def should_retry(self, attempt: Attempt, retry: Retry, error: Exception) -> bool:
+        """What the retry's function says."""
+
+    async def call_back(self, key: int, name: str, function: Callable[..., Any], *args: Any) -> Any:
+        """Call a user's function; its exception changes nothing."""
+
+    def ask(
+        self,
+        question: Callable[[Reading], Any],
+        told: Callable[[Any, BaseException | None], None],
+        *,
+        is_long: bool = False,
+    ) -> None:
+        """Call `told` with the store's answer, or with what kept it from answering; perhaps before this returns."""
+
+    def value_of(self, digest: str) -> bytes:
+        """JSON of a large value, read on the spot."""
+
+    def input_of(self, run_id: str) -> tuple[str, str] | None:
+        """JSON of the input of a run, and its digest."""
+
+    def newest_of(self, run_id: str) -> str:
+        """The last of the runs that continue a run."""
+
+    def callback_url(self, key: str, name: str) -> str:
+        """Where a service sends a message to the runs that wait for a key; asked by a step, on any thread."""
+
+    def definitions_elsewhere(self, run: RunState) -> list[Definition]:
+        """The workflows with which other workers would execute a run now."""
+
+    # Child runs.
+
+    def start_command(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions | None) -> c.Start:
+        """The command that starts a run."""
+
+    def with_parent(self, start: c.Start, key: int, parent: RunState, position: str) -> c.Start:
+        """The same start for a child of a run."""
+
+    def wait_for_message(self, transaction: Transaction, key: int, command: c.OpenRequest, after: int) -> bool:
+        """Let a run wait for a message later than `after`, or give it one that is there; whether it returned one."""
+
+    def stop_waiting(self, transaction: Transaction, key: int, command: c.Withdraw) -> bool:
+        """A run needs no message where it waited for one; whether it returned one that it was given there."""
+
+    def pass_over(self, transaction: Transaction, key: int, request: RequestState, command: c.RefuseAnswer) -> None:
+        """A run cannot use the message that it was given, and waits for the next."""
+
+    def start_child(self, transaction: Transaction, start: c.Start, before: str | None) -> RunState:
+        """Start a child run, which may continue the one before."""
+
+    def remember_options(self, run_id: str, options: RunOptions | None) -> None:
+        """Keep options with functions for as long as this process lives."""

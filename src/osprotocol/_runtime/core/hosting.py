@@ -1,0 +1,343 @@
+"""`ctx.host`: code such as an agent framework, which runs in tasks of its own and uses the context in them.
+
+Such code executes when it likes, so its operations have no order that a replay could follow. Each is known by what it
+asks for instead: it is a branch of its own, whose number `numbering.py` makes from the call.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+from collections.abc import Callable, Coroutine
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from osprotocol._clock import monotonic_s
+from osprotocol._runtime.core.awaitables import discard, hosting
+from osprotocol._runtime.core.branches import Branch, Withdrawn
+from osprotocol._runtime.core.call_sites import Call, place_of
+from osprotocol._runtime.core.driver import Wait
+from osprotocol._runtime.core.groups import Group, stop
+from osprotocol._runtime.core.lineage import lineage, tracing_tasks
+from osprotocol._runtime.core.mismatch import unasked
+from osprotocol._runtime.core.numbering import Numbering, subject_of_next
+from osprotocol._runtime.core.running_steps import RunningStep
+from osprotocol._runtime.core.watchers import load_watchers
+from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
+from osprotocol.errors import ChildFailedError, StepFailedError, WrongTaskError
+from osprotocol.workflow import running
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+
+_QUIET_S = 0.01
+_QUIET_ROUNDS = 25
+"""Tasks tell each other of an outcome within a few rounds of the loop, however busy the machine is."""
+_PATIENCE_S = 60.0
+"""How long the code may do something else before it asks for what the journal has."""
+_GRACE_S = 5.0
+_SIGNALS = 3
+_REFUSALS = 64
+_PAUSE_S = 0.1
+
+
+class Hosted:
+    """The code of one `ctx.host`, and what it has asked for.
+
+    Attributes:
+        attempt: whose code called `ctx.host`.
+        numbering: gives its operations their positions.
+    """
+
+    def __init__(self, attempt: Attempt, branch: Branch) -> None:
+        self.attempt = attempt
+        self._branch = branch
+        self._position = branch.next_position()
+        self._task: asyncio.Task[Any] | None = None
+        self._wait: Wait | None = None
+        self.numbering = Numbering(attempt, self._position)
+        self._open: dict[Branch, Group] = {}
+        self._unclaimed: set[asyncio.Future[Any]] = set()
+        self._is_over = False
+        self._moves, self._moved_at, self._is_moving = 0, 0.0, False
+        self._timer: asyncio.Handle | None = None
+        self._is_patient = False
+        self._chapter_end: ChapterEnded | None = None
+        self._refusals = 0
+        self._outer = hosting.get()
+        self._exposed: set[asyncio.Future[None]] = set()
+
+    # ------------------------------------------------------------------ the code
+
+    async def execute(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
+        """Run the code to its end, and everything that it began."""
+        load_watchers(partial(self.attempt.worker.warn_once, self.attempt))
+        context = contextvars.copy_context()
+        context.run(hosting.set, self)
+        context.run(lineage.set, self.numbering.root)
+        context.run(subject_of_next.set, None)
+        self._task = task = self.attempt.loop.create_task(coroutine, context=context)
+        task.add_done_callback(self._went_on)
+        self._moved()
+        try:
+            with tracing_tasks(self.attempt.loop):
+                signal = await self._ended(task)
+        finally:
+            self._is_over = True
+            for outcome in self._unclaimed:
+                outcome.cancel()
+            self._rest()
+            self._disarm()
+        if isinstance(signal, BranchStopped):
+            raise signal
+        if self._chapter_end is not None and not task.cancelled() and isinstance(task.exception(), BaseExceptionGroup):
+            raise self._chapter_end  # a task group has wrapped it
+        return task.result()
+
+    async def _ended(self, task: asyncio.Task[Any]) -> BaseException | None:
+        """Wait until the code and its operations have ended; gives the signal that ended them, if there was one."""
+        attempt, signal = self.attempt, None
+        while not task.done() or self._open:
+            if task.done() and (signal is not None or not self._exposed):
+                for branch, group in list(self._open.items()):
+                    self._give_up(branch, group)
+            self._wait = Wait(loop=attempt.loop)
+            try:
+                if attempt.unwinding:
+                    raise Unwind
+                await attempt.wait_on(self._branch, self._wait)
+            except Unwind:
+                await self._leave(task)
+                raise
+            except (asyncio.CancelledError, BranchStopped) as raised:
+                signal = raised
+                task.cancel(str(raised))
+                attempt.telling += 1
+                self._tell(_QUIET_ROUNDS)
+        return signal
+
+    def _tell(self, rounds: int) -> None:
+        """Let the tasks of the code tell each other that it is cancelled, before one of them begins something."""
+        attempt = self.attempt
+        if rounds:
+            attempt.loop.call_soon(self._tell, rounds - 1)
+            return
+        attempt.telling -= 1
+        attempt.pump()
+
+    async def _leave(self, task: asyncio.Task[Any]) -> None:
+        """Take the code out of memory; what swallows every cancellation is left where it is."""
+        for _ in range(_SIGNALS):
+            if not task.done():
+                task.cancel("the run no longer runs here")
+                await asyncio.wait((task,), timeout=_GRACE_S)
+        if not task.done():
+            self.attempt.worker.log(self.attempt, "warning", "code in ctx.host ignores its cancellation", None, {})
+        elif not task.cancelled():
+            task.exception()  # whatever the code has made of its end: without this, asyncio complains
+
+    def _went_on(self, _: object = None) -> None:
+        wait = self._wait
+        if wait is not None and not self._is_over:
+            self.attempt.resolve(wait)
+
+    # ------------------------------------------------------------ its operations
+
+    async def perform(self, call: Call, body: Callable[..., Coroutine[Any, Any, Any]], arguments: Any) -> Any:
+        """Do what one of the code's tasks asks for, in a branch of its own.
+
+        Raises:
+            CancelledError: the run no longer runs here.
+            WrongTaskError: a step asks for it.
+        """
+        attempt = self.attempt
+        if self._refusals >= _REFUSALS:  # the code swallows its cancellation: fewer catch this, and the others go on
+            discard(arguments)
+            await asyncio.sleep(_PAUSE_S)
+            raise Unwind
+        try:
+            if self._exposed and subject_of_next.get() is None and not isinstance(running.get(), RunningStep):
+                await self.wait_for_exposed()  # not the framework asks, but the code that reads its stream
+            self._check_place(call)
+            prefix, mark = self.numbering.prefix_of(call[0], arguments)
+        except BaseException:
+            discard(arguments)
+            raise
+        outcome: asyncio.Future[Any] = attempt.loop.create_future()
+        group = Group(1, stops=True, is_race=True)
+        # In a task that begins here, so that a step sees the context variables of its caller.
+        branch = attempt.spawn(self._do(call, body, arguments, outcome), prefix, self._branch, group)
+        asking = self.numbering.asking
+        carried = tuple(asking.unstored)
+        branch.marks += carried if mark is None else (*carried, mark)
+        self._open[branch] = group
+        if attempt.replay.unfinished:
+            attempt.replay.unfinished.discard(f"{prefix}1")
+        self._moved()
+        try:
+            value = await outcome
+            for one in carried if call[0] == "ctx.step" else ():
+                if one in asking.unstored:
+                    asking.unstored.remove(one)
+            return value
+        except asyncio.CancelledError:
+            if attempt.unwinding and (task := asyncio.current_task()) is not None and not task.cancelling():
+                task.cancel()  # else a framework takes it for an error of the code that it has called
+                await asyncio.sleep(0)
+            raise
+        finally:
+            self._unclaimed.discard(outcome)
+            if branch in self._open:
+                self._give_up(branch, group)
+            self._moved()
+
+    def expose(self, ended: asyncio.Future[None]) -> None:
+        """The code gets parts of a step that has not `ended`, such as tokens. A replay has them only from its record.
+
+        So the code's own next operation waits for that step, and so does its end.
+        """
+        self._exposed.add(ended)
+        ended.add_done_callback(self._exposed.discard)
+        ended.add_done_callback(self._went_on)
+        if self._outer is not None:
+            self._outer.expose(ended)
+
+    async def wait_for_exposed(self) -> None:
+        """Wait for the steps of which the code has seen parts."""
+        if self._exposed:
+            await asyncio.wait(self._exposed)
+
+    async def _do(
+        self, call: Call, body: Callable[..., Coroutine[Any, Any, Any]], arguments: Any, outcome: asyncio.Future[Any]
+    ) -> None:
+        attempt = self.attempt
+        branch = attempt.branch_here()
+        assert branch is not None
+        subject_of_next.set(None)
+        try:
+            try:
+                attempt.enter(call)
+            except BaseException:
+                discard(arguments)
+                raise
+            value = await body(attempt, branch, *arguments)
+            if not outcome.done():
+                outcome.set_result(value)
+        except (BranchStopped, Unwind, asyncio.CancelledError):
+            outcome.cancel()
+        except (Exception, ChapterEnded) as error:  # noqa: BLE001 - the user's code may raise anything
+            if isinstance(error, ChapterEnded):
+                self._chapter_end = error
+            if outcome.done():
+                pass
+            elif isinstance(error, StepFailedError | ChildFailedError) and error.error_type == Withdrawn.__name__:
+                self._unclaimed.add(outcome)  # its caller gave it up before, and does so again
+            else:
+                outcome.set_exception(error)
+        finally:
+            del self._open[branch]
+            self._moved()
+            self._went_on()
+
+    def _give_up(self, branch: Branch, group: Group) -> None:
+        """Nobody waits for an operation any more. It is told once: its cleanup may take a while."""
+        attempt = self.attempt
+        if attempt.unwinding or group.is_closed or branch not in self._open:
+            return
+        if attempt.cancel_delivered and not branch.is_standing:
+            attempt.loop.call_soon(self._give_up, branch, group)  # a cancel is raised where it waits next
+            return
+        group.is_closed = True
+        if attempt.cancel_delivered:
+            attempt.cancel_branch(branch)
+        elif self._chapter_end is not None:
+            # What executes is finished first, and what people are asked is for the next chapter.
+            group.failure, group.is_race = self._chapter_end, False
+            stop(attempt, group)
+        elif branch.step is not None and not branch.is_stopped and branch.task is not None:
+            branch.is_withdrawn = True
+            branch.task.cancel()
+        else:
+            stop(attempt, group, None if branch.is_joining else branch)
+
+    def place(self, call: Call, *arguments: Any) -> Branch:
+        """Where an operation that gives its result at once stands in the code."""
+        self._check_place(call)
+        return Branch(self.numbering.prefix_of_value(call[0], arguments), self._branch, None)
+
+    def _check_place(self, call: Call) -> None:
+        here = running.get()
+        if isinstance(here, RunningStep):
+            raise WrongTaskError(call[0], place_of(call), here.name)
+        if self._is_over or self.attempt.unwinding or self._branch.is_stopped:
+            self._refusals += 1
+            raise asyncio.CancelledError("the run no longer runs here")
+
+    # ------------------------------------------------- whether it only waits now
+
+    async def settle(self) -> None:
+        """Let the other tasks of the code do what they can do at once."""
+        for _ in range(_QUIET_ROUNDS):
+            self._moved()
+            await asyncio.sleep(0)
+
+    def _moved(self) -> None:
+        """The code has something to go on with: the run is not left before it has asked for all that it can."""
+        if self._is_over:
+            return
+        self._moves += 1
+        self._moved_at = monotonic_s()
+        if not self._is_moving:
+            self._is_moving = True
+            self.attempt.busy += 1
+        if self._is_patient:
+            self._disarm()
+        if self._timer is None:
+            self._look_again(_QUIET_S, self._moves, 0)
+
+    def _look_again(self, after_s: float, moves: int, rounds: int) -> None:
+        self.attempt.settling += 1
+        self._timer = self.attempt.loop.call_later(after_s, self._look, moves, rounds)
+
+    def _disarm(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer, self._is_patient = None, False
+            self.attempt.settling -= 1
+
+    def _look(self, moves: int, rounds: int) -> None:
+        attempt = self.attempt
+        self._disarm()
+        if attempt.unwinding or not self._open or self._unclaimed:
+            return  # the code does something of its own, and its next operation tells of it
+        if moves != self._moves:
+            self._look_again(_QUIET_S, self._moves, 0)
+        elif rounds < _QUIET_ROUNDS:
+            self._look_again(0, moves, rounds + 1)
+        elif attempt.replay.is_over:
+            self._rest()
+            if attempt.runnable == 0:
+                attempt.pump()
+        elif monotonic_s() - self._moved_at < _PATIENCE_S:
+            self._is_patient = True
+            self._look_again(_PATIENCE_S / _QUIET_ROUNDS, moves, rounds)
+        else:
+            self._miss()
+
+    def _rest(self) -> None:
+        if self._is_moving:
+            self._is_moving = False
+            self.attempt.busy -= 1
+
+    def _miss(self) -> None:
+        """The code waits for something new, and never asked for something that the journal has."""
+        replay = self.attempt.replay
+        position = replay.order[replay.cursor]
+        if position.startswith(f"{self._position}."):
+            how = f"in {_PATIENCE_S:g} seconds, it did not ask for it, or it asked with other arguments"
+            self.attempt.differs(unasked(position, replay.recorded[position], how))
+
+
+async def host(attempt: Attempt, branch: Branch, coroutine: Coroutine[Any, Any, Any], key: str | None) -> Any:
+    """Run code that makes tasks of its own, at the next position of a branch."""
+    return await Hosted(attempt, branch).execute(coroutine)

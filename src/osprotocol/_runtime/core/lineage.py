@@ -1,0 +1,163 @@
+"""Which of the user's tasks asks for something in `ctx.host`.
+
+A task is known by its parent and by the data in its coroutine's arguments, and failing that as the how-manieth child of
+its parent. The tasks that libraries create do not count, since their number may depend on what is replayed: they belong
+to the task above them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import sys
+from collections import Counter, deque
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from types import FrameType
+from typing import Any
+
+from osprotocol._runtime.core.awaitables import ContextOperation, hosting
+from osprotocol._runtime.core.watchers import on_library_task
+from osprotocol._runtime.marks import short_digest, subject_of
+from osprotocol._values.content import Content
+from osprotocol._values.kinds import LIVE, SCALARS, attributes_of, kind_of
+from osprotocol.workflow import OwnCode, running
+
+_UNSTORED = 8
+_PARTS, _TEXT, _DEPTH = 200, 2_000, 3
+_CREATING = ("asyncio", "anyio", "contextlib")
+"""Packages that create a task for their caller."""
+
+
+class Lineage:
+    """A task of the user's code, with those that libraries create in it.
+
+    Args:
+        is_library: whether a module is not the user's.
+        born: shared by all tasks of one `ctx.host`: the `task` and the `kin` of each so far.
+
+    Attributes:
+        task: digest of its arguments and of those of its ancestors; empty for the task that `ctx.host` has made.
+        kin: the same without dates and times.
+        birth: digest of its place among its siblings, and of the places of its ancestors; likewise.
+        asked: how often it has asked for each operation.
+        unstored: the marks of its newest operations that have no record. Its next step carries them.
+    """
+
+    __slots__ = ("_children", "_count", "asked", "birth", "born", "is_library", "kin", "task", "unstored")
+
+    def __init__(self, is_library: Callable[[str], bool], born: set[str]) -> None:
+        self.is_library, self.born = is_library, born
+        self.task = self.kin = self.birth = ""
+        self.asked: dict[str, int] = {}
+        self.unstored: deque[Callable[[], str]] = deque(maxlen=_UNSTORED)
+        self._children: Counter[str] = Counter()
+        self._count = 0
+
+    def child(self, coroutine: Any) -> Lineage:
+        """The task that it creates next."""
+        child, given = Lineage(self.is_library, self.born), subject_of(self.arguments_of(coroutine))
+        self._count += 1
+        self._children.update((given.exact, f"~{given.timeless}"))
+        child.task = short_digest(f"{self.task} {given.exact} {self._children[given.exact]}".encode())
+        child.kin = short_digest(f"{self.kin}~{given.timeless} {self._children[f'~{given.timeless}']}".encode())
+        child.birth = short_digest(f"{self.birth}/{self._count}".encode())
+        child.unstored += self.unstored
+        self.born.update((child.task, child.kin))
+        return child
+
+    def arguments_of(self, coroutine: Any, depth: int = 0) -> list[Any]:
+        """The data that a coroutine was called with, as far as that is cheap to read.
+
+        Its closure and the attributes of objects count only if there is nothing else: they change more easily.
+        """
+        given: list[Any] = []
+        closure: list[Any] = []
+        if isinstance(coroutine, ContextOperation):
+            given += coroutine.asked[1]
+        elif inspect.iscoroutine(coroutine):
+            for name, value in inspect.getcoroutinelocals(coroutine).items():
+                (closure if name in coroutine.cr_code.co_freevars else given).append(value)
+        data, objects = self._read(given, depth)
+        return data or objects or self._read(closure, depth)[0]
+
+    def _read(self, values: list[Any], depth: int) -> tuple[list[Any], list[Any]]:
+        data: list[Any] = []
+        objects: list[Any] = []
+        for value in values:
+            content = Content(_PARTS)
+            with suppress(Exception):  # it is too large, or a thread changes it
+                read = content.read(value[:_TEXT] + value[_TEXT:][-_TEXT:] if type(value) is str else value)
+                data += [] if kind_of(value) in LIVE or not (read or read == 0) else [read]
+            for _, live in content.live:
+                if issubclass(type(live), Coroutine) and depth < _DEPTH:
+                    data += self.arguments_of(live, depth + 1)
+                elif kind_of(live) == "object" and not self.is_library(type(live).__module__):
+                    objects += [one for one in attributes_of(live).values() if type(one) in SCALARS]
+        return data, objects
+
+
+lineage: ContextVar[Lineage | None] = ContextVar("osprotocol_lineage", default=None)
+
+
+class _TaskFactory:
+    """Gives new tasks their lineage. They are made as before, also by another factory."""
+
+    def __init__(self, previous: Any) -> None:
+        self.previous = previous
+        self.users = 0
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.previous, name)  # anyio looks for the code of the eager factory
+
+    def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
+        parent = None if hosting.get() is None else lineage.get()
+        creator = None if parent is None or not isinstance(running.get(), OwnCode) else _creator(sys._getframe(1))
+        if parent is None or creator is None:
+            return self._task(loop, coroutine, options)
+        if parent.is_library(creator):
+            for watcher in on_library_task:
+                watcher(creator)
+            return self._task(loop, coroutine, options)
+        child = parent.child(coroutine)
+        if options.get("context") is not None:
+            with suppress(RuntimeError):  # it is the current one
+                options["context"].run(lineage.set, child)
+        token = lineage.set(child)
+        try:
+            return self._task(loop, coroutine, options)
+        finally:
+            lineage.reset(token)
+
+    def _task(self, loop: asyncio.AbstractEventLoop, coroutine: Any, options: dict[str, Any]) -> Any:
+        if self.previous is None:
+            return asyncio.Task(coroutine, loop=loop, **options)
+        return self.previous(loop, coroutine, **options)
+
+
+def _creator(frame: FrameType | None) -> str | None:
+    """The module whose code creates a task; None for a callback of the loop."""
+    while frame is not None:
+        module, function = str(frame.f_globals.get("__name__")), frame.f_code.co_name
+        if module == __name__ or (module, function) == ("asyncio.events", "_run"):
+            return None
+        if module.partition(".")[0] not in _CREATING and "task_factory" not in function:
+            return module
+        frame = frame.f_back
+    return None
+
+
+@contextmanager
+def tracing_tasks(loop: asyncio.AbstractEventLoop) -> Iterator[None]:
+    """Give new tasks of a loop their lineage for as long as this lasts."""
+    known: Any = loop.get_task_factory()
+    factory = known if isinstance(known, _TaskFactory) else _TaskFactory(known)
+    loop.set_task_factory(factory)
+    factory.users += 1
+    try:
+        yield
+    finally:
+        factory.users -= 1
+        if not factory.users and factory is loop.get_task_factory():
+            loop.set_task_factory(factory.previous)

@@ -1,0 +1,105 @@
+"""The progress of a run whose own code reports none: the items that its maps have done, else what a step reports."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+from osprotocol._clock import US_PER_S, Timer
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._runtime.core.running_steps import Progress
+
+_PAUSE_US = US_PER_S // 4
+_SHARE = 100
+"""It is told at most once in this part of the time that the maps take: bounded, however long."""
+_UNTHROTTLED_EVENTS = 100
+"""Until a run has this many events, each report of a step is stored at once. Later ones must not fill the journal."""
+
+
+class Tally:
+    """Counts the items of all maps that go on at once in an attempt, and tells of them a few times a second.
+
+    Attributes:
+        is_replaced: the run's code reports progress of its own.
+    """
+
+    def __init__(self, attempt: Attempt) -> None:
+        self._attempt = attempt
+        self._clock = attempt.worker.clock
+        self._maps = self._total = self._done = 0
+        self._began_at = 0
+        self._timer: Timer | None = None
+        self._is_told = False
+        self.is_replaced = False
+        self._created_at = self._clock.now()
+        self._reports = 0
+        self._pending: Progress | None = None
+        self._throttle: asyncio.TimerHandle | None = None
+
+    def begin(self, items: int) -> None:
+        """A map over so many items begins."""
+        if not self._maps:
+            self._total = self._done = 0
+            self._began_at, self._is_told = self._clock.now(), False
+            self.flush_report()
+        self._maps += 1
+        self._total += items
+
+    def count(self) -> None:
+        """An item has ended. Nothing is told of a replay, nor of what ends because the run leaves memory."""
+        attempt = self._attempt
+        if attempt.unwinding:
+            return
+        self._done += 1
+        if self._timer is None and not self.is_replaced and attempt.replay.is_over:
+            now = self._clock.now()
+            self._timer = self._clock.call_at(now + max(_PAUSE_US, (now - self._began_at) // _SHARE), self.tell)
+
+    def end(self) -> None:
+        """A map has ended. If all were quick, nothing was ever told of them."""
+        self._maps -= 1
+        if self._maps:
+            return
+        shown = self._attempt.state  # an attempt before this one may have told of them
+        if self._is_told or (shown.progress_total == self._total and shown.progress_current < self._done):
+            self.tell()
+        self._disarm()
+
+    def step_reported(self, progress: Progress) -> None:
+        """Make the progress of a step that of the run, unless the run has another source for it."""
+        if self.is_replaced or self._maps:
+            return
+        self._pending = progress
+        self._reports += 1
+        if max(self._attempt.state.event, self._reports) < _UNTHROTTLED_EVENTS:
+            self.flush_report()
+        elif self._throttle is None:
+            # In real time: a timer would make a virtual clock jump.
+            pause_us = max(_PAUSE_US, (self._clock.now() - self._created_at) // _SHARE)
+            self._throttle = self._attempt.loop.call_later(pause_us / US_PER_S, self.flush_report)
+
+    def flush_report(self) -> None:
+        """Store the last report of a step, if it was held back."""
+        progress, self._pending = self._pending, None
+        if self._throttle is not None:
+            self._throttle.cancel()
+            self._throttle = None
+        if progress is not None and not self.is_replaced:
+            self._attempt.worker.report_progress(self._attempt, *progress)
+
+    def tell(self) -> None:
+        """Tell now what is untold."""
+        self.flush_report()
+        if self._timer is None:
+            return
+        self._disarm()
+        if not self.is_replaced:
+            self._is_told = True
+            self._attempt.worker.report_progress(self._attempt, self._done, self._total, None)
+
+    def _disarm(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None

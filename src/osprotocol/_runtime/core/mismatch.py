@@ -1,0 +1,206 @@
+"""Code and journal disagree: what each of them says, in words and values, and what can be done about it.
+
+Only what the code asks for where the journal holds something is compared. An operation that has no outcome yet may be
+another one in changed code: nothing stands on it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+
+from osprotocol._runtime.failures import text_of
+from osprotocol._runtime.replay import Recorded, describe
+from osprotocol._runtime.signals import Unwind
+from osprotocol._values.json import encode
+from osprotocol._values.large import at_hand, found_in, is_away
+from osprotocol._values.redaction import redact
+from osprotocol.errors import InvalidValueError
+from osprotocol.protocol.large import preview
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+
+T = TypeVar("T")
+D = TypeVar("D")
+
+INPUT = "input"
+"""The key of a difference in what the run was started with."""
+SHOWN_CHARACTERS = 2_000
+_PROBLEMS = 5
+
+
+class Difference(NamedTuple):
+    """Where the code and its journal disagree.
+
+    Attributes:
+        key: position in the code; ``input`` for what the run was started with.
+        recorded: what the journal holds there.
+        asked: what the code asks for.
+        text: both in one sentence.
+        values: to decide by: `arguments` of the call as it is now, the recorded `result`, `problems` of a value.
+        accept: name and digest under which the record would stand for what is asked; None if it never can.
+        gives_way: the code here may go on in its own way as soon as nobody works with the code that was there before.
+        is_own: the code that asks is the code that recorded.
+    """
+
+    key: str
+    recorded: str
+    asked: str
+    text: str
+    values: dict[str, Any]
+    accept: tuple[str, str | None] | None = None
+    gives_way: bool = False
+    is_own: bool = False
+
+    @property
+    def prompt(self) -> str:
+        """What a person is told, and can do."""
+        advice = "The run continues when a worker has code that matches the journal"
+        if self.is_own:
+            advice = (
+                "The code has not changed, so it is not deterministic: move the part that varies into a step, "
+                "or use ctx.now(), ctx.uuid() or ctx.random()"
+            )
+        if self.accept is not None:
+            effect = "continue without these fields" if self.key == INPUT else "use the recorded result"
+            advice += f"; or answer 'accept' to {effect}"
+        return f"{self.text}. Nothing new was executed. {advice}."
+
+    @property
+    def payload(self) -> dict[str, Any]:
+        """What a person is shown of it, and what the answer ``accept`` needs."""
+        told = {"reason": "mismatch", "key": self.key, "recorded": self.recorded, "asked": self.asked, **self.values}
+        if self.accept is not None:
+            told["accept"] = {"name": self.accept[0], "digest": self.accept[1]}
+        return told
+
+
+class Asked:
+    """What the code asks for at a position. Steps, child runs and questions know more of it than this."""
+
+    __slots__ = ("digest", "kind", "name")
+
+    def __init__(self, kind: str, name: str, digest: str | None = None) -> None:
+        self.kind = kind
+        self.name = name
+        self.digest = digest
+
+    @property
+    def words(self) -> str:
+        """The operation as a person reads of it."""
+        return describe(self.kind, self.name)
+
+    def differing(self, recorded: Recorded) -> dict[str, Any] | None:
+        """Those of its arguments that are not as they were recorded; None if all are."""
+        return None
+
+    def takes(self, offered: Recorded) -> bool:
+        """Whether an outcome that lost its place may be given for it."""
+        return self.differing(offered) is None
+
+    def is_accepted(self, recorded: Recorded) -> bool:
+        """Whether a person has let a record stand for it."""
+        return (self.name, self.digest) in recorded.accepted
+
+    def show(self) -> dict[str, Any]:
+        """Its arguments, for a person to decide by."""
+        return {}
+
+    def load(self, outcome: str) -> object:
+        """The recorded outcome as the code would get it.
+
+        Raises:
+            Exception: it does not fit today's type.
+        """
+        return outcome
+
+
+def check_recorded(attempt: Attempt, position: str, asked: Asked) -> Recorded | None:
+    """What the journal holds at a position, if it is what the code asks for; None if that is new there.
+
+    Raises:
+        Unwind: it is something else; the run is stopped before any further effect.
+    """
+    recorded = attempt.replay.recorded.get(position)
+    if recorded is None:
+        return None
+    parts: dict[str, Any] | None = None
+    if recorded.kind == asked.kind and recorded.name == asked.name:
+        parts = asked.differing(recorded)
+        if parts is None:
+            return recorded
+    if recorded.kind == asked.kind and asked.is_accepted(recorded):
+        return recorded
+    gives_way = recorded.is_tentative and (recorded.kind != "request" or asked.kind == "request")
+    gives_way = gives_way and recorded.code != attempt.workflow.code
+    if gives_way and recorded.code not in attempt.codes_elsewhere():
+        attempt.replaced |= {position}
+        attempt.replay.displace(position)
+        return None
+    is_own = recorded.code == attempt.workflow.code
+    difference = _difference(attempt, position, recorded, asked, parts)
+    attempt.differs(difference._replace(gives_way=gives_way, is_own=is_own))
+    raise Unwind
+
+
+def _difference(
+    attempt: Attempt, position: str, recorded: Recorded, asked: Asked, parts: dict[str, Any] | None
+) -> Difference:
+    holds, asks = recorded.words, asked.words
+    text = f"At position {position}, the journal has {holds}, but the code has {asks}"
+    if parts is not None and holds == asks:
+        asks = f"{asks} with other arguments ({', '.join(parts)})"
+        text = f"At position {position}, the code has {asks} than the journal"
+    # A secret that is passed to a step is written nowhere.
+    values = {"arguments": redact(asked.show() if parts is None else parts, fully=True)}
+    if recorded.completed is not None and recorded.completed.type == "step.completed":
+        values["result"] = preview(recorded.completed.value)[0]
+    accept = (asked.name, asked.digest) if _can_stand(attempt, recorded, asked) else None
+    return Difference(position, holds, asks, text, _shown(values), accept)
+
+
+def _can_stand(attempt: Attempt, recorded: Recorded, asked: Asked) -> bool:
+    """Whether what was recorded can be taken for what is asked: never a decision that somebody made."""
+    if recorded.kind != asked.kind or (asked.kind == "request" and "approval" in (recorded.name, asked.name)):
+        return False
+    if recorded.completed is None or recorded.completed.type == "step.failed":
+        return recorded.completed is not None or recorded.kind == "child"
+    outcome = recorded.completed.value or "null"
+    found = found_in(outcome) if is_away(outcome) else None
+    if found is not None:
+        outcome = at_hand(outcome, attempt.read(attempt.worker.value_of, found[0]))
+    try:
+        asked.load(outcome)
+    except Exception:  # noqa: BLE001 - a type of the user's may raise anything
+        return False
+    return True
+
+
+def _shown(values: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in values.items() if value and len(encode(value)) <= SHOWN_CHARACTERS}
+
+
+def unasked(position: str, recorded: Recorded, how: str) -> Difference:
+    """The code never came to ask for what the journal holds; `how` tells what it did."""
+    text = f"At position {position}, the journal has {recorded.words}, but the code does not: {how}"
+    return Difference(position, recorded.words, f"nothing: {how}", text, {})
+
+
+def load(attempt: Attempt, key: str, what: str, codec: Callable[[D], T], data: D) -> T:
+    """What is stored, as today's type reads it.
+
+    Raises:
+        Unwind: it does not fit any more; the run is stopped before any further effect, and does not end.
+    """
+    try:
+        return codec(data)
+    except Exception as error:  # noqa: BLE001 - a type of the user's may raise anything
+        problems = [("$", f"{type(error).__name__}: {text_of(error)}")]
+        if isinstance(error, InvalidValueError):
+            problems = list(error.problems)
+        told = "; ".join(f"{path}: {message}" for path, message in problems[:_PROBLEMS])
+        values = {"problems": [{"path": path, "message": message} for path, message in problems[:_PROBLEMS]]}
+        text = f"The stored {what} no longer fits its type: {told}"
+        attempt.differs(Difference(key, f"the {what}", f"a value that fits: {told}", text, _shown(values)))
+        raise Unwind from None

@@ -1,0 +1,247 @@
+"""What running steps send out: stored beside the journal while they run, so that readers anywhere can follow."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections import deque
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING, Final, NamedTuple
+from weakref import WeakKeyDictionary
+
+from osprotocol import _limits
+from osprotocol._clock import loop_s
+from osprotocol._error_log import ErrorLog
+from osprotocol._store.transaction import FunctionOperation, Operation
+from osprotocol._values.json import encode
+from osprotocol.errors import EngineClosedError
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._runtime.core.host import Queue
+    from osprotocol._runtime.core.running_steps import RunningStep
+    from osprotocol._store.transaction import Transaction
+
+NUMBERS: Final = 10**9
+"""Parts of a run are numbered from this times the epoch of its claim on, so that a later worker's come after them."""
+_ROUND_S = 0.05
+_FREE = 4
+"""Parts leave the store to others for so many times as long as it took to store them."""
+_BYTES_PER_S = 1_048_576
+"""What steps send faster is not all stored: the oldest parts go."""
+_KEPT_S = 2.0
+"""How long readers have at least to get the last parts of a step that has ended."""
+
+
+class Row(NamedTuple):
+    """Parts that a try of a step sent one after the other.
+
+    Attributes:
+        number: of the first, in the run.
+        sent_before: how many parts the try had sent before.
+        data: JSON of the list of them; None when the try has ended.
+    """
+
+    run: int
+    number: int
+    position: str
+    name: str
+    attempt: int
+    sent_before: int
+    data: str | None
+
+
+class StepParts:
+    """What one try of a step sends, from whatever thread.
+
+    Neither what waits here nor what is stored grows beyond PARTS_PER_STEP and PART_BYTES_PER_STEP: the oldest parts go.
+
+    Attributes:
+        sent: how many parts so far.
+    """
+
+    __slots__ = ("_bytes", "_is_over", "_lock", "_stored", "_stored_bytes", "_stored_parts", "_waiting", "sent")
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._is_over = False
+        self._waiting: deque[bytes] = deque()
+        self._stored: deque[tuple[int, int, int]] = deque()
+        self._bytes = self._stored_parts = self._stored_bytes = self.sent = 0
+
+    def add(self, part: bytes) -> bool:
+        """Let a part wait to be stored, unless the try is over; whether it is the only one."""
+        with self._lock:
+            if self._is_over:
+                return False
+            self._waiting.append(part)
+            self._bytes += len(part)
+            self.sent += 1
+            while _is_too_much(len(self._waiting), self._bytes):
+                self._bytes -= len(self._waiting.popleft())
+            return len(self._waiting) == 1
+
+    def take(self, *, is_over: bool = False) -> tuple[int, list[bytes]]:
+        """How many were sent before those that wait, and those."""
+        with self._lock:
+            self._is_over = self._is_over or is_over
+            taken, self._waiting, self._bytes = list(self._waiting), deque(), 0
+            return self.sent - len(taken), taken
+
+    def store(self, number: int, parts: int, size: int) -> int | None:
+        """Some are stored from a number on; gives the number up to which older ones have to go for them."""
+        gone = None
+        self._stored.append((number, parts, size))
+        self._stored_parts += parts
+        self._stored_bytes += size
+        while len(self._stored) > 1 and _is_too_much(self._stored_parts, self._stored_bytes):
+            gone, parts, size = self._stored.popleft()
+            self._stored_parts -= parts
+            self._stored_bytes -= size
+        return gone
+
+
+def _is_too_much(parts: int, size: int) -> bool:
+    return parts > _limits.PARTS_PER_STEP or size > _limits.PART_BYTES_PER_STEP
+
+
+class Gone(NamedTuple):
+    """The parts of a step up to a number, which nobody needs any more."""
+
+    run: int
+    position: str
+    number: int
+
+
+class _Batch:
+    """What one commit writes and deletes."""
+
+    __slots__ = ("began_at", "gone", "rows")
+
+    def __init__(self, began_at: float) -> None:
+        self.began_at = began_at
+        self.rows: list[Row] = []
+        self.gone: list[Gone] = []
+
+    def write(self, transaction: Transaction) -> None:
+        if self.rows:
+            transaction.change("add_parts", encode(self.rows))
+        if self.gone:
+            transaction.change("drop_parts", encode(self.gone))
+
+
+class LiveParts:
+    """Stores what the steps of this process send: a first part at once, those that follow a few times a second.
+
+    All steps share a commit, and a step that sends nothing costs none.
+
+    Attributes:
+        bells: of those who read the parts of a run, with its key; rung when more are stored.
+    """
+
+    def __init__(self, writer: Queue) -> None:
+        self._writer = writer
+        self._loop = asyncio.get_running_loop()
+        self.bells: dict[asyncio.Event, int] = {}
+        self._next: WeakKeyDictionary[Attempt, int] = WeakKeyDictionary()
+        self._sending: dict[RunningStep, None] = {}
+        self._storing: asyncio.TimerHandle | None = None
+        self._free_at = 0.0
+        self._batch: _Batch | None = None
+        self._round = self._under_way = 0
+        self._ended: list[RunningStep] = []
+        self._old: list[Gone] = []
+        self._older: list[Gone] = []
+        self._tidying: asyncio.TimerHandle | None = None
+        self._errors = ErrorLog()
+
+    def wait(self, step: RunningStep) -> None:
+        """Parts of a step that runs wait to be stored."""
+        self._sending[step] = None
+        self._store_soon()
+
+    def _store_soon(self) -> None:
+        if self._sending and self._storing is None and not self._under_way:
+            wait_s = max(0.0, self._free_at - loop_s(self._loop))
+            self._storing = self._loop.call_later(wait_s, self._store)
+
+    def _store(self) -> None:
+        self._storing = None
+        steps, self._sending = self._sending, {}
+        for step in steps:
+            with self._errors.guard(f"cannot store what step {step.name} sends"):
+                self._take(step)
+
+    def _take(self, step: RunningStep, *, is_over: bool = False) -> None:
+        """Store what waits of a step."""
+        assert step.parts is not None
+        before, parts = step.parts.take(is_over=is_over)
+        if parts:
+            data = b"[%b]" % b",".join(parts)
+            batch, row = self._next_batch(), self._row(step, before, len(parts), data.decode())
+            batch.rows.append(row)
+            gone = step.parts.store(row.number, len(parts), len(data))
+            if gone is not None:
+                batch.gone.append(Gone(row.run, row.position, gone))
+
+    def _row(self, step: RunningStep, before: int, parts: int, data: str | None) -> Row:
+        run = step.run
+        number = self._next.get(run, run.epoch * NUMBERS)
+        self._next[run] = number + parts
+        return Row(run.key, number, step.position, step.name, step.attempt, before, data)
+
+    def end(self, step: RunningStep) -> None:
+        """A try is over: its last parts are stored before its outcome, and that it ended after that."""
+        self._sending.pop(step, None)
+        if step.run.unwinding:  # readers see that the run is not here any more
+            assert step.parts is not None
+            step.parts.take(is_over=True)
+            self._forget(self._row(step, 0, 1, None))
+            return
+        self._take(step, is_over=True)
+        if not self._ended:
+            self._loop.call_soon(self._tell_ended)
+        self._ended.append(step)
+
+    def _tell_ended(self) -> None:
+        self._batch = None  # the last one may come before the outcomes
+        ended, self._ended = self._ended, []
+        for step in ended:
+            assert step.parts is not None
+            row = self._row(step, step.parts.sent, 1, None)
+            self._next_batch().rows.append(row)
+            self._forget(row)
+
+    def _forget(self, last: Row) -> None:
+        """Delete the parts of a try when its readers have had the time to get them."""
+        self._old.append(Gone(last.run, last.position, last.number))
+        if self._tidying is None:
+            self._tidying = self._loop.call_later(_KEPT_S, self._tidy)
+
+    def _tidy(self) -> None:
+        if self._older:
+            self._next_batch().gone += self._older
+        self._older, self._old = self._old, []
+        self._tidying = self._loop.call_later(_KEPT_S, self._tidy) if self._older else None
+
+    def _next_batch(self) -> _Batch:
+        """What the next commit writes; it may still be added to."""
+        if self._batch is None or self._round != self._writer.round:
+            batch = self._batch = _Batch(loop_s(self._loop))
+            self._round = self._writer.round
+            with suppress(EngineClosedError):
+                self._writer.put(FunctionOperation(batch.write, partial(self._written, batch)))
+                self._under_way += 1
+        return self._batch
+
+    def _written(self, batch: _Batch, operation: Operation) -> None:
+        self._under_way -= 1
+        now, size = loop_s(self._loop), sum(len(row.data or "") for row in batch.rows)
+        if size:
+            self._free_at = now + max(_ROUND_S, _FREE * (now - batch.began_at), size / _BYTES_PER_S)
+        self._store_soon()
+        runs = {row.run for row in batch.rows}
+        for bell, run in self.bells.items():
+            if run in runs:
+                bell.set()

@@ -1,0 +1,254 @@
+"""Steps that execute now. Short ones leave no trace but their outcome; the journal tells of those that take a while."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Any, NamedTuple
+from weakref import WeakKeyDictionary
+
+from osprotocol import _compat, _limits
+from osprotocol._clock import US_PER_S, Clock, to_iso
+from osprotocol._error_log import ErrorLog
+from osprotocol._ids import check_name
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.policy import parse_policy
+from osprotocol._lifecycle.request_checks import payload_text
+from osprotocol._lifecycle.spending import SPENT, amounts
+from osprotocol._runtime.core.parts import LiveParts, StepParts
+from osprotocol._store.transaction import FunctionOperation
+from osprotocol._values.json import encode
+from osprotocol.context import CurrentStep
+from osprotocol.protocol.budget import count_of, parts_of
+from osprotocol.protocol.events import STEPS_RUNNING
+
+if TYPE_CHECKING:
+    from decimal import Decimal
+
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._runtime.core.host import Place, Queue
+    from osprotocol._store.transaction import Transaction
+
+executing_attempt: ContextVar[Attempt | None] = ContextVar("osprotocol_attempt", default=None)
+"""The attempt whose code, or a step of which, executes here."""
+_LOOK_S = 0.5
+_LONG_US = US_PER_S // 2
+_SHARE = 200
+"""A run tells of its steps' progress at most once in this part of the time that they take: bounded, however long."""
+_STEPS_PER_EVENT = 100
+_spending = threading.Lock()
+"""Held while an amount is added, from whichever thread."""
+
+
+class Progress(NamedTuple):
+    """How far a step says it is."""
+
+    current: int
+    total: int = 0
+    message: str | None = None
+
+
+_UNTOLD = Progress(-1)
+_beginning_to_send = threading.Lock()
+
+
+class RunningStep(CurrentStep):
+    """One try of a step while it executes: what `current_step()` gives.
+
+    Attributes:
+        run: the attempt of its run.
+        attempt: number of the try, from 1.
+        progress: what its code reported last; None if it did not.
+        told: what the journal has of that.
+        parts: what its code sends out; None if it never did.
+    """
+
+    __slots__ = (
+        "_cancelled", "_is_over", "_is_reporting", "_key", "_spent", "attempt", "name", "parts", "position", "progress",
+        "run", "started_at", "title", "told",
+    )  # fmt: skip
+
+    def __init__(
+        self,
+        run: Attempt,
+        name: str,
+        position: str,
+        key: str | None,
+        attempt: int,
+        started_at: int,
+        title: str | None = None,
+    ) -> None:
+        self.run = run
+        self.name = name
+        self.title = title
+        self.position = position
+        self._key = key
+        self.attempt = attempt
+        self.started_at = started_at
+        self.progress: Progress | None = None
+        self.told: Progress | None = _UNTOLD
+        self.parts: StepParts | None = None
+        self._cancelled: threading.Event | None = None
+        self._spent = (0, 0)
+        self._is_over = self._is_reporting = False
+
+    @property
+    def _starters(self) -> tuple[str, ...]:
+        return parse_policy(self.run.state.policy).starters
+
+    @property
+    def idempotency_key(self) -> str:
+        return self._key or f"{self.run.state.root_of_steps}:{self.position}"
+
+    @property
+    def cancelled(self) -> threading.Event:
+        if self._cancelled is None:
+            self._cancelled = threading.Event()
+        return self._cancelled
+
+    def callback_url(self, name: str) -> str:
+        return self.run.worker.callback_url(self.run.state.root_of_keys, check_name(name, "message name"))
+
+    def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
+        text = None if message is None else str(message)[: _limits.TEXT_CHARACTERS]
+        self.progress = Progress(int(current), int(total), text)
+        if not self._is_reporting:  # a thread in a tight loop must not flood the event loop
+            self._is_reporting = True
+            self.run.worker.on_loop(self._report_to_run)
+
+    def _report_to_run(self) -> None:
+        self._is_reporting = False
+        if self.progress is not None and not self._is_over:
+            self.run.tally.step_reported(self.progress)
+
+    def log(self, message: str = _compat.MISSING, /, **fields: Any) -> None:
+        if message is _compat.MISSING:
+            message = _compat.pop_first("current_step().log", "message", fields)
+        self.run.worker.on_loop(self.run.worker.log, self.run, "info", str(message), self.place, fields)
+
+    def spend(self, *, usd: float | Decimal = 0, tokens: int = 0) -> None:
+        self.add_spent((parts_of(usd, "spend.usd"), count_of(tokens, "spend.tokens")))
+
+    def add_spent(self, more: tuple[int, int]) -> None:
+        """Add checked amounts: parts of a dollar, and tokens."""
+        with _spending:
+            if not self._is_over:
+                self._spent = self._spent[0] + more[0], self._spent[1] + more[1]
+                return
+        self.run.worker.on_loop(self._tell_late, more)
+
+    def end(self) -> None:
+        """The try is over: the journal tells what it spent, before anything that came of it."""
+        with _spending:
+            self._is_over = True
+        if self._spent == (0, 0):
+            return
+        if self.run.unwinding:
+            self._tell_late(self._spent)
+        else:
+            told = encode(amounts(*self._spent))
+            self.run.out.record(c.Entry(SPENT, self.position, self.name, None, None, told), is_seen=False)
+
+    def _tell_late(self, spent: tuple[int, int]) -> None:
+        """Whoever has the run now, it was spent."""
+        key, note = self.run.key, c.Note(SPENT, encode(amounts(*spent)), self.position, self.name)
+        self.run.worker.put_quietly(lambda transaction: transaction.apply(key, note))
+
+    def send(self, data: Any) -> None:
+        self.send_part((payload_text(data, f"the data that step {self.name!r} sends") or "null").encode())
+
+    def send_part(self, part: bytes) -> None:
+        """Send checked JSON."""
+        with _beginning_to_send:
+            parts = self.parts = self.parts or StepParts()
+        if parts.add(part):
+            self.run.worker.on_loop(self.run.worker.running.send, self)
+
+    @property
+    def place(self) -> Place:
+        """Its name and its position in the code."""
+        return self.name, self.position
+
+    @property
+    def facts(self) -> dict[str, Any]:
+        """What the journal tells of it."""
+        facts = {"key": self.position, "name": self.name, "attempt": self.attempt, "startedAt": to_iso(self.started_at)}
+        if self.title is not None:
+            facts["title"] = self.title
+        return facts if self.progress is None else {**facts, "progress": self.progress._asdict()}
+
+
+class RunningSteps:
+    """The steps that execute in this process.
+
+    Attributes:
+        steps: oldest first.
+        has_given_up: a step was ever given up while it executed.
+    """
+
+    def __init__(self, writer: Queue, clock: Clock) -> None:
+        self._writer = writer
+        self._clock = clock
+        self.steps: dict[RunningStep, None] = {}
+        self.has_given_up = False
+        self._timer: asyncio.TimerHandle | None = None
+        self._told_at: WeakKeyDictionary[Attempt, int] = WeakKeyDictionary()
+        self._errors = ErrorLog()
+        self.parts = LiveParts(writer)
+
+    def begin(self, step: RunningStep) -> None:
+        """It executes now."""
+        self.steps[step] = None
+        if self._timer is None:
+            self._timer = step.run.loop.call_later(_LOOK_S, self._look)
+
+    def end(self, step: RunningStep) -> None:
+        """It no longer does."""
+        del self.steps[step]
+        if step.parts is not None:
+            self.parts.end(step)
+
+    def send(self, step: RunningStep) -> None:
+        """It has parts to send out. A thread that nobody waits for any more may come too late."""
+        if step in self.steps:
+            self.parts.wait(step)
+
+    def of(self, run: int) -> list[RunningStep]:
+        """Those of a run."""
+        return [step for step in self.steps if step.run.key == run and not step.run.unwinding]
+
+    def _look(self) -> None:
+        """Tell of steps that take a while, and of what they reported, in one commit for all runs."""
+        self._timer = None
+        now = self._clock.now()
+        news: dict[Attempt, list[RunningStep]] = {}
+        since: dict[Attempt, int] = {}
+        for step in self.steps:
+            if now - step.started_at < _LONG_US:
+                break
+            since.setdefault(step.run, step.started_at)
+            if step.told != step.progress and not step.run.unwinding:
+                news.setdefault(step.run, []).append(step)
+        commands: list[tuple[int, c.Record]] = []
+        for run, steps in news.items():
+            pause_us = (now - since[run]) // _SHARE
+            if all(step.told is not _UNTOLD for step in steps) and now - self._told_at.get(run, 0) < pause_us:
+                continue
+            self._told_at[run] = now
+            with self._errors.guard(f"cannot record the running steps of run {run.id}"):
+                told = []
+                for step in steps[:_STEPS_PER_EVENT]:
+                    step.told = step.progress
+                    told.append(step.facts)
+                entry = c.Entry(STEPS_RUNNING, value=encode({"steps": told}))
+                commands.append((run.key, c.Record(run.epoch, (entry,))))
+        if commands:
+            self._writer.put(FunctionOperation(lambda transaction: _record(transaction, commands)))
+        if self.steps:
+            self._timer = asyncio.get_running_loop().call_later(_LOOK_S, self._look)
+
+
+def _record(transaction: Transaction, commands: list[tuple[int, c.Record]]) -> None:
+    for key, command in commands:
+        transaction.try_apply(key, command)  # a run that is no longer ours keeps no other from being told of

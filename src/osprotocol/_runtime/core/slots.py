@@ -1,0 +1,62 @@
+"""`Slots`: a limit on the steps that execute at once. A step that waits for a slot has not begun."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import TYPE_CHECKING
+
+from osprotocol._runtime.core.driver import Wait
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._runtime.core.branches import Branch
+
+
+class Slots:
+    """A semaphore for steps. Runs take turns, so a large map does not hold up the steps of other runs."""
+
+    def __init__(self, size: int) -> None:
+        self._free = size
+        self._waiting: dict[Attempt, deque[Wait]] = {}
+        self._granted: set[Wait] = set()
+
+    def take(self) -> bool:
+        """Take a slot if one is free."""
+        if not self._free:
+            return False
+        self._free -= 1
+        return True
+
+    async def wait(self, attempt: Attempt, branch: Branch) -> bool:
+        """Wait for a slot and take it. Returns False, without a slot, if the step may no longer begin by then."""
+        wait = Wait(loop=attempt.loop)
+        self._waiting.setdefault(attempt, deque()).append(wait)
+        attempt.busy += 1
+        try:
+            await attempt.wait_on(branch, wait)
+            if attempt.is_barred(branch):
+                return False
+            if attempt.worker.is_late:
+                await attempt.pass_boundary(branch, durable=True)
+            self._granted.remove(wait)
+            return True
+        finally:
+            attempt.busy -= 1
+            wait.cancel()
+            if wait in self._granted:
+                self._granted.remove(wait)
+                self.release()
+
+    def release(self) -> None:
+        """Give a slot back, or to the run whose turn it is."""
+        while self._waiting:
+            attempt = next(iter(self._waiting))
+            waits = self._waiting.pop(attempt)
+            wait = waits.popleft()
+            if waits:
+                self._waiting[attempt] = waits
+            if not wait.done():
+                self._granted.add(wait)
+                attempt.resolve(wait)
+                return
+        self._free += 1

@@ -1,0 +1,134 @@
+"""Equal operations of one `ctx.host`, such as two runs of one agent: each gets the label that it had in earlier passes.
+
+They arrive in any order, so one is known by the task that asks for it and by what it is about. Either may differ from
+pass to pass: a prompt may have the time in it, and another task of a pool may take the item.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from itertools import count
+
+from osprotocol._runtime.core.lineage import Lineage
+from osprotocol._runtime.marks import Mark, Subject
+
+
+class MixedUpError(Exception):
+    """One operation was given the records of another."""
+
+
+class Twins:
+    """The operations of one kind.
+
+    Args:
+        recorded: the marks that the journal has of them. Those without one are labelled in the order of arrival.
+        is_kept: whether the code has to ask for one again. A retry is only offered the others.
+    """
+
+    def __init__(self, recorded: Iterable[Mark], is_kept: Callable[[Mark], bool]) -> None:
+        self._is_kept = is_kept
+        self._free = {mark.label: mark for mark in recorded}
+        self._recorded, self._taken = dict(self._free), set(self._free)
+        self._numbers = count(1)
+        self._by_place = {(mark.task, mark.turn): mark for mark in self._free.values()}
+        self._by_kin = {(mark.kin, mark.turn): mark for mark in self._free.values()}
+        self._at_birth: dict[tuple[str, str], list[Mark]] = {}
+        self._by_subject: dict[str, dict[str, Mark]] = {}
+        for mark in self._free.values():
+            self._at_birth.setdefault((mark.birth, mark.turn), []).append(mark)
+            for digest in (mark.exact, f"~{mark.timeless}") if mark.exact else ():
+                self._by_subject.setdefault(digest, {})[mark.label] = mark
+        self._visited: set[tuple[str, str]] = set()
+        self._guessed: dict[str, str] = {}
+        self._unmatched: dict[str, str] = {}
+        self._next = self._number()
+        self._recorded_count = max((int(mark.count_so_far) for mark in self._free.values()), default=0)
+        self._vacancies = self._recorded_count - len(self._free)  # asked for earlier, and left without a record
+        self._count = 0
+
+    def has_replaced(self, asking: Lineage, turn: int, subject: Subject, label: str) -> bool:
+        """Whether an operation is about something else than one that a retry is offered from its place."""
+        marks = self._at_birth.get((asking.birth, str(turn)), ())
+        is_new = label not in self._recorded or self._is_kept(self._recorded[label])
+        return is_new and any(one.timeless != subject.timeless and not self._is_kept(one) for one in marks)
+
+    def text_of(self, mark: Mark) -> str:
+        """A mark as it is stored now."""
+        return mark._replace(count_so_far=str(max(self._count, self._recorded_count))).text
+
+    def peek(self, asking: Lineage, turn: int, subject: Subject) -> str:
+        """The label that `claim` would give now."""
+        found = self._find(asking, turn, subject)
+        return self._next if found is None else found.label
+
+    def claim(self, asking: Lineage, turn: int, subject: Subject, proposed: str | None = None) -> str:
+        """The label of an operation. A new one gets the next number, or a free label like the `proposed` one.
+
+        Raises:
+            MixedUpError: it was, or now would be, taken for one that another task asks for.
+        """
+        found = self._find(asking, turn, subject) if self._free else None
+        if self._by_place:
+            self._check(asking.task, subject, found)
+            self._visited.add((asking.task, str(turn)))
+        self._count += 1
+        if found is not None:
+            del self._free[found.label]
+            for digest in (found.exact, f"~{found.timeless}") if found.exact else ():
+                del self._by_subject[digest][found.label]
+            return found.label
+        self._vacancies -= 1
+        if proposed is None:
+            label, self._next = self._next, self._number()
+            return label
+        label = proposed
+        while label in self._taken:
+            label += "+"
+        self._taken.add(label)
+        return label
+
+    def _number(self) -> str:
+        return next(label for label in map(str, self._numbers) if label not in self._taken)
+
+    def _find(self, asking: Lineage, turn: int, subject: Subject) -> Mark | None:
+        here = self._by_place.get((asking.task, str(turn))) or self._inherited(asking, str(turn))
+        own = here if here is not None and here.label in self._free else None
+        is_alike = own is not None and own.timeless == subject.timeless
+        if own is not None and is_alike and (own.exact == subject.exact or (turn == 1 and own.task == asking.task)):
+            return own
+        is_replaced, is_expected = here is not None and not is_alike, self._vacancies > 0
+        if not subject.exact:  # it has moved to this task, unless this task's own had no record
+            return own or (None if is_expected else next(iter(self._free.values()), None))
+
+        def moved(digest: str, is_telling: bool) -> Iterator[Mark]:
+            """Those about the same that their own task will not ask for."""
+            for mark in self._by_subject.get(digest, {}).values():
+                is_left = is_replaced or (mark.task, mark.turn) in self._visited
+                may_move = mark.task != asking.task and (
+                    not is_expected or turn > 1 or asking.born.isdisjoint((mark.task, mark.kin))
+                )
+                if is_left or (is_telling and may_move):
+                    yield mark
+
+        found = next(moved(subject.exact, True), None)
+        if found is None and not is_alike:
+            found = next(moved(f"~{subject.timeless}", subject.has_clock), None)
+        return found or (own if own is not None and (is_alike or self._is_kept(own)) else None)
+
+    def _inherited(self, asking: Lineage, turn: str) -> Mark | None:
+        """The record of a task that has other arguments now: another time, or anything else after a deploy."""
+        mark = self._by_kin.get((asking.kin, turn))
+        if mark is None and (marks := self._at_birth.get((asking.birth, turn))) and marks[-1].kin not in asking.born:
+            mark = marks[-1]
+        return None if mark is None or mark.task in asking.born else mark
+
+    def _check(self, task: str, subject: Subject, found: Mark | None) -> None:
+        """A record is guessed to be its task's if none has the caller's subject. A later caller may disprove that."""
+        if not subject.exact or (found is not None and found.timeless == subject.timeless):
+            return
+        self._unmatched[subject.timeless] = task
+        if found is not None:
+            self._guessed[found.timeless] = task
+        for digest in (subject.timeless, *(() if found is None else (found.timeless,))):
+            if len({self._guessed.get(digest), self._unmatched.get(digest)} - {None}) > 1:
+                raise MixedUpError

@@ -1,0 +1,178 @@
+"""What an attempt sends to the store, in order; and which of it an effect has to wait for."""
+
+from __future__ import annotations
+
+import weakref
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.decide import told_late
+from osprotocol._runtime.core.attention import check_length
+from osprotocol._runtime.core.driver import Wait
+from osprotocol._runtime.replay import LATE
+from osprotocol._runtime.signals import Unwind
+from osprotocol._store.transaction import Operation
+from osprotocol.errors import FencedError, StoreError
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._store.transaction import Transaction
+
+
+class Sent(Operation):
+    """A command of an attempt on its way.
+
+    Attributes:
+        number: of the commit that an effect may have to wait for.
+    """
+
+    __slots__ = ("attempt", "command", "done", "number", "outbox")
+
+    def __init__(self, outbox: Outbox, command: Any, done: Callable[[Operation], None] | None = None) -> None:
+        self.outbox, self.command, self.done = outbox, command, done
+        self.attempt = outbox.attempt()  # it lives until it has heard what became of this
+        self.number = 0
+
+    def run(self, transaction: Transaction) -> Any:
+        if self.outbox.is_broken:
+            raise FencedError(self.attempt.id)
+        return self.apply(transaction)
+
+    def apply(self, transaction: Transaction) -> Any:
+        """Do it, as nothing that it stands on was lost."""
+        return transaction.apply(self.outbox.key, self.command)
+
+    def finished(self) -> None:
+        self.outbox.sent(self)
+
+
+class Recorded(Sent):
+    """Journal records on their way; more may come until the commit begins."""
+
+    __slots__ = ()
+
+    def apply(self, transaction: Transaction) -> Any:
+        return transaction.apply(self.outbox.key, c.Record(self.outbox.epoch, tuple(self.command)))
+
+
+class Ending(Sent):
+    """The last command of an attempt, with what it recorded right before."""
+
+    __slots__ = ("entries",)
+    entries: Sequence[c.Entry]
+
+    def apply(self, transaction: Transaction) -> Any:
+        return transaction.apply(self.outbox.key, self.command, entries=self.entries)
+
+
+class Done(Sent):
+    """Whatever else an attempt does in a transaction."""
+
+    __slots__ = ()
+
+    def apply(self, transaction: Transaction) -> Any:
+        return self.command(transaction)
+
+
+class Outbox:
+    """The commands and journal records of one attempt on their way into commits.
+
+    Attributes:
+        seen: number of the newest commit that the code stands on: no effect begins before that is durable.
+        durable: number of the newest commit that is over.
+        is_broken: a commit failed, so whatever stands on it is refused.
+        attempt: gives the attempt. A strong reference would be a cycle, which only the garbage collector frees.
+    """
+
+    def __init__(self, attempt: Attempt) -> None:
+        self.attempt: Callable[[], Attempt] = weakref.ref(attempt)  # type: ignore[assignment]
+        self.key, self.epoch = attempt.key, attempt.epoch
+        self._writer = attempt.worker.writer
+        self._sent = self.durable = self.seen = 0
+        self._waits: deque[tuple[int, Wait]] | None = None
+        self._recorded: Recorded | None = None
+        self._round = -1
+        self._critical = True
+        self.is_broken = False
+
+    def when_synced(self, wait: Wait) -> None:
+        """Resolve the wait once everything that the code has seen by now is durable."""
+        if self._waits is None:
+            self._waits = deque()
+        self._waits.append((self.seen, wait))
+
+    def record_delivery(self, entry: c.Entry) -> None:
+        """Add that an outcome from outside is handed out. Effects wait for it only where its order is a question."""
+        self.record(entry, critical=len(self.attempt().branches) > 1)
+
+    def record(self, entry: c.Entry, *, critical: bool = True, is_seen: bool = True) -> int:
+        """Add to the journal; what is added in one round of the loop goes in one command.
+
+        No effect begins before a `critical` record is durable, if the code has seen it.
+
+        Returns:
+            The number of the commit; `seen` has to become that once the code sees what is recorded.
+        """
+        attempt = self.attempt()
+        if attempt.unwinding:
+            raise Unwind
+        check_length(attempt)
+        if self._recorded is not None and self._round == self._writer.round and self._critical >= critical:
+            self._recorded.command.append(entry)
+            self.seen = max(self.seen, self._sent * is_seen)
+            return self._sent
+        recorded = Recorded(self, [entry])
+        self._put(recorded, critical=critical, is_seen=is_seen)
+        self._recorded, self._round, self._critical = recorded, self._writer.round, critical
+        return self._sent
+
+    def send(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
+        """Send a command, after everything that was sent before."""
+        self._put(Sent(self, command, done))
+
+    def end(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
+        """Send the last command; what was recorded in this round goes with it, as one change."""
+        ending, recorded = Ending(self, command, done), self._recorded
+        ending.entries = ()
+        if recorded is not None and self._round == self._writer.round and self._critical:
+            ending.entries, ending.number = recorded.command, recorded.number
+            self._writer.replace(recorded, ending)
+            self._recorded = None
+        else:
+            self._put(ending)
+
+    def transact(self, run: Callable[[Transaction], Any], done: Callable[[Operation], None] | None = None) -> None:
+        """Do something in a transaction, in order with everything else that is sent."""
+        self._put(Done(self, run, done))
+
+    def _put(self, operation: Sent, *, critical: bool = True, is_seen: bool = True) -> None:
+        self._sent = operation.number = self._sent + critical
+        if is_seen:
+            self.seen = self._sent
+        self._recorded = None  # what is recorded from here on comes after this
+        self._writer.put(operation, lazy=not critical)
+
+    def sent(self, operation: Sent) -> None:
+        """It was committed or refused."""
+        attempt, error = operation.attempt, operation.error
+        self.durable = operation.number
+        if error is not None:
+            self.is_broken = self.is_broken or isinstance(error, StoreError)
+        elif isinstance(getattr(operation.result, "error", None), FencedError):
+            attempt.fence()
+        if operation.done is not None:
+            operation.done(operation)
+        elif error is not None:
+            attempt.refused(error)
+        while self._waits and self._waits[0][0] <= operation.number and not attempt.unwinding:
+            attempt.resolve(self._waits.popleft()[1])
+
+    def late(self, entry: c.Entry) -> None:
+        """A step ended after nobody waited for it any more: the journal tells it, the run does not use it."""
+        # A note, never a record: this attempt may still own the run, and a record would become the step's outcome.
+        attempt = self.attempt()
+        note = c.Note(LATE, told_late(entry, attempt.epoch), None, entry.name)
+        key = attempt.key
+        attempt.worker.put_quietly(lambda transaction: transaction.apply(key, note))

@@ -1,0 +1,56 @@
+"""Ending a chapter of a run, and the requests that the next one continues with."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._runtime.core.mismatch import Asked, check_recorded
+from osprotocol._runtime.operations.losses import report_losses
+from osprotocol._runtime.signals import ChapterEnded
+from osprotocol._values.json import decode
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._runtime.core.branches import Branch
+    from osprotocol._runtime.replay import Recorded
+    from osprotocol._store.transaction import Transaction
+
+_NAME = "continue_with"
+
+
+async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], kwargs: dict[str, Any]) -> NoReturn:
+    """Take the code to its end, from the next position of a branch.
+
+    Raises:
+        InvalidValueError: the arguments do not fit the workflow's parameters.
+        ChapterEnded: else.
+    """
+    data, losses = attempt.workflow.parameters.dump_with_losses(args, kwargs)
+    position = branch.next_position()
+    if check_recorded(attempt, position, Asked("value", _NAME)) is None:
+        if losses:  # not of what an earlier release has accepted
+            report_losses(attempt, attempt.workflow.parameters.what, list(losses), is_input=True)
+        # A cancel that came first is told here. The record keeps a replay from waiting for one that came later.
+        await attempt.pass_boundary(branch, durable=False)
+        attempt.out.record(c.Entry("value.recorded", position, _NAME))
+    raise ChapterEnded(data)
+
+
+def take_carried(attempt: Attempt, asked: Asked) -> Recorded | None:
+    """The request of the chapter before that the code asks again, which is then offered no more."""
+    replay = attempt.replay
+    found = next((one for one in replay.carried if one.name == asked.name and asked.takes(one)), None)
+    if found is not None:
+        replay.carried = tuple(one for one in replay.carried if one is not found)
+    return found
+
+
+def reuse(transaction: Transaction, attempt: Attempt, carried: Recorded, position: str, mark: str) -> Any:
+    """Let a request of the chapter before go on at a position."""
+    assert carried.begun is not None
+    request_id = decode(carried.begun.value)["requestId"]
+    decision = transaction.apply(attempt.key, c.ReuseRequest(attempt.epoch, request_id, position, mark))
+    # Who looks for the newest request of this position must not find one of an earlier chapter.
+    transaction.change("leave_requests", attempt.key, position)
+    return decision

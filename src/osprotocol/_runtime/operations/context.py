@@ -1,0 +1,485 @@
+"""The `Context` that the embedded engine gives to workflow code."""
+
+from __future__ import annotations
+
+import asyncio
+import traceback
+from collections import deque
+from collections.abc import Callable, Coroutine, Iterable, Sequence
+from contextvars import copy_context
+from datetime import datetime, timedelta
+from functools import partial
+from itertools import islice
+from typing import Any
+from uuid import UUID
+
+from osprotocol import _compat, _limits
+from osprotocol._clock import to_datetime
+from osprotocol._definition.options import approval_config
+from osprotocol._ids import check_name, derived_fraction, derived_uuid
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.policy import parse_policy
+from osprotocol._lifecycle.schedules import tick_of
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.awaitables import ContextOperation, discard, hosting
+from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.call_sites import called
+from osprotocol._runtime.core.driver import Wait
+from osprotocol._runtime.core.groups import Group, stop
+from osprotocol._runtime.core.hosting import host
+from osprotocol._runtime.core.map_progress import Tally
+from osprotocol._runtime.core.mismatch import Asked, check_recorded
+from osprotocol._runtime.core.pacing import FEW
+from osprotocol._runtime.core.running_steps import executing_attempt
+from osprotocol._runtime.operations.chapters import end_chapter
+from osprotocol._runtime.operations.children import run_child
+from osprotocol._runtime.operations.large import fetched
+from osprotocol._runtime.operations.offers import take_offered
+from osprotocol._runtime.operations.partial import check_finished
+from osprotocol._runtime.operations.requests import ask_approval, ask_input, ask_message
+from osprotocol._runtime.operations.run_input import load_input
+from osprotocol._runtime.operations.set_order import journal_order
+from osprotocol._runtime.operations.steps import execute_step
+from osprotocol._runtime.replay import PATCH
+from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
+from osprotocol._values.json import decode, encode
+from osprotocol._values.large import opened
+from osprotocol.context import Context
+from osprotocol.errors import InvalidOptionError, LimitExceededError, WrongTaskError
+from osprotocol.protocol._options import duration_ms, given_span
+from osprotocol.protocol.approval import ApprovalConfig
+from osprotocol.workflow import OwnCode, Workflow, running
+
+_US_PER_MS = 1_000
+
+
+class EmbeddedContext(Context):
+    """A run seen from its own code, on an `Attempt`.
+
+    Parameters that `Context` lacks are old forms. A wrapper for them would cost a call and hide the caller's frame.
+    """
+
+    def __init__(self, attempt: Attempt) -> None:
+        self._attempt = attempt
+
+    @property
+    def _starters(self) -> tuple[str, ...]:
+        return parse_policy(self._attempt.state.policy).starters
+
+    @property
+    def id(self) -> str:
+        return self._attempt.id
+
+    @property
+    def attempt(self) -> int:
+        return self._attempt.state.attempt
+
+    @property
+    def scheduled_at(self) -> datetime | None:
+        state = self._attempt.state
+        tick = tick_of(state.seed, state.labels)
+        return None if tick is None else to_datetime(tick.at)
+
+    # ----------------------------------------------------------------- steps
+
+    def step(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> ContextOperation:
+        return ContextOperation(self._attempt, "ctx.step", execute_step, fn, args, kwargs)
+
+    # ----------------------------------------------------------------- sleep
+
+    def sleep(self, duration: float | timedelta = _compat.MISSING, *, ms: int | None = None) -> ContextOperation:
+        if duration is _compat.MISSING or ms is not None:
+            duration = _compat.duration_of("ctx.sleep", duration, ms)
+        return ContextOperation(self._attempt, "ctx.sleep", self._sleep, duration)
+
+    async def _sleep(self, attempt: Attempt, branch: Branch, duration: float | timedelta) -> None:
+        length = duration_ms(given_span(duration, "ctx.sleep"), "ctx.sleep") or 0
+        position = branch.next_position()
+        asked = Asked("sleep", "sleep")
+        recorded = check_recorded(attempt, position, asked)  # one that has begun keeps its end
+        if recorded is not None and recorded.completed is not None:
+            if not attempt.replayed(branch, position):
+                await attempt.outcome(branch, position)
+            return
+        if recorded is None and await take_offered(attempt, branch, position, asked) is not None:
+            return
+        await attempt.pass_boundary(branch, durable=False)
+        if recorded is not None and recorded.begun is not None:
+            begun = decode(recorded.begun.value)
+            until, paused, event = begun["until"], begun["paused"], recorded.begun.number
+        else:
+            until = (branch.ready_since or attempt.worker.clock.now()) + length * _US_PER_MS
+            paused, event = attempt.state.paused_us, attempt.seen + 1
+            value = encode({"until": until, "paused": paused})
+            attempt.out.record(c.Entry("sleep.started", position, "sleep", str(length), None, value))
+        wait = Wait(loop=attempt.loop)
+        ended = c.Entry("sleep.completed", position, "sleep", str(length))
+        attempt.agenda.add_timer(until, paused, event, branch, wait, ended)
+        await attempt.outcome(branch, position, wait)
+
+    # ---------------------------------------------------------------- gather
+
+    def gather(self, *operations: Coroutine[Any, Any, Any], return_exceptions: bool = False) -> ContextOperation:
+        return ContextOperation(self._attempt, "ctx.gather", self._gather, return_exceptions, *operations)
+
+    async def _gather(
+        self, attempt: Attempt, branch: Branch, return_exceptions: bool, *operations: Coroutine[Any, Any, Any]
+    ) -> tuple[Any, ...]:
+        try:
+            for operation in operations:
+                if not asyncio.iscoroutine(operation):
+                    raise WrongTaskError(f"ctx.gather with a {type(operation).__name__} that is not a coroutine")
+            return tuple(await self._branches(branch, len(operations), operations.__getitem__, None, return_exceptions))
+        finally:
+            discard(operations)  # a run that leaves memory does not begin the rest
+
+    def first(self, *operations: Coroutine[Any, Any, Any]) -> ContextOperation:
+        return ContextOperation(self._attempt, "ctx.first", self._first, *operations)
+
+    async def _first(self, attempt: Attempt, branch: Branch, *operations: Coroutine[Any, Any, Any]) -> tuple[int, Any]:
+        group = Group(len(operations), stops=True, is_race=True)
+        try:
+            if not all(map(asyncio.iscoroutine, operations)) or not operations:
+                raise InvalidOptionError("ctx.first", "needs one or more operations, such as ctx.sleep(60)")
+            await self._execute(branch, group, operations.__getitem__, None)
+        finally:
+            discard(operations)
+        if group.failure is not None:
+            raise group.failure
+        assert group.winner is not None
+        return group.winner, group.outcomes[group.winner]
+
+    def map(
+        self,
+        fn: Any,
+        items: Iterable[Any],
+        *,
+        max_concurrency: int | None = None,
+        return_exceptions: bool = False,
+        finish: bool = False,
+    ) -> ContextOperation:
+        if finish and return_exceptions:
+            raise InvalidOptionError("ctx.map", "use finish or return_exceptions, not both")
+        ways = (max_concurrency, return_exceptions, finish)
+        return ContextOperation(self._attempt, "ctx.map", self._map, fn, items, *ways)
+
+    async def _map(
+        self,
+        attempt: Attempt,
+        branch: Branch,
+        fn: Callable[[Any], Any] | Workflow[..., Any],
+        items: Iterable[Any],
+        max_concurrency: int | None,
+        return_exceptions: bool,
+        finish: bool,
+    ) -> list[Any]:
+        if max_concurrency is not None and max_concurrency < 1:
+            raise InvalidOptionError("ctx.map max_concurrency", f"must be at least 1, not {max_concurrency}")
+
+        given = list(islice(items, _limits.BRANCHES_PER_GATHER + 1))  # they may have no end
+        _check_size(len(items) if isinstance(items, list | tuple | set | frozenset) else len(given))
+        order: Sequence[int] = range(len(given))
+        if isinstance(items, set | frozenset):
+            order = journal_order(attempt, f"{branch.prefix}{branch.count + 1}", fn, given)
+
+        def make(number: int) -> ContextOperation:
+            item = given[order[number]]
+            return self.run(fn, item) if isinstance(fn, Workflow) else self.step(fn, item)
+
+        attempt.tally.begin(len(given))
+        try:
+            outcomes = await self._branches(
+                branch, len(given), make, max_concurrency, return_exceptions or finish, attempt.tally
+            )
+        finally:
+            attempt.tally.end()
+        if isinstance(order, list):
+            outcomes = [outcomes[number] for number in sorted(range(len(order)), key=order.__getitem__)]
+        return check_finished(attempt.id, given, outcomes) if finish else outcomes
+
+    async def _branches(
+        self,
+        branch: Branch,
+        size: int,
+        make: Callable[[int], Coroutine[Any, Any, Any]],
+        at_once: int | None,
+        return_exceptions: bool,
+        tally: Tally | None = None,
+    ) -> list[Any]:
+        group = Group(size, not return_exceptions, tally)
+        await self._execute(branch, group, make, at_once)
+        if group.failure is not None:
+            raise group.failure
+        return group.outcomes
+
+    async def _execute(
+        self, branch: Branch, group: Group, make: Callable[[int], Coroutine[Any, Any, Any]], at_once: int | None
+    ) -> None:
+        """Make a branch for each operation of a group, and wait until all have ended."""
+        attempt, size = self._attempt, group.left
+        _check_size(size)
+        position = branch.next_position()
+        waiting: deque[int] = deque()
+        places = at_once or size
+
+        def spawn(number: int) -> None:
+            coroutine = self._in_group(group, number, make, begin_next)
+            group.branches.append(attempt.spawn(coroutine, f"{position}.{number + 1}.", branch, group))
+
+        def begin(numbers: list[int], *, is_replayed: bool = False) -> None:
+            if attempt.pacer is not None or (is_replayed and len(numbers) > FEW):
+                run = copy_context().run
+                attempt.pace(partial(run, spawn, number) for number in numbers)
+            else:
+                for number in numbers:
+                    spawn(number)
+
+        def begin_next() -> None:
+            if group.is_stopped or group.is_closed or attempt.unwinding:
+                group.left -= len(waiting)
+                waiting.clear()
+            if waiting:
+                begin([waiting.popleft() for _ in range(min(len(waiting), len(waiting) - group.left + places))])
+
+        recorded, first = attempt.replay.recorded, []
+        for number in range(size):
+            # What the journal knows of has begun: it needs no place, however few there are now.
+            if at_once is not None and f"{position}.{number + 1}.1" not in recorded:
+                waiting.append(number)
+            else:
+                first.append(number)
+        begin(first, is_replayed=not attempt.replay.is_over or f"{position}.1.1" in recorded)
+        begin_next()
+        try:
+            if group.left:
+                await self._joined(branch, group)
+        finally:
+            # No more begin. Without these two cycles, their outcomes are freed as soon as the code lets go of them.
+            group.branches.clear()
+            waiting.clear()
+            begin = None  # type: ignore[assignment]
+
+    async def _in_group(
+        self, group: Group, number: int, make: Callable[[int], Coroutine[Any, Any, Any]], begin_next: Callable[[], None]
+    ) -> None:
+        attempt = self._attempt
+        try:
+            if attempt.unwinding:
+                raise Unwind
+            operation = make(number)
+            if hosting.get() is not None and not isinstance(operation, ContextOperation):
+                operation = self.host(operation)  # it may have tasks of its own, as the code around it
+            group.outcomes[number] = await operation
+            if group.is_race and not group.is_stopped:
+                group.winner = number
+                stop(attempt, group)
+        except (BranchStopped, Unwind) as signal:
+            # What the code had called and not awaited goes here and now, while nobody misses it.
+            traceback.clear_frames(signal.__traceback__)
+            signal.__traceback__ = None  # its frames have the wait that has it
+        except (Exception, asyncio.CancelledError, ChapterEnded) as error:  # noqa: BLE001 - the user's code may raise anything
+            group.outcomes[number] = error
+            stops = isinstance(error, ChapterEnded) or (group.stops and not isinstance(error, asyncio.CancelledError))
+            if stops and not group.is_stopped:
+                group.failure = error
+                stop(attempt, group)
+        finally:
+            group.left -= 1
+            if group.tally is not None:
+                group.tally.count()
+            begin_next()
+            if group.left == 0 and group.wait is not None:
+                if attempt.pacer is None:
+                    attempt.resolve(group.wait)
+                else:  # behind the branches that were to begin before
+                    attempt.pace([partial(attempt.resolve, group.wait)])
+
+    async def _joined(self, branch: Branch, group: Group) -> None:
+        attempt = self._attempt
+        cancelled: BaseException | None = None
+        while group.left:
+            group.wait = Wait(loop=attempt.loop)
+            branch.is_joining = True
+            try:
+                await attempt.wait_on(branch, group.wait)
+            except asyncio.CancelledError as error:
+                cancelled = error
+                group.is_closed = True
+                for other in group.branches:
+                    attempt.cancel_branch(other)
+            finally:
+                branch.is_joining = False
+        if cancelled is not None:
+            raise cancelled
+
+    # --------------------------------------------------------- code of others
+
+    def host(self, coroutine: Coroutine[Any, Any, Any], /, *, key: str | None = None) -> ContextOperation:
+        if not asyncio.iscoroutine(coroutine):
+            raise InvalidOptionError("ctx.host", f"needs a coroutine, such as agent.run(...), not {coroutine!r:.60}")
+        return ContextOperation(self._attempt, "ctx.host", host, coroutine, key)
+
+    # -------------------------------------------------------------- children
+
+    def run(self, workflow: Workflow[..., Any] = _compat.MISSING, /, *args: Any, **kwargs: Any) -> ContextOperation:
+        if workflow is _compat.MISSING or kwargs or len(args) != len(workflow.parameters._names):
+            workflow, args, kwargs = _compat.child_arguments(workflow, args, kwargs)
+        return ContextOperation(self._attempt, "ctx.run", run_child, workflow, args, kwargs)
+
+    # -------------------------------------------------------------- chapters
+
+    def continue_with(self, *args: Any, **kwargs: Any) -> ContextOperation:
+        return ContextOperation(self._attempt, "ctx.continue_with", end_chapter, args, kwargs)
+
+    # ---------------------------------------------------------------- people
+
+    def wait_for_approval(
+        self,
+        message: str,
+        *positional: Any,
+        payload: Any = None,
+        edit: Any = None,
+        approvers: Sequence[str] | None = None,
+        required: int | None = None,
+        four_eyes: bool | None = None,
+        not_by: Sequence[str | None] | None = None,
+        remind: float | timedelta | None = None,
+        escalate: float | timedelta | None = None,
+        escalate_to: Sequence[str] | None = None,
+        timeout: float | timedelta | None = None,
+        config: ApprovalConfig | None = None,
+    ) -> ContextOperation:
+        if positional:
+            config, payload = _compat.approval_arguments(positional, config, payload)
+        config = approval_config(
+            config,
+            "wait_for_approval",
+            approvers=approvers,
+            required=required,
+            four_eyes=four_eyes,
+            not_by=not_by,
+            remind=remind,
+            escalate=escalate,
+            escalate_to=escalate_to,
+            timeout=timeout,
+        )
+        return ContextOperation(self._attempt, "ctx.wait_for_approval", ask_approval, message, config, payload, edit)
+
+    def wait_for_message(
+        self, name: str, type: Any = Any, *, key: str | None = None, timeout: float | timedelta | None = None
+    ) -> ContextOperation:
+        return ContextOperation(self._attempt, "ctx.wait_for_message", ask_message, name, type, key, timeout)
+
+    def wait_for_input(
+        self,
+        prompt: str,
+        type: Any = str,
+        timeout_ms: int | timedelta | None = _compat.MISSING,
+        *,
+        approvers: Sequence[str] = (),
+        four_eyes: bool | None = None,
+        not_by: Sequence[str | None] | None = None,
+        remind: float | timedelta | None = None,
+        escalate: float | timedelta | None = None,
+        escalate_to: Sequence[str] | None = None,
+        timeout: float | timedelta | None = None,
+    ) -> ContextOperation:
+        if timeout_ms is not _compat.MISSING:
+            timeout = _compat.input_timeout(timeout_ms, timeout)
+        config = approval_config(
+            None,
+            "wait_for_input",
+            approvers=approvers or None,
+            four_eyes=four_eyes,
+            not_by=not_by,
+            remind=remind,
+            escalate=escalate,
+            escalate_to=escalate_to,
+            timeout=timeout,
+        )
+        return ContextOperation(self._attempt, "ctx.wait_for_input", ask_input, prompt, type, config)
+
+    # --------------------------------------------------------------- versions
+
+    def patched(self, name: str) -> bool:
+        attempt, replay = self._attempt, self._attempt.replay
+        branch = attempt.enter(called("ctx.patched"))
+        if branch.task is None:
+            raise InvalidOptionError("ctx.patched", "has no place in the code that ctx.host runs; call it before")
+        place = f"{branch.prefix}{branch.count + 1}", check_name(name, "patch name")
+        if place in replay.patches:
+            return True
+        if replay.has_passed(place[0]):
+            return False
+        replay.patches[place] = None
+        attempt.out.record(c.Entry(PATCH, *place), critical=False)  # lost only with all that follows it
+        return True
+
+    # ---------------------------------------------------------------- telling
+
+    def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
+        attempt = self._attempt
+        attempt.tally.is_replaced = True
+        if attempt.is_new(attempt.enter(called("ctx.report_progress"))):
+            attempt.worker.report_progress(attempt, current, total, message)
+
+    def log(self, message: str = _compat.MISSING, /, **fields: Any) -> None:
+        if message is _compat.MISSING:
+            message = _compat.pop_first("ctx.log", "message", fields)
+        attempt = self._attempt
+        if attempt.is_new(attempt.enter(called("ctx.log"))):
+            attempt.worker.log(attempt, "info", str(message), None, fields)
+
+    # ------------------------------------------------------- time and chance
+
+    def now(self) -> datetime:
+        attempt = self._attempt
+        position = attempt.enter(called("ctx.now")).next_position()
+        return to_datetime(int(recorded_value(attempt, position, "now", lambda: str(attempt.worker.clock.now()))))
+
+    @property
+    def _seed(self) -> str:
+        state = self._attempt.state
+        return state.root_of_chapter or state.seed
+
+    def uuid(self) -> UUID:
+        return derived_uuid(self._seed, self._attempt.enter(called("ctx.uuid")).next_position())
+
+    def random(self) -> float:
+        return derived_fraction(self._seed, self._attempt.enter(called("ctx.random")).next_position())
+
+
+def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[], str]) -> str:
+    """The JSON of a value that is made once and without waiting, such as the time."""
+    recorded = check_recorded(attempt, position, Asked("value", name))
+    if recorded is not None and recorded.completed is not None:
+        return recorded.completed.value or "0"
+    offered = attempt.replay.offers.take(position, "value", name, None)
+    value = make() if offered is None else offered.last.value or "0"
+    attempt.out.record(c.Entry("value.recorded", position, name, None, None, value))
+    return value
+
+
+def _check_size(size: int) -> None:
+    limit = _limits.BRANCHES_PER_GATHER
+    if size > limit:
+        raise LimitExceededError("branches of ctx.gather or ctx.map", size, "BRANCHES_PER_GATHER", limit)
+
+
+async def execute(attempt: Attempt) -> Any:
+    """Call the workflow's function with what the run was started with."""
+    executing_attempt.set(attempt)
+    hosting.set(None)  # the run may have been started there
+    context = EmbeddedContext(attempt)
+    running.set(OwnCode(context, attempt.misused))
+    given: str | bytes = attempt.replay.input or "null"
+    if attempt.replay.input is not None and attempt.replay.input[:1] == " ":
+        assert attempt.root is not None
+        given = opened(await fetched(attempt, attempt.root, attempt.replay.input))
+        attempt.replay.input = None  # the code has it now
+    args, kwargs = load_input(attempt, given)
+    try:
+        return await attempt.workflow.function(context, *args, **kwargs)
+    finally:
+        if attempt._tally is not None:
+            attempt._tally.flush_report()

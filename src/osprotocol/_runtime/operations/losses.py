@@ -1,0 +1,23 @@
+"""What is lost of a value that a run stores: one warning in its log, or an error."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from osprotocol._values.losses import check_losses
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._values.roundtrip import Loss
+
+
+def report_losses(
+    attempt: Attempt, what: str, losses: list[Loss], *, is_input: bool = False, strict: bool = False
+) -> None:
+    """Warn of each loss of which the run's log does not warn yet.
+
+    Raises:
+        InvalidValueError: this or the run's workflow is strict, or an input would lose an excluded field.
+    """
+    for text in check_losses(what, losses, is_input=is_input, strict=strict or attempt.workflow.strict):
+        attempt.worker.warn_once(attempt, text)

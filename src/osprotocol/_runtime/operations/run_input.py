@@ -1,0 +1,61 @@
+"""Loads the input of a run. It may have fields that the code does not know: they are newer, or were removed."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from osprotocol._runtime.core.mismatch import INPUT, Difference, load
+from osprotocol._runtime.signals import Unwind
+from osprotocol.errors import InvalidValueError
+
+if TYPE_CHECKING:
+    from osprotocol._definition.parameters import Arguments
+    from osprotocol._runtime.core.attempt import Attempt
+
+
+def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
+    """The arguments for the workflow's function.
+
+    Raises:
+        Unwind: the input does not fit, so the run is left to another worker, or asks for attention.
+    """
+    state, unknown = attempt.state, dict[str, Any]()
+
+    def read(data: str | bytes) -> Arguments:
+        nonlocal stored, unknown
+        parameters = attempt.workflow.parameters  # resolves annotations, which may fail too
+        try:
+            return parameters.load(data, state.input_digest) if state.chapter == 1 else parameters.load(data)
+        except InvalidValueError as error:
+            rest = None if state.is_from_first_release else parameters.without_removed(data, error)
+            if rest is None:
+                raise
+            stored, unknown = rest
+            return parameters.load(stored)
+
+    arguments = load(attempt, INPUT, "input of the run", read, stored)
+    if attempt.workflow.parameters.has_records and not state.is_from_first_release:
+        unknown |= attempt.workflow.parameters.ignored_fields(stored, arguments)
+    if unknown:
+        _check_unknown_fields(attempt, unknown)
+    return arguments
+
+
+def _check_unknown_fields(attempt: Attempt, fields: dict[str, Any]) -> None:
+    """Go on without these fields of the input only if no worker may know them, and the run has begun or loses nothing.
+
+    Raises:
+        Unwind: the run is left to another worker, or asks for attention.
+    """
+    replay, names = attempt.replay, ", ".join(fields)
+    has_begun = bool(replay.recorded or replay.offers or replay.undone) or attempt.state.attempt > 1
+    would_lose = any(value is not None for value in fields.values())
+    must_ask = would_lose and not has_begun and attempt.state.cancel == "none"
+    if not replay.is_input_accepted and (must_ask or attempt.codes_elsewhere(for_input=True)):
+        text = f"The input of the run has fields that the code does not know, and would lose: {names}"
+        problems = [{"path": path, "message": "is not a field of its type"} for path in fields]
+        recorded, asked = f"an input with {names}", "an input without them"
+        attempt.differs(Difference(INPUT, recorded, asked, text, {"problems": problems}, (INPUT, None), not must_ask))
+        raise Unwind
+    if would_lose:
+        attempt.worker.warn_once(attempt, f"the code ignores these unknown fields of the input: {names}")

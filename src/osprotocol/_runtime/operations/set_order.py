@@ -1,0 +1,114 @@
+"""The order in which `ctx.map` journals the items of a set, whose own order differs from process to process."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from osprotocol._runtime.arguments import MARK, Arguments, arguments_digest, unpacked
+from osprotocol._runtime.core.mismatch import Difference
+from osprotocol._runtime.operations import first_release
+from osprotocol._runtime.operations.children import child_digest, has_input, old_child_digest
+from osprotocol._runtime.operations.identity import Likeness, identify
+from osprotocol._runtime.signals import Unwind
+from osprotocol._values.annex import without_annex
+from osprotocol.errors import InvalidOptionError, InvalidValueError
+from osprotocol.workflow import Workflow, step_definition
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._runtime.replay import Recorded
+
+
+class _Item(NamedTuple):
+    """The call that an item leads to.
+
+    Attributes:
+        digests: that a record of it may have; today's first.
+        likeness: compares it with any other record.
+        is_visible: an item that looks the same would behave the same.
+    """
+
+    digests: tuple[str, ...]
+    likeness: Callable[[Recorded], Likeness]
+    is_visible: bool = True
+
+
+def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], values: list[Any]) -> list[int]:
+    """For each branch of a map at a position, the index of its item.
+
+    An item that the journal knows keeps its branch. The others follow in the order of their digests.
+
+    Raises:
+        InvalidOptionError: two items cannot be told apart.
+        Unwind: the journal does not tell which of two items it has; a person is asked.
+    """
+    items = [_child(attempt, fn, one) if isinstance(fn, Workflow) else _step(attempt, fn, one) for one in values]
+    hidden = [item.digests[0] for item in items if not item.is_visible]
+    if len(set(hidden)) < len(hidden) and not attempt.replay.has_passed(position):
+        raise InvalidOptionError("ctx.map", "cannot put a set in order whose objects look the same; pass a list")
+    left = dict.fromkeys(sorted(range(len(items)), key=lambda index: items[index].digests[0]))
+    by_digest: dict[str | None, list[int]] = {}
+    for index in left:
+        for digest in dict.fromkeys(items[index].digests):
+            by_digest.setdefault(digest, []).append(index)
+    order: dict[int, int] = {}
+    unmatched = {}
+    for number in range(len(items)):
+        if (recorded := attempt.replay.recorded.get(f"{position}.{number + 1}.1")) is not None:
+            same = [index for index in by_digest.get(recorded.digest, ()) if index in left]
+            if same:
+                order[number] = number if number in same else same[0]
+                del left[order[number]]
+            else:
+                unmatched[number] = recorded
+    for number, recorded in unmatched.items():
+        closest = _closest(attempt, recorded, {index: items[index] for index in left}, number)
+        if closest is not None:
+            order[number] = closest
+            del left[closest]
+    rest = iter(left)
+    return [order[number] if number in order else next(rest) for number in range(len(items))]
+
+
+def _closest(attempt: Attempt, recorded: Recorded, items: dict[int, _Item], number: int) -> int | None:
+    """The item that a record is of, although types or attributes have changed since; None if none fits."""
+    likeness = {index: item.likeness(recorded) for index, item in items.items()}
+    most = max(likeness.values())
+    best = [index for index in items if likeness[index] is most]
+    if most is Likeness.OTHER:
+        return None
+    if len(best) == 1:
+        return best[0]
+    if number in best and MARK not in (recorded.digest or ""):
+        return number  # an earlier release, which used the set's own order
+    text = f"At position {recorded.position}, the journal does not tell which item of a set it has; map over a list"
+    attempt.differs(Difference(recorded.position, recorded.words, "one of several objects", text, {}))
+    raise Unwind
+
+
+def _step(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
+    function, args, kwargs = unpacked(fn, (value,), {})
+    identity = identify(attempt, step_definition(function), Arguments(args, kwargs))
+    arguments = identity.arguments
+
+    def likeness(recorded: Recorded) -> Likeness:
+        fits = arguments.differing(recorded.digest) is None
+        return max(Likeness.CHANGED, identity.likeness(recorded, in_place=True)) if fits else Likeness.OTHER
+
+    old = arguments.old_digests if attempt.replay.recorded else ()
+    return _Item((identity.digest, *old, *(one + arguments.parts() for one in old)), likeness, identity.is_visible)
+
+
+def _child(attempt: Attempt, workflow: Workflow[..., Any], value: Any) -> _Item:
+    try:
+        data = workflow.parameters.dump_with_losses((value,), {})[0]  # its branch reports them
+    except InvalidValueError:  # its branch fails with that
+        return _Item((arguments_digest((value,), {}),), lambda _: Likeness.OTHER)
+    digests = child_digest(workflow, data), old_child_digest(data), first_release.child_digest(without_annex(data))
+    return _Item(digests, partial(_child_likeness, attempt, workflow, data))
+
+
+def _child_likeness(attempt: Attempt, workflow: Workflow[..., Any], data: bytes, recorded: Recorded) -> Likeness:
+    return Likeness.SAME if has_input(attempt, recorded, workflow, data) else Likeness.OTHER

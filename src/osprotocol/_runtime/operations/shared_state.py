@@ -1,0 +1,246 @@
+"""Live data that the steps of an agent share with its workflow, such as the `deps` of its tools.
+
+Steps get the objects themselves, so those that run side by side see each other's changes. The record of each has what
+has changed since the record before, whoever changed it, and a replay makes these changes in the same order. Where that
+includes the work of a step that is still running, the record also says how to take it back before that one runs again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Awaitable, Callable, Collection, Generator
+from contextlib import suppress
+from functools import partial
+from types import SimpleNamespace, coroutine
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from osprotocol._runtime.scope import Scope
+from osprotocol._values.kinds import LIVE, attributes_of, is_native, kind_of
+from osprotocol._values.patches import PatchReader, PatchWriter, path_of
+from osprotocol._values.snapshots import ABSENT, Difference, Snapshot
+from osprotocol._values.type_tags import UnstorableError
+from osprotocol._values.undoing import action_of, undo_of
+from osprotocol.errors import WorkflowDefinitionError
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+
+_PARTS_PER_TRY = 10_000
+"""So much is read to see which changes are those of a step's own task. After that, nobody knows whose they are."""
+_READINGS = 3
+
+
+class _Seen(NamedTuple):
+    """Differences, the step whose task made them, if that is known, and the steps that were running."""
+
+    differences: list[Difference]
+    owner: str | None
+    running: frozenset[str]
+
+
+class SharedState:
+    """The data of one object in one pass. Steps are known by their positions."""
+
+    def __init__(self, attempt: Attempt, name: str, root: Any) -> None:
+        self._attempt, self._name, self._root = attempt, name, root
+        self._scope = attempt.replay.scope or Scope(attempt.workflow.function)
+        self._running: set[str] = set()
+        self._stored = self._last = Snapshot(name, None, self._is_data)
+        self._seen: list[_Seen] = []
+        self._has_overlap = False
+        self._undo: dict[str, list[Callable[[], None]]] = {}
+        self._doubts: dict[str, list[tuple[Any, Any]]] = {}
+        self._repeated: dict[str, Snapshot] = {}
+        self.waiting: deque[Callable[[], None]] = deque()
+        self.undelivered: dict[asyncio.Event, None] = {}
+        self.users = 0
+
+    @property
+    def is_needed(self) -> bool:
+        """Whether it knows something that a step needs."""
+        return bool(self.users or self._undo or self._doubts)
+
+    @property
+    def is_contended(self) -> bool:
+        """Whether steps run side by side, and the next record will have changes."""
+        return self._has_overlap and bool(self._seen)
+
+    def _is_data(self, instance: Any) -> bool:
+        """The user's own classes are, except for services that all runs use. So are the collections of libraries.
+
+        A library's record is, unless it holds a function or a client, as a model or an agent does.
+        """
+        cls = type(instance)
+        is_library = cls is not SimpleNamespace and self._scope.is_library(cls.__module__)
+        if kind_of(instance) == "record":
+            return not is_library or LIVE.isdisjoint(map(kind_of, attributes_of(instance).values()))
+        if is_native(cls) or self._scope.name_of(instance) is not None:
+            return False
+        return not is_library or issubclass(cls, Collection)
+
+    # ------------------------------------------------------------ the first pass
+
+    async def watch(self, step: str, body: Callable[[], Awaitable[Any]]) -> Any:
+        """Run one try of a step, and look at the data whenever its task goes on or stops."""
+        return await self._watch(step, body)
+
+    @coroutine
+    def _watch(self, step: str, body: Callable[[], Awaitable[Any]]) -> Generator[Any, Any, Any]:
+        self._begin(step)
+        awaited: Any = body()  # a generator, if another state watches it too
+        inner, left = awaited if isinstance(awaited, Generator) else awaited.__await__(), _PARTS_PER_TRY
+        resume: Callable[[], Any] = partial(inner.send, None)
+        while True:
+            is_watched = (left := left - 2 * self._last.size) > 0
+            try:
+                waited = resume()
+            except StopIteration as stop:
+                return stop.value
+            finally:
+                if is_watched:
+                    self._look(step)
+            try:
+                resume = partial(inner.send, (yield waited))
+            except GeneratorExit:
+                inner.close()
+                raise
+            except BaseException as error:  # noqa: BLE001 - passed on
+                resume = partial(inner.throw, error)
+            if left > 2 * self._last.size:
+                self._look(None)
+
+    def _begin(self, step: str) -> None:
+        self.catch_up()
+        if self._running:
+            self._look(None)
+        else:  # what the workflow has changed meanwhile, it changes again on replay
+            self._stored = self._last = Snapshot(self._name, self._root, self._is_data)
+            self._seen, self._has_overlap = [], False
+        self._running.add(step)
+        self._has_overlap |= len(self._running) > 1
+        if step in self._undo:
+            for action in reversed(self._undo.pop(step)):
+                action()
+            self._look(step)
+        if step in self._doubts:
+            self._repeated.setdefault(step, self._last)
+
+    def _look(self, owner: str | None) -> None:
+        now = Snapshot(self._name, self._root, self._is_data)
+        if differences := self._last.differences(now):
+            self._seen.append(_Seen(differences, owner, frozenset(self._running)))
+            self._last = now
+
+    def record(self, step: str, name: str) -> dict[str, Any] | None:
+        """What the record of a step that has ended says of the data; None if nothing has changed.
+
+        Raises:
+            WorkflowDefinitionError: a change cannot be stored.
+        """
+        if step not in self._running:
+            return None
+        self._look(None)
+        self._running.remove(step)
+        self._check_repetition(step, name)
+        seen, stored = self._seen, self._stored
+        self._seen, self._stored = [], self._last
+        if not seen:
+            return None
+        told: dict[str, Any] = {"changes": self._changes(stored, name)}
+        if self._has_overlap and any(one.owner is None for one in seen):
+            told["settles"] = True
+        for one in seen:
+            self._add_unfinished(told, one)
+        return told if any(told.values()) else None
+
+    def _changes(self, stored: Snapshot, name: str) -> list[dict[str, Any]]:
+        differences, lose = stored.differences(self._last), partial(self._lose, name)
+        for _ in range(_READINGS - 1):
+            with suppress(RuntimeError):  # the thread of another step has changed a dict that was being read
+                return PatchWriter(stored).changes(differences, lose)
+        return PatchWriter(stored).changes(differences, lose)
+
+    def _add_unfinished(self, told: dict[str, Any], seen: _Seen) -> None:
+        """Say what the steps that are still running have done, or may have."""
+        for step in self._running & (seen.running if seen.owner is None else {seen.owner}):
+            for difference in seen.differences:
+                node = self._last.nodes.get(id(difference.node.holder))
+                try:
+                    undo = None if seen.owner is None else undo_of(difference, self._last)
+                except UnstorableError:
+                    undo = None
+                if undo is not None:
+                    told.setdefault("undo", {}).setdefault(step, []).append(undo)
+                elif node is not None and not isinstance(difference.after, set):  # adding twice does no harm
+                    with suppress(UnstorableError):  # the change itself is reported as lost
+                        doubt = [path_of(node), _keys(difference)]
+                        told.setdefault("doubts", {}).setdefault(step, []).append(doubt)
+
+    def _check_repetition(self, step: str, name: str) -> None:
+        doubts, before = self._doubts.pop(step, []), self._repeated.pop(step, None)
+        for difference in [] if before is None else before.differences(self._last):
+            keys = _keys(difference)
+            if any(holder is difference.node.holder and set(keys) & set(old) for holder, old in doubts):
+                self._attempt.worker.warn_once(
+                    self._attempt,
+                    f"step {name!r} was interrupted and has run again, so it may have changed {difference.node.name} "
+                    "twice: its first try ran beside another step, in a thread or task whose changes cannot be told "
+                    "from that step's",
+                )
+
+    def _lose(self, name: str, difference: Difference, key: Any, error: UnstorableError) -> None:
+        """A cache or a client that is made on first use is made again after a replay. Anything else is missing."""
+        node, attempt = difference.node, self._attempt
+        place = node.name + ("" if key is ABSENT else f".{key}" if difference.part == "attributes" else f"[{key!r}]")
+        problem = f"has changed {place}, and a replay cannot do the same: {error}"
+        is_first_use = (
+            key is not ABSENT and kind_of(error.part) == "object" and difference.before.get(key, ABSENT) is None
+        )
+        is_cache = (
+            "._" in place
+            or (
+                difference.part == "attributes"
+                and key not in difference.before
+                and hasattr(type(node.holder), str(key))
+            )
+            or any(kind_of(one.holder) == "object" for one in node.lineage[1:])
+        )
+        if attempt.workflow.strict or not (is_first_use or is_cache or self._scope.reaches(node.holder)):
+            advice = "keep only data there, or make the object before the agent runs"
+            raise attempt.misused(WorkflowDefinitionError(name, f"{problem}; {advice}"))
+        attempt.worker.warn_once(attempt, f"step {name!r} {problem}")
+
+    def leave(self, step: str | None) -> None:
+        """One of its `users` is done with it. Its step may have ended without a record."""
+        self.users -= 1
+        self._running -= {step}
+
+    # -------------------------------------------------------------------- replay
+
+    def apply(self, told: dict[str, Any]) -> None:
+        """Do what a record says.
+
+        Raises:
+            LookupError: the data has no such place, or a class is not loaded.
+        """
+        overwritten = PatchReader(self._root).apply(told["changes"], self._scope.reaches)
+        if overwritten and self._attempt.replay.displaced and "settles" not in told:
+            place = "".join(one if isinstance(one, str) else repr(one) for one in overwritten[0])
+            problem = "has overwritten it with the value from before the retry, although it has changed since"
+            self._attempt.worker.warn_once(
+                self._attempt, f"a step that changed {place} was not run again, and {problem}"
+            )
+        for step, undos in told.get("undo", {}).items():
+            self._undo.setdefault(step, []).extend(action_of(undo, self._root) for undo in undos)
+        for step, places in told.get("doubts", {}).items():
+            self._doubts.setdefault(step, []).extend((PatchReader(self._root).find(at), keys) for at, keys in places)
+
+    def catch_up(self, until: Callable[[], None] | None = None) -> None:
+        """Do what is `waiting`: all of it, or up to one."""
+        while self.waiting and (until is None or until in self.waiting):
+            self.waiting.popleft()()
+
+
+def _keys(difference: Difference) -> list[str]:
+    return [repr(key) for key in difference.keys] if isinstance(difference.after, dict) else [""]

@@ -1,0 +1,121 @@
+"""What a step uses up or changes outside its own copies: iterators, streams and the data in its closure."""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from osprotocol._runtime.core.mismatch import Difference
+from osprotocol._runtime.operations.surroundings import has_changed
+from osprotocol._runtime.signals import Unwind
+from osprotocol._values.streams import bookmark, is_single_use, sources_of
+from osprotocol.errors import InvalidValueError
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._runtime.operations.identity import Identity
+
+_ADVICE = "pass a list or bytes instead, or open it in the step"
+
+
+class Reader(NamedTuple):
+    """The step that was given an iterator before.
+
+    Attributes:
+        iterator: gives it, if it still exists.
+        is_replayed: the step was not executed here, so what it had read is still in the iterator.
+    """
+
+    iterator: Callable[[], Any]
+    step: str
+    is_replayed: bool
+
+
+def note_replayed(attempt: Attempt, name: str, identity: Identity) -> None:
+    """A step gets its result from the journal, and so reads nothing from its iterators."""
+    for source in _sources(identity):
+        attempt.replay.readers[id(source)] = Reader(_reference(source), name, True)
+
+
+def hand_over(attempt: Attempt, name: str, position: str, identity: Identity) -> None:
+    """Give its iterators to a step that is about to be executed.
+
+    Raises:
+        Unwind: a replayed step has left items in one of them that it had read; a person is asked.
+        InvalidValueError: that would be so after a replay, and the workflow is strict.
+    """
+    readers = attempt.replay.readers
+    sources = _sources(identity)
+    again = [one for one in sources if id(one) in readers and readers[id(one)].iterator() is one]
+    known = [readers[id(one)] for one in again if not identity.is_shared(one)]
+    replayed = next((reader for reader in known if reader.is_replayed), None)
+    if replayed is not None:
+        text = (
+            f"At position {position}, step {name} gets an iterator that step {replayed.step} has read from, but a "
+            f"replay does not read it again, so it would get the same items; {_ADVICE}"
+        )
+        attempt.differs(Difference(position, f"step {replayed.step}", f"step {name} with the same iterator", text, {}))
+        raise Unwind
+    if known:
+        problem = f"is an iterator that step {known[0].step} has read from, so a replay cannot continue here; {_ADVICE}"
+        error = InvalidValueError(f"an argument of step {name!r}", (("$", problem),))
+        if attempt.workflow.strict:
+            raise error
+        attempt.worker.warn_once(attempt, str(error))
+    for source in sources:
+        readers[id(source)] = Reader(_reference(source), name, False)
+
+
+class Bookmarks:
+    """Where the iterators of a call stand before its first try."""
+
+    def __init__(self, identity: Identity) -> None:
+        self._identity = identity
+        self._marks = [(one, bookmark(one)) for one in _iterators(identity)]
+
+    def rewind(self, *, is_still_reading: bool) -> str | None:
+        """Bring them back for another try. Returns why that is not possible, or None."""
+        given = {id(one) for one in _in_arguments(self._identity)}
+        for iterator, restore in self._marks:
+            # One that the step finds outside the run is meant to go on, as a global would.
+            is_own = id(iterator) in given or not self._identity.is_shared(iterator)
+            if is_own and (is_still_reading or not restore()):
+                kind = type(iterator).__name__
+                return f"not tried again, because the last try may have read from its {kind} iterator; {_ADVICE}"
+        return None
+
+
+def warn_of_changes(attempt: Attempt, name: str, identity: Identity) -> None:
+    """Say so if a step has changed data of its run that it got no copy of."""
+    for value, before in identity.seen.watched:
+        if has_changed(value, before) and not identity.is_shared(value):
+            kind = type(value).__name__
+            text = f"step {name!r} has changed a {kind} of its workflow, which a replay will not do; return it instead"
+            attempt.worker.warn_once(attempt, text)
+
+
+def has_iterators(identity: Identity) -> bool:
+    """Whether a call gets something that can be read only once."""
+    return bool(_iterators(identity))
+
+
+def _in_arguments(identity: Identity) -> list[Any]:
+    content = identity.arguments.content
+    return [] if content is None else [live for _, live in content.live if is_single_use(live)]
+
+
+def _iterators(identity: Identity) -> list[Any]:
+    return list({id(one): one for one in (*_in_arguments(identity), *identity.seen.iterators)}.values())
+
+
+def _sources(identity: Identity) -> list[Any]:
+    return [source for iterator in _iterators(identity) for source in sources_of(iterator)]
+
+
+def _reference(iterator: Any) -> Callable[[], Any]:
+    """A weak one where possible, so that files are closed when the workflow is done with them."""
+    try:
+        return weakref.ref(iterator)
+    except TypeError:
+        return lambda: iterator

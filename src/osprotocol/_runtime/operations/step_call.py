@@ -1,0 +1,153 @@
+"""One call of `ctx.step`: its arguments, its identity and its idempotency key."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any, TypeAlias
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._runtime.arguments import MARK, Arguments, excerpt, named, shown
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.mismatch import Asked
+from osprotocol._runtime.operations.identity import Identity, identify
+from osprotocol._runtime.operations.reuse import find_undone
+from osprotocol._runtime.operations.single_use import Bookmarks
+from osprotocol._runtime.replay import Recorded
+from osprotocol._values.copies import Copier
+from osprotocol._values.json import digest as digest_of
+from osprotocol._values.large import opened
+from osprotocol.errors import (
+    InvalidValueError,
+)
+from osprotocol.workflow import StepDefinition, step_definition
+
+Given: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
+
+
+class StepCall(Asked):
+    """One call of `ctx.step`.
+
+    Attributes:
+        key: by which receivers know it, if it is not named after its place.
+        title: what people read of it, if its function says so.
+        copies: of its arguments, if they have more than numbers and texts.
+        bookmarks: of its iterators, if it may be tried again.
+        identity: once `identify` was called, and until the step executes.
+        remark: for the message of its failure.
+    """
+
+    __slots__ = (
+        "arguments", "attempt", "bookmarks", "branch", "copies", "definition", "identity", "key", "position", "remark",
+        "title",
+    )  # fmt: skip
+
+    def __init__(
+        self,
+        attempt: Attempt,
+        branch: Branch,
+        definition: StepDefinition,
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+    ) -> None:
+        self.arguments = Arguments(args, kwargs)
+        self.kind, self.name, self.digest = "step", definition.options.name, self.arguments.digest
+        self.attempt = attempt
+        self.branch = branch
+        self.definition = definition
+        self.copies: Given | None = None
+        self.position = branch.next_position()
+        self.key: str | None = None
+        self.title: str | None = None
+        self.remark: str | None = None
+        self.bookmarks: Bookmarks | None = None
+        self.identity: Identity | None = None
+
+    @property
+    def given(self) -> Given:
+        """Its arguments as they were when it was called, whatever other branches do to them later."""
+        return self.copies or (self.arguments.args, self.arguments.kwargs)
+
+    def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
+        marks = self.branch.marks
+        digest = "".join([self.digest or "", *(mark() for mark in marks)]) if marks else self.digest
+        return c.Entry(type, self.position, self.name, digest, started_at, value, None, self.title)
+
+    def identify(self) -> Identity:
+        """Look at its function and at its live arguments."""
+        if self.identity is None:
+            self.identity = identify(self.attempt, self.definition, self.arguments)
+        return self.identity
+
+    def find_key(self, recorded: Recorded | None) -> None:
+        """Know by which key receivers know it: the one that it had, wherever it was asked for before.
+
+        Where something else was asked for at this place, that must not pass for it.
+        """
+        replay, root = self.attempt.replay, self.attempt.state.root_of_steps
+        if (
+            recorded is None
+            and replay.undone
+            and (undone := find_undone(replay, self.position, self.name, self.identify()))
+        ):
+            recorded = undone.recorded
+            replay.undone.remove(recorded)
+        if recorded is not None:
+            self.key = recorded.key or f"{root}:{recorded.position}"
+        elif self.position in replay.displaced:
+            call = f"{self.name} {self.arguments.digest}{self.identify().stable}"
+            self.key = f"{root}:{self.position}~{digest_of(call.encode())[:8]}"
+        if self.key == f"{root}:{self.position}":
+            self.key = None
+
+    def match_first_release(self, fn: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        """Identify a call of a `functools.partial` as the first release did, if the journal has it in that form."""
+        replay, position = self.attempt.replay, self.position
+        records = (replay.recorded.get(position), *replay.offers.at(position), *replay.undone.at(position))
+        known = {(one.name, one.digest) for one in records if one is not None and one.kind == "step"}
+        if not any(MARK not in (digest or "") for _, digest in known):
+            return
+        definition, arguments = step_definition(fn), Arguments(args, kwargs)
+        if (definition.options.name, arguments.old_digests[1]) in known:
+            self.definition = replace(definition, result=step_definition(_untyped).result)
+            self.name, self.digest = definition.options.name, arguments.digest
+            self.arguments = arguments
+
+    def differing(self, recorded: Recorded) -> dict[str, Any] | None:
+        parts = self.arguments.differing(recorded.digest)
+        return None if parts is None else named(self.definition.function, parts)
+
+    def is_accepted(self, recorded: Recorded) -> bool:
+        digests = (self.digest, *self.arguments.old_digests) if recorded.accepted else ()
+        return any((self.name, digest) in recorded.accepted for digest in digests)
+
+    def show(self) -> dict[str, Any]:
+        return named(self.definition.function, shown(*self.given))
+
+    def excerpt(self, failures: int) -> dict[str, Any]:
+        """What only the record of its first failure tells: the arguments. All others have digests of them."""
+        args, kwargs = self.arguments.args, self.arguments.kwargs
+        if failures > 1 or not (args or kwargs):
+            return {}
+        return {"arguments": excerpt(self.definition.function, args, kwargs)}
+
+    def load(self, outcome: str) -> object:
+        return self.definition.result.load(opened(outcome))
+
+
+def _untyped() -> Any:
+    """The first release did not read the annotations of a partial's function."""
+
+
+def copied(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Given:
+    """Arguments whose data a step may change: its workflow would not see the change after a replay.
+
+    Raises:
+        InvalidValueError: they are nested too deeply.
+    """
+    copy = Copier().copy
+    try:
+        return tuple(map(copy, args)), copy(kwargs) if kwargs else {}
+    except RecursionError:
+        raise InvalidValueError("an argument", (("$", "is nested too deeply to be copied"),)) from None

@@ -1,0 +1,81 @@
+"""What the journal keeps of a failed step, and what its workflow gets."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from osprotocol._runtime.core.branches import Withdrawn
+from osprotocol._runtime.core.mismatch import load
+from osprotocol._runtime.failures import error_info
+from osprotocol._runtime.operations import declared, first_release
+from osprotocol._runtime.operations.sharing_codec import SHARED, SharingCodec
+from osprotocol._runtime.operations.step_call import StepCall
+from osprotocol._runtime.replay import KEY, RUN
+from osprotocol.errors import (
+    BudgetExceededError,
+    InvalidValueError,
+    RecordedTraceback,
+    StepFailedError,
+    StepTimedOutError,
+    TerminalError,
+    WorkflowDefinitionError,
+)
+
+
+def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[str, Any]:
+    """What the journal keeps of the error with which a step is given up."""
+    info = {**error_info(error), "attempts": attempts}
+    if call.remark is not None:
+        info["message"] = f"{info['message']} ({call.remark})"
+    if call.key is not None:
+        info[KEY] = call.key
+    if isinstance(error, TerminalError | BudgetExceededError) or call.definition.options.at_most_once:
+        info["terminal"] = True
+    if isinstance(error, Withdrawn):
+        return info  # no code gets it: `ctx.host` knows it by its name
+    info |= call.excerpt(attempts)
+    codec = None if isinstance(error, BudgetExceededError) else call.definition.options.codec
+    if isinstance(codec, SharingCodec):
+        with suppress(WorkflowDefinitionError):  # the attempt ends with that
+            info |= {} if (told := codec.changes()) is None else {SHARED: told}
+    if codec is not None and (own := codec.dump_error(error)) is not None:
+        info["own"] = own
+        return info
+    lost: list[str] = []
+    kept = declared.record_of(error, (*call.definition.options.raises, BudgetExceededError), lost)
+    if lost:
+        what = f"{type(error).__name__} of step {call.name!r}"
+        text = f"{what} loses {', '.join(dict.fromkeys(lost))}, which cannot be stored; see StepCodec.dump_error"
+        if call.attempt.workflow.strict and codec is None:
+            return {**info, "type": InvalidValueError.__name__, "message": text, "terminal": True}
+        call.attempt.worker.warn_once(call.attempt, text)
+    return info | kept
+
+
+def failure_of(call: StepCall, info: dict[str, Any]) -> Exception:
+    """The exception that a failed step raises, the same on the first pass and on replay."""
+    failure: Exception | None = None
+    options, run_id = call.definition.options, info.get(RUN, call.attempt.id)
+    is_old = first_release.recorded_failure(info)  # by the record: a new child run may have inherited it
+    if is_old:
+        failure = first_release.declared_error(options.raises, info)
+    elif "raises" in info:
+        rebuilt = partial(declared.error_of, (*options.raises, BudgetExceededError))
+        failure = load(call.attempt, call.position, f"error of step {call.name}", rebuilt, info)
+    if SHARED in info and isinstance(options.codec, SharingCodec):
+        load(call.attempt, call.position, f"change by step {call.name}", options.codec.replay, info[SHARED])
+    if options.codec is not None and "own" in info:
+        what = f"error of step {call.name}"
+        failure = load(call.attempt, call.position, what, options.codec.load_error, info["own"])
+    if failure is None and info.get("code") == StepTimedOutError.code and options.timeout is not None:
+        failure = StepTimedOutError(run_id, call.name, options.timeout.ms)
+    if failure is None:
+        failure = StepFailedError(run_id, call.name, info["type"], info["message"], info["attempts"], call.position)
+        if is_old:
+            first_release.restore_text(failure)
+    cause = RecordedTraceback(info["traceback"]) if info.get("traceback") else None
+    BaseException.__setattr__(failure, "__cause__", cause)  # also for a frozen dataclass
+    vars(failure).update(__osp_position__=call.position, __osp_terminal__=bool(info.get("terminal")))
+    return failure

@@ -1,0 +1,454 @@
+"""Executing a step: replay, retries, timeout, thread, and the record of its outcome."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+from collections.abc import Callable, Coroutine
+from functools import partial
+from typing import Any, NoReturn
+
+from osprotocol._clock import Timer
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.policy import step_backoff_us
+from osprotocol._lifecycle.spending import is_limited
+from osprotocol._lifecycle.state import Event
+from osprotocol._runtime.arguments import MARK, titled, unpacked
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch, Withdrawn
+from osprotocol._runtime.core.driver import Wait
+from osprotocol._runtime.core.mismatch import check_recorded, load
+from osprotocol._runtime.core.running_steps import RunningStep
+from osprotocol._runtime.core.slots import Slots
+from osprotocol._runtime.failures import error_info, summary_of, traceback_of
+from osprotocol._runtime.operations import first_release
+from osprotocol._runtime.operations.budgets import pass_budget
+from osprotocol._runtime.operations.identity import Likeness, had_iterators, own_variables
+from osprotocol._runtime.operations.interruption import is_ending, leave_to_next
+from osprotocol._runtime.operations.large import fetched_event
+from osprotocol._runtime.operations.losses import report_losses
+from osprotocol._runtime.operations.offers import note_divergence, record_anew
+from osprotocol._runtime.operations.requests import ACCEPT, ask_attention
+from osprotocol._runtime.operations.reuse import Match, find_offer, question_about
+from osprotocol._runtime.operations.single_use import (
+    Bookmarks,
+    hand_over,
+    has_iterators,
+    note_replayed,
+    warn_of_changes,
+)
+from osprotocol._runtime.operations.step_call import StepCall, copied
+from osprotocol._runtime.operations.step_failures import failure_of, record_of_failure
+from osprotocol._runtime.replay import KEY, Recorded
+from osprotocol._runtime.signals import Unwind
+from osprotocol._tasks import within
+from osprotocol._values.json import decode, encode
+from osprotocol._values.large import LARGE_BYTES, stand_in
+from osprotocol._values.streams import is_single_use
+from osprotocol.errors import (
+    InvalidValueError,
+    NotAwaitedError,
+    OSProtocolError,
+    StepTimedOutError,
+    TerminalError,
+    WorkflowDefinitionError,
+)
+from osprotocol.protocol.retry import Retry, RetryLater
+from osprotocol.workflow import running, step_definition
+
+_US_PER_MS = 1_000
+_NOT_BEGUN = object()
+NOT_BEFORE = "__osp_delay_us__"
+"""An attribute of an error: the least delay before the next try."""
+_NEVER_RETRIED = (TerminalError, InvalidValueError, WorkflowDefinitionError, Withdrawn)
+
+
+async def execute_step(
+    attempt: Attempt, branch: Branch, fn: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> Any:
+    """The result of a step: from the journal, or by executing it until it succeeds or is given up."""
+    if isinstance(fn, partial):
+        inner, all_args, all_kwargs = unpacked(fn, args, kwargs)
+        call = StepCall(attempt, branch, step_definition(inner), all_args, all_kwargs)
+        call.match_first_release(fn, args, kwargs)
+    else:
+        call = StepCall(attempt, branch, step_definition(fn), args, kwargs)
+    arguments, definition, replay = call.arguments, call.definition, attempt.replay
+    recorded = check_recorded(attempt, call.position, call) if replay.recorded else None
+    if recorded is not None and replay.offers:
+        note_divergence(replay, call.position)
+    if recorded is not None and recorded.completed is not None:
+        event = recorded.completed
+        if event.value is not None and event.value[:1] == " ":
+            event = await fetched_event(attempt, branch, event)
+        if not attempt.replayed(branch, call.position):
+            await attempt.outcome(branch, call.position)
+        return _replayed(call, event, may_have_read=arguments.has_iterator or had_iterators(recorded))
+    if arguments.content is None and definition.origin and not own_variables(attempt):
+        parts = arguments.parts() if len(arguments.args) > 1 else ""  # as `Identity` would, with fewer calls
+        call.digest = f"{arguments.digest}{parts}{MARK}{definition.origin}"
+    else:
+        call.digest = call.identify().digest
+    if arguments.content is not None:
+        call.copies = copied(*call.given)
+    doubt = None
+    if recorded is None and replay.offers:
+        await attempt.pass_boundary(branch, durable=False)
+        doubt = find_offer(replay, call.position, call.name, call.identify())
+        if doubt is not None and doubt.likeness is Likeness.SAME:
+            recorded, doubt = doubt.recorded, None
+            replay.offers.remove(recorded)
+            await record_anew(attempt, branch, call.position, recorded)
+            if recorded.completed is not None:
+                return _replayed(call, recorded.completed)
+        elif doubt is None:
+            note_divergence(replay, call.position)
+    if recorded is not None or replay.undone or replay.displaced:
+        call.find_key(recorded)
+    if definition.title is not None:
+        known = None if recorded is None else recorded.last.title
+        call.title = known or titled(definition.title, definition.function, *call.given)
+    if recorded is not None:
+        call.digest = recorded.digest
+    if recorded is not None or doubt is not None:
+        outcome = await _settled(call, recorded, doubt)
+        if outcome is not None:
+            return _replayed(call, outcome)
+    identity, call.identity = call.identity, None  # most need it no longer
+    failures = recorded.retries if recorded is not None else 0
+    if identity is not None and has_iterators(identity):
+        hand_over(attempt, call.name, call.position, identity)
+        call.bookmarks = None if definition.options.retry is None else Bookmarks(identity)
+    if identity is None or not identity.seen.watched or branch.group is not None:  # or another branch may change it
+        del identity
+        return await _execute(call, failures)
+    result = await _execute(call, failures)
+    warn_of_changes(attempt, call.name, identity)
+    return result
+
+
+def _text_of(attempt: Attempt, data: bytes) -> str:
+    """A result as its record has it. It is committed beside the event loop if it is large."""
+    if len(data) <= LARGE_BYTES:
+        return data.decode()
+    attempt.worker.writer.has_large = True
+    return stand_in(data)
+
+
+def _replayed(call: StepCall, outcome: Event | c.Entry, *, may_have_read: bool = True) -> Any:
+    """What the code gets of a step that was not executed now: the result, or the failure raised."""
+    if may_have_read:
+        note_replayed(call.attempt, call.name, call.identify())
+    if outcome.type == "step.completed":
+        return load(call.attempt, call.position, f"result of step {call.name}", call.load, outcome.value or "null")
+    raise failure_of(call, decode(outcome.value))
+
+
+async def _settled(call: StepCall, recorded: Recorded | None, doubt: Match | None) -> Event | c.Entry | None:
+    """Go on with a step that had begun, or may have been done: its retry delay, or the question what became of it.
+
+    Returns the outcome that a person gave it, or None if it is to be executed.
+    """
+    attempt, branch, position = call.attempt, call.branch, call.position
+    begun = None if recorded is None else recorded.begun
+    if begun is None and doubt is None:
+        return None
+    await attempt.pass_boundary(branch, durable=False)
+    if begun is not None and begun.type == "step.retrying":
+        told = decode(begun.value)
+        await _delay(call, told["until"], told["paused"], begun.number)
+        return None
+    if doubt is not None:
+        attempt.out.record(call.entry("step.started", None if call.key is None else encode({KEY: call.key})))
+        prompt, payload = question_about(doubt, position, call.name)
+    else:
+        prompt = (
+            f"Step {call.name!r} was interrupted while it was running, so it may or may not have had its effect. "
+            f"Answer 'retry' to run it again, or 'skip' with the value that it should return."
+        )
+        payload = {"reason": "interrupted", "step": call.name, "key": position}
+    is_asked = begun is not None and begun.type == "request.opened"
+    answer = await ask_attention(attempt, branch, position, prompt, payload, call.definition.result, is_asked)
+    if answer is None:
+        return None
+    if not answer.startswith(ACCEPT):
+        entry = call.entry("step.completed", _text_of(attempt, answer.encode()))
+        await attempt.conclude(branch, entry)
+        return entry
+    accepted = attempt.replay.offers.take(position, "step", call.name, answer.removeprefix(ACCEPT))
+    if accepted is None or accepted.completed is None:
+        what = f"the outcome that was accepted for step {call.name!r}"
+        raise InvalidValueError(what, (("$", "was given to another call meanwhile; retry the run"),))
+    await record_anew(attempt, branch, position, accepted)
+    return accepted.completed
+
+
+async def _execute(call: StepCall, failures: int) -> Any:
+    if call.attempt.intercept is not None:
+        call.definition = call.attempt.intercept(call.definition)
+    attempt, branch, definition = call.attempt, call.branch, call.definition
+    slots = None if definition.is_async else attempt.worker.threads.slots
+    if definition.options.process:
+        slots, call.bookmarks = attempt.worker.processes.slots, None  # each try reads its own copy of an iterator
+    while True:
+        if not attempt.may_begin(branch):
+            await attempt.pass_boundary(branch, durable=True)
+        if is_limited(attempt.state.policy):
+            refusal = await pass_budget(attempt, branch, call.name)
+            if refusal is not None:
+                await _fail(call, record_of_failure(call, refusal, failures), attempt.worker.clock.now())
+        if slots is not None:
+            if not slots.take() and not await slots.wait(attempt, branch):
+                continue
+            if attempt.worker.threads.is_exhausted:
+                slots.release()
+                attempt.stopping = True  # the run is parked, for another worker or for later
+                continue
+        if definition.options.at_most_once:
+            await _record_start(call, slots)
+        started_at, is_cleanup = attempt.worker.clock.now(), attempt.cancel_delivered
+        try:
+            try:
+                data, result = await _try(call, failures + 1, started_at)
+            finally:
+                if slots is not None:
+                    slots.release()
+        except NotAwaitedError:
+            raise  # its code misused the context: repaired code executes it again
+        except Exception as error:  # noqa: BLE001 - the user's code may raise anything
+            if attempt.cancel_delivered and not is_cleanup:
+                _end_cancelled(call, call.entry("step.failed", encode(error_info(error)), started_at))
+            if is_ending(attempt) and not isinstance(error, StepTimedOutError):
+                if attempt.busy:  # the run is parked when its other steps have ended
+                    attempt.stopping = True
+                    continue
+                leave_to_next(attempt)
+                raise Unwind from None
+            failures += 1
+            trace = traceback_of(error)
+            if await _tries_again(call, error, failures, trace):
+                continue
+            info = {**record_of_failure(call, error, failures), "traceback": trace}
+        else:
+            outcome = call.entry("step.completed", _text_of(attempt, data), started_at)
+            if attempt.cancel_delivered and not is_cleanup:
+                _end_cancelled(call, outcome)
+            await attempt.conclude(branch, outcome)
+            return result
+        await _fail(call, info, started_at)  # not beside the exception, which a replay does not have either
+
+
+async def _record_start(call: StepCall, slots: Slots | None) -> None:
+    """Commit that the step begins, before it does."""
+    try:
+        call.attempt.out.record(call.entry("step.started", None if call.key is None else encode({KEY: call.key})))
+        await call.attempt.pass_boundary(call.branch, durable=True)
+    except BaseException:
+        if slots is not None:
+            slots.release()
+        raise
+
+
+async def _fail(call: StepCall, info: dict[str, Any], started_at: int) -> NoReturn:
+    """Record that the step failed, and raise what its code gets."""
+    await call.attempt.conclude(call.branch, call.entry("step.failed", encode(info), started_at))
+    raise failure_of(call, info)
+
+
+def _end_cancelled(call: StepCall, outcome: c.Entry) -> None:
+    """The run was cancelled while the step executed, which finished all the same: its code hears of the cancel.
+
+    Raises:
+        CancelledError: always.
+    """
+    call.attempt.out.late(outcome)
+    task = call.branch.task
+    if task is not None and task.cancelling():
+        task.uncancel()
+    raise asyncio.CancelledError(call.attempt.state.cancel_reason or "cancelled")
+
+
+class _TryTimer:
+    """The timeout of one try. It cancels the branch that waits for the step."""
+
+    def __init__(self, step: RunningStep, branch: Branch, ms: int) -> None:
+        self.ms = ms
+        self.has_fired = False
+        self._step, self._branch = step, branch
+        self._timer: Timer | None = None
+
+    def start(self) -> None:
+        """The function begins now."""
+        clock = self._step.run.worker.clock
+        self._timer = clock.call_at(clock.now() + self.ms * _US_PER_MS, self._fire)
+
+    def cancel(self) -> None:
+        """The try has ended."""
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+
+    def _fire(self) -> None:
+        self.has_fired = True
+        self._step.cancelled.set()
+        assert self._branch.task is not None
+        self._branch.task.cancel()
+
+
+async def _try(call: StepCall, number: int, started_at: int) -> tuple[bytes, Any]:
+    """Call the function once."""
+    attempt, branch, definition = call.attempt, call.branch, call.definition
+    if not definition.result.is_checked:
+        definition.result.check()  # a type that cannot be stored fails before the effect
+    args, kwargs = call.copies or (call.arguments.args, call.arguments.kwargs)
+    if definition.options.retry is not None and call.copies is not None:
+        args, kwargs = copied(args, kwargs)
+    current = RunningStep(attempt, call.name, call.position, call.key, number, started_at, call.title)
+    timeout, task = definition.options.timeout, branch.task
+    timer = None if timeout is None else _TryTimer(current, branch, timeout.ms)
+    attempt.begin_step(branch, current)
+    variables = contextvars.copy_context()  # what the step sets stays in it, as it does on replay
+    variables.run(running.set, current)
+    try:
+        if definition.options.process:
+            return await within(variables, _in_process(call, current, timer, args, kwargs))
+        if timer is not None:
+            timer.start()
+        if definition.is_async:
+            value = await within(variables, variables.run(definition.function, *args, **kwargs))
+        else:
+            value = await _in_thread(call, variables, args, kwargs, started_at)
+        if branch.is_withdrawn and not attempt.cancel_delivered:
+            raise Withdrawn  # the step has caught its cancellation
+        return definition.result.dump(value, partial(report_losses, attempt))
+    except (SystemExit, KeyboardInterrupt) as error:
+        raise RuntimeError(f"the step raised {type(error).__name__}: {error}") from error
+    except asyncio.CancelledError as error:
+        current.cancelled.set()
+        attempt.worker.running.has_given_up = True
+        if attempt.unwinding:
+            raise Unwind from None
+        if task is not None and task.cancelling():
+            task.uncancel()
+        if timer is not None and timer.has_fired:
+            raise StepTimedOutError(attempt.id, call.name, timer.ms) from None
+        if attempt.cancel_delivered:
+            raise
+        if branch.is_withdrawn:
+            raise Withdrawn from None
+        raise RuntimeError(f"the step cancelled itself: {error}") from error
+    except Exception:
+        if branch.is_withdrawn and not attempt.cancel_delivered:
+            raise Withdrawn from None
+        raise
+    finally:
+        if timer is not None:
+            timer.cancel()
+        attempt.end_step(branch, current)
+        current.end()
+
+
+async def _in_process(
+    call: StepCall, current: RunningStep, timer: _TryTimer | None, args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> tuple[bytes, Any]:
+    from osprotocol._runtime.processes.session import execute_in_process  # most workers never need it
+
+    on_begin = None if timer is None else timer.start
+    execute, around = partial(execute_in_process, call, current, on_begin), call.definition.around
+    return await (execute(*args, **kwargs) if around is None else around(execute, *args, **kwargs))
+
+
+async def _in_thread(
+    call: StepCall, variables: contextvars.Context, args: tuple[Any, ...], kwargs: dict[str, Any], started_at: int
+) -> Any:
+    """Run a synchronous function in a thread; when nobody waits for it any more its result is told, not used."""
+    attempt = call.attempt
+    is_given_up = False
+
+    def run() -> Any:
+        if is_given_up:
+            return _NOT_BEGUN  # the thread was slow to start; by now the step may have been executed elsewhere
+        try:
+            value = variables.run(call.definition.function, *args, **kwargs)
+            # A cursor belongs to its thread, and a generator may block.
+            return variables.run(call.definition.result.drain, value) if is_single_use(value) else value
+        except StopIteration as stop:
+            # A future cannot carry it: it would end the coroutine that awaits, without a word.
+            raise RuntimeError(f"the step raised StopIteration({stop.value!r})") from stop
+
+    future = attempt.loop.run_in_executor(attempt.worker.threads, run)
+    try:
+        value = await asyncio.shield(future)
+    except asyncio.CancelledError:
+        is_given_up = True
+        attempt.worker.threads.abandon(future, attempt.id, call.name)
+        future.add_done_callback(lambda done: _tell_late(call, done, started_at))
+        raise
+    return await within(variables, value) if isinstance(value, Coroutine) else value
+
+
+def _tell_late(call: StepCall, done: asyncio.Future[Any], started_at: int) -> None:
+    if done.cancelled():
+        return
+    error = done.exception()
+    if error is None and done.result() is _NOT_BEGUN:
+        return
+    if error is None:
+        try:
+            data = call.definition.result.dump(done.result())[0]
+            call.attempt.out.late(call.entry("step.completed", _text_of(call.attempt, data), started_at))
+            return
+        except OSProtocolError as unfit:
+            error = unfit
+    call.attempt.out.late(call.entry("step.failed", encode(error_info(error)), started_at))
+
+
+async def _tries_again(call: StepCall, error: Exception, failures: int, trace: str | None) -> bool:
+    """Whether the step is tried again; if so, after its delay, which is journaled."""
+    attempt, retry = call.attempt, call.definition.options.retry
+    attempt.worker.log(
+        attempt,
+        "warning",
+        f"step {call.name} failed (try {failures}): {summary_of(error)}",
+        (call.name, call.position),
+        {"traceback": trace} if trace else {},
+    )
+    if retry is None or failures > retry.attempts or isinstance(error, _NEVER_RETRIED):
+        return False
+    if isinstance(error, RetryLater):
+        delay = error.after_ms * _US_PER_MS
+    elif await attempt.worker.should_retry(attempt, retry, error):
+        backoff_us = first_release.step_backoff_us if attempt.state.is_from_first_release else step_backoff_us
+        delay = backoff_us(retry, failures, attempt.worker.ids.fraction())
+        delay = max(delay, vars(error).get(NOT_BEFORE, 0))
+    else:
+        return False
+    if call.bookmarks is not None:
+        is_abandoned = isinstance(error, StepTimedOutError) and not call.definition.is_async
+        call.remark = call.bookmarks.rewind(is_still_reading=is_abandoned)
+        if call.remark is not None:
+            attempt.worker.log(attempt, "warning", f"step {call.name} is {call.remark}", (call.name, call.position), {})
+            return False
+    until = attempt.worker.clock.now() + delay
+    told = {"attempt": failures, "error": error_info(error), "until": until, "paused": attempt.state.paused_us}
+    if call.key is not None:
+        told[KEY] = call.key
+    attempt.out.record(call.entry("step.retrying", encode(told | call.excerpt(failures))))
+    paused_us, event = attempt.state.paused_us, attempt.seen + 1
+    await _on_retry(call, retry, error, failures)
+    await _delay(call, until, paused_us, event)
+    return True
+
+
+async def _on_retry(call: StepCall, retry: Retry, error: Exception, failures: int) -> None:
+    if retry.on_retry is not None:
+        await call.attempt.worker.call_back(call.attempt.key, "on_retry", retry.on_retry, error, failures)
+
+
+async def _delay(call: StepCall, until: int, paused_us: int, event: int) -> None:
+    attempt = call.attempt
+    if call.branch.race is None and until + attempt.state.paused_us - paused_us <= attempt.worker.clock.now():
+        return
+    wait = Wait(loop=attempt.loop)
+    attempt.agenda.add_timer(until, paused_us, event, call.branch, wait)
+    await attempt.outcome(call.branch, call.position, wait)

@@ -1,0 +1,274 @@
+"""What a step gets besides the data in its arguments: its object, its closure, and live objects."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from itertools import count
+from operator import attrgetter, itemgetter, methodcaller
+from types import BuiltinFunctionType, CodeType, FunctionType, MethodType, ModuleType
+from typing import Any
+
+from osprotocol._definition.callables import StepMethod, is_unique, origin_of
+from osprotocol._runtime.failures import is_users
+from osprotocol._runtime.scope import Scope, cells_of
+from osprotocol._values.content import Content, Path, TooLargeError, as_json
+from osprotocol._values.kinds import LIVE, attributes_of, is_native, kind_of
+from osprotocol._values.streams import is_single_use, unread_content
+from osprotocol.workflow import Workflow
+
+_PARTS, _FEW_PARTS, _PARTS_PER_PASS = 50_000, 2_000, 200_000
+"""Parts of objects and closures that are read for one call; fewer once a pass has read many, as a loop would."""
+_DEPTH = 16
+TOPIC = "__osp_topic__"
+"""An attribute of the function of an adapter's step: what it is about, although its arguments do not say so."""
+BLURRED = "?"
+"""Begins a topic that leaves out dates and times, so that a step at another position may be about something else."""
+_SERVICES = ("asyncio", "concurrent", "logging", "multiprocessing", "osprotocol", "queue", "threading", "unittest")
+"""Libraries whose objects have state and no content."""
+
+
+class Surroundings:
+    """What can be seen of a step's function and of the live objects that it gets, by what a difference would prove.
+
+    Attributes:
+        text: what a lambda says, or an adapter's step is about. Another text is another step.
+        kinds: the names of functions, and the types of data. A deploy may have renamed them.
+        names: of the variables outside the run that hold an object. Another process may have other variables.
+        held: the data in a closure, or in a record whose method it is.
+        attributes: those of other objects, and their classes, which may be their identity or their state.
+        state: what may change although the call is the same: attributes of named objects, and where code is defined.
+        private: what libraries' objects keep to themselves, such as the headers of a mail or the pool of a client.
+        hiding: the objects that `private` is about.
+        iterators: those without a name that can be read only once.
+        watched: the data and the streams in memory that the step gets no copy of, each with its content.
+        mutable: the objects without a name whose content was read.
+        is_opaque: a part cannot be seen, such as a lock or the inside of a library's client.
+        is_unknown: a part that decides the result cannot be seen, such as the items of an iterator.
+        is_cut: it was not read to the end, so what was seen depends on where that stopped.
+    """
+
+    def __init__(self, scope: Scope) -> None:
+        self.text: list[Any] = []
+        self.kinds: list[Any] = []
+        self.names: list[Any] = []
+        self.held: list[Any] = []
+        self.attributes: list[Any] = []
+        self.state: list[Any] = []
+        self.private: list[Any] = []
+        self.hiding: list[Any] = []
+        self.iterators: list[Any] = []
+        self.watched: list[tuple[Any, bytes]] = []
+        self.mutable: list[Any] = []
+        self.is_opaque = self.is_unknown = self.is_cut = False
+        self._scope = scope
+        self._seen: set[int] = set()
+        self._left: float = _PARTS if scope.parts_read < _PARTS_PER_PASS else _FEW_PARTS
+
+    def add(self, function: Any, arguments: Content | None) -> None:
+        """Look at a function, and at what is not data in its arguments."""
+        allowed = self._left
+        try:
+            if function is not None:
+                self._value(function, None, self.held, 0)
+            if arguments is not None:
+                self._rest_of(arguments, self.held, 0)
+        except Exception:  # noqa: BLE001 - it is too large, a thread changes it right now, or its code raises
+            self.is_cut, self._left = True, 0
+        self._scope.parts_read += allowed - self._left
+
+    def add_variables(self, variables: list[tuple[str, Any]], run_id: str) -> None:
+        """Look at the context variables that the workflow has set, except those that name its run or trace it."""
+        for name, value in variables:
+            cls = type(value)
+            if cls.__module__ == "builtins" or kind_of(value) == "atom" or not self._scope.is_library(cls.__module__):
+                inner = Surroundings(self._scope)
+                inner.add(value, None)
+                facts = repr([inner.names, inner.held, inner.attributes])
+                self.state += [] if run_id in facts else [(name, facts)]
+
+    def _value(self, value: Any, path: Path, into: list[Any], depth: int) -> None:
+        kind = kind_of(value)
+        name = None if kind == "atom" or type(value) is tuple else self._scope.name_of(value)
+        if name is not None and kind != "callable":
+            self.names.append((path, name))
+            if kind in ("record", "object"):
+                self._state_of(value, path)
+        elif kind not in LIVE:
+            self._data(value, path, into, depth)
+        elif id(value) in self._seen or depth > _DEPTH:
+            self.is_unknown |= depth > _DEPTH
+        elif kind == "callable":
+            self._callable(value, path, name, into, depth + 1)
+        elif kind == "iterator":
+            self._iterator(value, path, into)
+        else:
+            self._object(value, path, depth + 1)
+
+    def _state_of(self, named: Any, path: Path) -> None:
+        """It is certainly the same object, so its caches, logs and connections do not matter. Its settings may."""
+        settings = {name: one for name, one in self._visible(named).items() if kind_of(one) == "atom"}
+        self.state.append((path, as_json(Content().read(settings))))
+
+    def _visible(self, instance: Any) -> dict[str, Any]:
+        """The attributes that count. The private ones of a library's object are connections, caches and counters."""
+        found = attributes_of(instance)
+        if not self._is_hidden(type(instance)):
+            return found
+        return {name: one for name, one in found.items() if name[0] != "_" and kind_of(one) not in LIVE}
+
+    def _is_hidden(self, cls: type) -> bool:
+        return self._scope.is_library(cls.__module__) and not _is_value(cls)
+
+    def _data(self, value: Any, path: Path, into: list[Any], depth: int) -> None:
+        content = Content(self._left - 1)
+        into.append((path, text := as_json(content.read(value, path))))
+        if into is self.held and kind_of(value) != "atom":
+            self.watched.append((value, text))
+        self._left = content.left
+        if self._left < 0:
+            raise TooLargeError
+        (self.kinds if into is self.held else into).extend(content.types)
+        if kind_of(value) != "atom":
+            self.mutable += value if type(value) is tuple else (value,)
+        self._rest_of(content, into, depth + 1)
+
+    def _rest_of(self, content: Content, into: list[Any], depth: int) -> None:
+        self.is_opaque |= content.has_secret
+        self.is_unknown |= content.is_cut
+        for where, private in content.private:
+            self._data(private, (where, "private"), self.attributes, depth)
+        for where, live in content.live:
+            self._value(live, where, into, depth)
+
+    def _iterator(self, iterator: Any, path: Path, into: list[Any]) -> None:
+        content = unread_content(iterator)
+        if is_single_use(iterator) and type(iterator) is not count:  # nobody minds a gap between ids
+            self.iterators.append(iterator)
+        if content is not None:
+            self._data(content, path, into, 0)
+            self.watched.append((iterator, _content_of(iterator)))
+            self.mutable.append(iterator)
+        elif is_single_use(iterator):
+            self.is_unknown = True
+        else:
+            self.is_opaque = True
+
+    def _callable(self, function: Any, path: Path, name: str | None, into: list[Any], depth: int) -> None:
+        if isinstance(function, partial):
+            parts: dict[Any, Any] = {"function": function.func, **dict(enumerate(function.args)), **function.keywords}
+            for key, part in parts.items():
+                self._value(part, (path, str(key)), into, depth)
+            return
+        owner = getattr(function, "__self__", None) if isinstance(function, MethodType | BuiltinFunctionType) else None
+        if owner is not None and not isinstance(owner, ModuleType):
+            if not str(type(owner).__module__).startswith("osprotocol.agents."):  # adapters name their calls
+                self._value(owner, (path, "self"), into, depth)
+            function = getattr(function, "__func__", function)
+        if type(function) is StepMethod:
+            function = function.__wrapped__
+        origin, package = origin_of(function)
+        (self.kinds if into is self.held else into).append((path, origin))
+        self.state.append((path, package))
+        if isinstance(function, FunctionType):
+            self._function(function, path, name, into, depth)
+
+    def _function(self, function: FunctionType, path: Path, name: str | None, into: list[Any], depth: int) -> None:
+        code = function.__code__
+        if code.co_name == "<lambda>":
+            (self.text if path is None else into).append((path, _text_of(code)))
+            self.state.append((path, code.co_code))
+        if not is_users(code.co_filename):  # a wrapper of `@step`, or a call that an adapter names
+            if topic := vars(function).get(TOPIC):
+                self.text.append((path, topic))
+                self.is_opaque |= topic.startswith(BLURRED)
+            if hasattr(function, "__wrapped__"):
+                self._value(function.__wrapped__, path, into, depth)
+            return
+        if is_unique(function):
+            return
+        name = name or self._scope.name_of(function)
+        if name is not None:
+            self.names.append((path, name))
+            return
+        self._seen.add(id(function))
+        self.mutable.append(function)
+        parts = {name: cell.cell_contents for name, cell in cells_of(function) if not self._scope.has_cell(cell)}
+        parts |= {str(index): one for index, one in enumerate(function.__defaults__ or ())}
+        parts |= function.__kwdefaults__ or {}
+        if parts:
+            (self.kinds if into is self.held else into).append((path, sorted(parts)))
+        for key, part in parts.items():
+            self._value(part, (path, key), into, depth)
+
+    def _object(self, instance: Any, path: Path, depth: int) -> None:
+        cls, into = type(instance), self.attributes
+        self._seen.add(id(instance))
+        if str(cls.__module__).startswith("osprotocol._runtime."):  # the context
+            return
+        if issubclass(cls, ModuleType | Workflow):
+            into.append((path, getattr(instance, "__name__", "")))
+            return
+        if cls in (attrgetter, itemgetter, methodcaller):
+            self._value(instance.__reduce__()[1], path, self.held, depth)
+        into.append((path, cls.__name__))
+        if callable(instance) and (wrapped := attributes_of(instance).get("__wrapped__")) is not None:
+            self._value(wrapped, path, self.held, depth)  # a decorator that is a class, such as `functools.cache`
+        found = self._visible(instance)
+        if issubclass(cls, BaseException):
+            found["args"] = instance.args
+        elif is_native(cls):
+            self.is_opaque = True
+            self.is_unknown |= _is_value(cls)
+        if self._is_hidden(cls):
+            self.is_opaque = True
+            self.hiding.append(instance)
+            self.private.append((path, _inside_of(instance)))
+            public = [one for name, one in attributes_of(instance).items() if name[0] != "_"]
+            self.iterators += filter(is_single_use, public)
+        if found:
+            self.mutable.append(instance)
+        was_opaque, self.is_opaque = self.is_opaque, False
+        for name, attribute in found.items():
+            self._value(attribute, (path, name), into, depth)
+        self.is_unknown |= self.is_opaque and _is_value(cls)  # its content is in what cannot be seen
+        self.is_opaque |= was_opaque
+
+
+def has_changed(watched: Any, before: bytes) -> bool:
+    """Whether something that `Surroundings` has watched has another content now."""
+    try:
+        return _content_of(watched) != before
+    except Exception:  # noqa: BLE001 - as in `Surroundings.add`
+        return False
+
+
+def _content_of(value: Any) -> bytes:
+    if kind_of(value) == "iterator":
+        value = value.getvalue()
+    return as_json(Content(_PARTS).read(value))
+
+
+def _inside_of(instance: Any) -> list[Any]:
+    """The data in a library's object and in the objects of that library which it holds, as far as that is cheap."""
+    library = type(instance).__module__.partition(".")[0]
+    found: list[Any] = []
+    pending, seen = [instance], {id(instance)}
+    with suppress(TooLargeError):
+        content = Content(_FEW_PARTS)
+        for holder in pending if library not in _SERVICES else ():
+            found.append(as_json(content.read(attributes_of(holder))))
+            inner = {id(one): one for _, one in content.live if str(type(one).__module__).partition(".")[0] == library}
+            pending += [one for key, one in inner.items() if key not in seen and kind_of(one) == "object"]
+            seen |= inner.keys()
+            content.live.clear()
+    return found
+
+
+def _text_of(code: CodeType) -> list[Any]:
+    constants = [_text_of(one) if isinstance(one, CodeType) else Content().read(one) for one in code.co_consts]
+    return [code.co_names, [one for one in constants if one is not None]]
+
+
+def _is_value(cls: type) -> bool:
+    return any("__eq__" in vars(base) for base in cls.__mro__[:-1]) and cls.__module__ != "unittest.mock"

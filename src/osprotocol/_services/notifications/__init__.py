@@ -1,0 +1,1 @@
+"""Notifications: who is notified of what, at which address, and the outbox."""

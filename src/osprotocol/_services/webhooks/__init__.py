@@ -1,0 +1,1 @@
+"""Webhooks: outgoing endpoints with their outbox, and incoming receivers."""

@@ -1,0 +1,105 @@
+"""`SqliteReading`: a connection that only reads, and what is asked of it."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+import apsw
+
+from osprotocol._lifecycle.state import RequestState, RunState
+from osprotocol._sqlite.database import translated
+from osprotocol._sqlite.locks import FileLocks
+from osprotocol._sqlite.queries import QUERIES
+from osprotocol._store.reader import Reading
+from osprotocol._store.transaction import run_of_row
+from osprotocol.errors import CorruptDatabaseError
+
+
+class SqliteReading(Reading):
+    """Questions to a database, each answered as of now. Used by one thread at a time.
+
+    Args:
+        path: the file, for errors.
+        reader: the connection.
+        locks: of this process on the file; None where nobody else works on it.
+        check: called before each question; raises when it can be known that no answer would come.
+    """
+
+    def __init__(
+        self,
+        path: Path,
+        reader: apsw.Connection,
+        locks: FileLocks | None = None,
+        check: Callable[[], None] = lambda: None,
+    ) -> None:
+        self.path = path
+        self.reader = reader
+        self._reads = contextlib.nullcontext if locks is None else locks.reading
+        self._check = check
+
+    @contextlib.contextmanager
+    def reading(self) -> Iterator[apsw.Connection]:
+        """The connection, while nobody overwrites what is read."""
+        self._check()
+        with translated(self.path), self._reads():
+            yield self.reader
+
+    @contextlib.contextmanager
+    def as_of_one_commit(self) -> Iterator[None]:
+        with self.reading() as reader:
+            reader.execute("BEGIN")
+            try:
+                yield
+            finally:
+                if reader.in_transaction:  # some errors end it
+                    reader.execute("ROLLBACK")
+
+    def rows(self, query: str, arguments: Iterable[object] = ()) -> list[tuple[Any, ...]]:
+        """The rows of a named query, or of SQL made by `pages`."""
+        with self.reading() as reader:
+            try:
+                return reader.execute(QUERIES.get(query, query), tuple(arguments)).fetchall()
+            except UnicodeEncodeError:
+                return []  # a lone surrogate is in no row
+
+    def each(self, query: str) -> Iterator[tuple[Any, ...]]:
+        with self.reading() as reader:
+            yield from reader.execute(QUERIES[query])
+
+    def prepare(self, runs: Sequence[tuple[Any, ...]]) -> None:
+        """Nothing to do: a question takes microseconds."""
+
+    def shown(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
+        """As `rows`, for people to look at: what is no text has marks in its place, and hides nothing else."""
+        try:
+            return self.rows(query, arguments)
+        except CorruptDatabaseError as error:
+            if not isinstance(error.__cause__, UnicodeDecodeError):
+                raise
+        sql = QUERIES.get(query, query)
+        with self.reading() as reader:
+            from apsw.ext import query_info  # slow to import, and only needed for damaged text
+
+            names = [f"c{number}" for number, _ in enumerate(query_info(reader, sql).description)]
+            raw = ", ".join(f"iif(typeof({name}) = 'text', CAST({name} AS BLOB), {name})" for name in names)
+            # Only names made here are joined to a query of ours.
+            found = reader.execute(f"WITH found ({', '.join(names)}) AS ({sql}) SELECT {raw} FROM found", arguments)  # noqa: S608
+            return [
+                tuple(one.decode("utf-8", "replace") if isinstance(one, bytes) else one for one in row) for row in found
+            ]
+
+
+def load_run(connection: apsw.Connection, key: int) -> RunState | None:
+    """The run in that row with its open requests."""
+    row = connection.execute(QUERIES["load_run"], (key,)).fetchone()
+    return None if row is None else _with_requests(connection, run_of_row(row))
+
+
+def _with_requests(connection: apsw.Connection, state: RunState) -> RunState:
+    if not state.open_requests:
+        return state
+    rows = connection.execute(QUERIES["open_requests"], (state.key, None))
+    return state.but(requests=tuple(map(RequestState._make, rows)))

@@ -1,0 +1,176 @@
+"""A rehearsal: unfinished runs are replayed with the code of this process until something new would happen.
+
+Nothing does: no step is executed, nothing is written, no callback is called. Code between the steps runs, as it does in
+every replay.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import sys
+import tempfile
+from collections.abc import AsyncIterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import apsw
+
+from osprotocol import _limits
+from osprotocol._engine.engine import EmbeddedEngine
+from osprotocol._engine.worker.worker import Worker
+from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch, causes_of
+from osprotocol._runtime.core.mismatch import Difference, unasked
+from osprotocol._runtime.core.write_buffer import Outbox, Sent
+from osprotocol._runtime.failures import summary_of
+from osprotocol._runtime.operations.context import execute
+from osprotocol._runtime.replay import read_journal
+from osprotocol._runtime.signals import ChapterEnded
+from osprotocol._sqlite.backend import SqliteMachine
+from osprotocol._sqlite.backup import copy_into
+from osprotocol._sqlite.database import migrate, translated
+from osprotocol._store.queries import ALL_ROWS
+from osprotocol._store.transaction import event_of_row
+from osprotocol.engine import for_nobody
+from osprotocol.errors import OSProtocolError
+from osprotocol.workflow import Workflow, known_workflows
+
+
+@dataclass(frozen=True, slots=True)
+class Rehearsed:
+    """What came of one run.
+
+    Attributes:
+        problem: why it would stop, or end failed; None if it goes on.
+        difference: where code and journal disagree, if that is the problem.
+        asks_anew: it withdraws a question that is open and asks another.
+    """
+
+    run_id: str
+    workflow: str
+    problem: str | None = None
+    difference: Difference | None = None
+    asks_anew: bool = False
+
+
+async def rehearse(database: Path, workflow: str | None) -> AsyncIterator[Rehearsed]:
+    """Replay every unfinished run of a database, or those of one workflow, with the workflows of this process.
+
+    Args:
+        database: the file, at work or not. It is copied, so nothing happens to it.
+        workflow: the name of one; None means all.
+    """
+    with tempfile.TemporaryDirectory(prefix="osp-check-") as folder:
+        copy = Path(folder) / "runs.db"
+        await asyncio.to_thread(_copy, database, copy)
+        engine = EmbeddedEngine(copy, machine=SqliteMachine(), durability="off")
+        try:
+            last = 0
+            while found := engine.store.here.rows("unfinished_runs", (last, workflow, _limits.PAGE_SIZE)):
+                for last, run_id, name in found:
+                    try:
+                        state = engine.store.here.load(last)
+                        assert state is not None, "nobody else has the copy"
+                        yield await _rehearse_one(engine.worker, state)
+                    except OSProtocolError as error:  # this one is damaged; the others are told all the same
+                        yield Rehearsed(run_id, name, str(error))
+        finally:
+            await engine.close()
+
+
+def _copy(database: Path, copy: Path) -> None:
+    with translated(database), contextlib.closing(apsw.Connection(str(copy))) as writing:
+        copy_into(writing, database)
+        # A temporary file needs neither a copy before its upgrade nor warnings.
+        migrate(writing, copy)
+        writing.execute("DROP TABLE IF EXISTS replica")
+
+
+async def _rehearse_one(worker: Worker, state: RunState) -> Rehearsed:
+    workflow = known_workflows().get(state.workflow)
+    if workflow is None:
+        advice = f"if you renamed the function, add @workflow(name={state.workflow!r})"
+        return Rehearsed(state.id, state.workflow, f"The code has no workflow {state.workflow!r}; {advice}")
+    rows = worker.store.here.rows("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))
+    events = [event_of_row(row[2:-1]) for row in rows]
+    run = Rehearsal(worker, workflow, state, events)
+    with contextlib.redirect_stdout(sys.stderr):  # what the code prints is no data of ours
+        for_nobody().run(run.start, execute(run))
+        problem = await run.result()
+    return Rehearsed(state.id, state.workflow, problem, run.difference, bool(run.replaced))
+
+
+class Rehearsal(Attempt):
+    """An attempt that leaves memory where it would do something."""
+
+    def __init__(self, worker: Worker, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
+        super().__init__(worker, workflow, state, read_journal(events))
+        self.out = _Silence(self)
+        self.difference: Difference | None = None
+        self._problem: str | None = None
+        self._ended = asyncio.Event()
+
+    async def result(self) -> str | None:
+        """Why the run does not go on; None if it does."""
+        try:
+            async with asyncio.timeout(_limits.REHEARSAL_MS / 1_000):
+                await self._ended.wait()
+        except TimeoutError:
+            self.leave(None)
+            return f"Its code awaited something that is not from its context for over {_limits.REHEARSAL_MS} ms"
+        return self._problem
+
+    def _is_gated(self, branch: Branch) -> bool:
+        """Nothing new begins, whichever way it asks."""
+        return True
+
+    def pump(self) -> None:
+        """Hand out what is next; when all is handed out, and everything stands still, the run goes on."""
+        if self.runnable or self.unwinding:
+            return
+        if not self.replay.is_over:
+            self._replay_next()
+        elif all(branch.wait is not None for branch in self.branches.values()):
+            self.leave(None)
+
+    def is_new(self, branch: Branch | None) -> bool:
+        """Nothing is told."""
+        return False
+
+    def codes_elsewhere(self, *, for_input: bool = False) -> set[str]:
+        """A copy has no workers."""
+        return set()
+
+    def differs(self, difference: Difference) -> None:
+        self.difference = difference
+        self._problem = difference.text
+        self.leave(None)
+
+    def has_ended(self, error: BaseException | None, result: Any) -> None:
+        if not self.unwinding:
+            self.unwinding = True
+            self._judge(error)
+        self._ended.set()
+
+    def _judge(self, error: BaseException | None) -> None:
+        error = self.verdict(error)
+        if isinstance(error, ChapterEnded):
+            error = None  # it goes on in the next chapter
+        how = "it returned" if error is None else f"it raised {summary_of(error)}"
+        replay = self.replay
+        if not replay.is_over and replay.order[replay.cursor] in replay.recorded:
+            position = replay.order[replay.cursor]
+            self.differs(unasked(position, replay.recorded[position], how))
+        elif not (error is None or self.cancel_delivered or causes_of(error)):
+            # Not for what failed in the journal: such a run ends so with the old code as well.
+            self._problem = f"It would fail: {how}"
+
+
+class _Silence(Outbox):
+    """Sends nothing."""
+
+    def _put(self, operation: Sent, *, critical: bool = True, is_seen: bool = True) -> None:
+        pass

@@ -1,0 +1,1 @@
+"""The storage layer that SQLite and PostgreSQL implement: transactions, group commit, readers and shared SQL."""

@@ -1,0 +1,163 @@
+"""What the users in the database say about people: their groups, their absences, and for whom they may answer."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any
+
+from osprotocol._clock import to_datetime
+from osprotocol._lifecycle.eligibility import Bar, Seat, Standing, group_key, identity, is_group, name_key, seat_of
+from osprotocol._lifecycle.rules import Rules, parse_rules
+from osprotocol._lifecycle.state import RequestState
+from osprotocol._values.json import decode
+from osprotocol.errors import CorruptDatabaseError, InvalidOptionError, UserNotFoundError
+from osprotocol.protocol.http import Away, UserInfo
+
+Ask = Callable[..., list[tuple[Any, ...]]]
+"""Gives the rows of a named query, for its arguments."""
+_SHOWN = 40  # characters of a name that nobody has
+_NO_USERS = Standing()
+
+
+def user_of_row(row: tuple[Any, ...]) -> UserInfo:
+    """A row of ``users`` as the queries give it."""
+    _, name, roles, has_password, created_at, disabled_at, groups, deputy, away_until, account, workflows = row
+    return UserInfo(
+        name=name,
+        roles=tuple(decode(roles)),
+        groups=tuple(decode(groups)),
+        away=None if deputy is None else Away(until=to_datetime(away_until), deputy=deputy),
+        created_at=to_datetime(created_at),
+        disabled=disabled_at is not None,
+        has_password=bool(has_password),
+        account=account,
+        workflows=None if workflows is None else tuple(decode(workflows)),
+    )
+
+
+def find(ask: Ask, name: str) -> tuple[int, UserInfo]:
+    """Row and person of a name.
+
+    Raises:
+        UserNotFoundError: there is none.
+    """
+    rows = ask("find_user", identity(name)) if name.isprintable() else []
+    if not rows:
+        raise UserNotFoundError(name[:_SHOWN])
+    return rows[0][0], user_of_row(rows[0])
+
+
+def user_called(ask: Ask, name: str) -> UserInfo | None:
+    """The user with that name, else with that account address; invisible characters make no difference."""
+    plain = name_key(name)
+    exact = identity(name) if name.isprintable() else plain
+    found = [user_of_row(row) for row in ask("users_called", exact, plain)]
+    return min(found, key=lambda one: (identity(one.name) != exact, identity(one.name) != plain), default=None)
+
+
+def why_unable(user: UserInfo, workflow: str | None = None) -> str | None:
+    """Why a user cannot answer approvals and inputs, in words that follow the name; None if they can."""
+    if user.disabled:
+        return Bar.DISABLED.value
+    if "approver" not in user.roles:
+        return "does not have the role approver"
+    return None if workflow is None or user.sees(workflow) else Bar.OTHER_WORKFLOW.value
+
+
+def check_answers(user: UserInfo, option: str, workflow: str | None = None) -> None:
+    """Refuse to hand answers on to a person who cannot give any.
+
+    Raises:
+        InvalidOptionError: the person is disabled, no approver, or limited to other workflows.
+    """
+    problem = why_unable(user, workflow)
+    if problem is not None:
+        raise InvalidOptionError(option, f"{user.name} {problem}")
+
+
+def standing_of(
+    ask: Ask,
+    person: str,
+    requests: Iterable[RequestState],
+    now: int,
+    *,
+    others: Sequence[str] = (),
+    strict: bool,
+    workflow: str | None = None,
+) -> Standing:
+    """What has to be known of somebody to say whether they may answer some requests.
+
+    Args:
+        ask: asks the database.
+        person: who answers.
+        requests: which are meant.
+        now: the instant.
+        others: of whom the same is to be known.
+        strict: nobody approves a run that they started, as long as somebody else could and they are not named.
+        workflow: that of the requests. Without it, limits of users to some workflows are left to the caller.
+    """
+    known = list(requests)
+    rules = list(_readable_rules(known))
+    users = {name: user_called(ask, name) for name in dict.fromkeys((person, *others))}
+    me, key = users[person], _standing_among(users, workflow).key
+    asked = set(map(key, users))
+    starters = {key(starter) for one in rules for starter in one.starters} if strict else set[str]()
+    restrained = frozenset(one for one in asked & starters if _has_other_approver(ask, one, workflow))
+    absent: list[str] = []
+    if any(request.approvers != "[]" for request in known):  # else nobody is named, so nobody stands for anybody
+        handers = [handed.by for one in rules for handed in one.handed if key(handed.to) in asked]
+        absent = [] if me is None else [name for (name,) in ask("covered_by", me.name, now)]
+        users |= {name: user_called(ask, name) for name in {*handers, *absent} - users.keys()}
+    return _standing_among(users, workflow)._replace(
+        covers=frozenset(map(name_key, absent)), restrained=restrained, is_at_user=me is not None and is_group(me.name)
+    )
+
+
+def _standing_among(found: Mapping[str, UserInfo | None], workflow: str | None) -> Standing:
+    users = {name_key(user.name): user for user in found.values() if user is not None}
+    if not users:
+        return _NO_USERS
+    addresses = {name_key(user.account): name for name, user in users.items() if user.account}
+    outside = {name for name, user in users.items() if workflow is not None and not user.sees(workflow)}
+    barred = dict.fromkeys(outside, Bar.OTHER_WORKFLOW)
+    barred |= {name: Bar.DISABLED for name, user in users.items() if user.disabled}
+    return Standing(
+        memberships=frozenset((name, group_key(group)) for name, user in users.items() for group in user.groups),
+        disabled=frozenset(name for name, user in users.items() if why_unable(user, workflow)),
+        aliases=frozenset(pair for pair in addresses.items() if pair[0] not in users),
+        barred=frozenset(barred.items()),
+    )
+
+
+def _has_other_approver(ask: Ask, person: str, workflow: str | None) -> bool:
+    limits = ask("other_approvers", person)
+    return any(workflow is None or only is None or workflow in decode(only) for (only,) in limits)
+
+
+def _readable_rules(requests: Iterable[RequestState]) -> Iterator[Rules]:
+    """The rules of these requests; one that is damaged hides no other."""
+    for request in requests:
+        try:
+            yield parse_rules(request.rules)
+        except CorruptDatabaseError:
+            continue
+
+
+def may_answer(request: RequestState, person: str, standing: Standing) -> bool:
+    """Whether a request is for somebody to answer now; of a closed one, whether it was."""
+    if request.status != "open":
+        request = request._replace(responses="[]")
+    try:
+        return isinstance(seat_of(request, person, standing), Seat)
+    except CorruptDatabaseError:
+        return True  # it is shown as damaged, to everybody
+
+
+def seat_in(ask: Ask, request_id: str, person: str, now: int, *, strict: bool = False) -> Seat | Bar | None:
+    """From which seat somebody may answer a request now, or why they may not; None if the request is gone."""
+    rows = ask("request_by_id", request_id)
+    if not rows:
+        return None
+    request = RequestState._make(rows[0])
+    ((workflow,),) = ask("workflow_of_run", request.run) or [(None,)]
+    return seat_of(request, person, standing_of(ask, person, [request], now, strict=strict, workflow=workflow))

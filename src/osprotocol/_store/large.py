@@ -1,0 +1,27 @@
+"""What `osp doctor` says of large values: how many there are, and whether each still has its digest."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from hashlib import sha256
+from typing import Any
+
+from osprotocol._store.doctor import Finding
+
+
+def examine_values(rows: Callable[..., list[tuple[Any, ...]]]) -> Finding:
+    """Read all of them, one part at a time; `rows` answers the named queries."""
+    count, size = rows("count_values")[0]
+    after, damaged = "", list[str]()
+    while found := rows("next_value", after):
+        after = found[0][0]
+        read, part = sha256(), 0
+        while data := rows("value_part", after, part):
+            read.update(data[0][0])
+            part += 1
+        if read.hexdigest() != after:
+            damaged.append(after)
+    if damaged:
+        advice = "runs that need them stop; restore a backup made with 'osp backup'"
+        return Finding("values", "bad", f"{len(damaged)} of {count} large values are damaged; {advice}")
+    return Finding("values", "good", f"{count} large values, {size:,} bytes, none damaged")

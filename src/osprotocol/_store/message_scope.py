@@ -1,0 +1,105 @@
+"""Which messages are for a run, and how long they are kept for it."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Any, NamedTuple
+
+from osprotocol._clock import US_PER_S
+from osprotocol._lifecycle.state import RunState
+from osprotocol._store.queries import ALL_ROWS
+from osprotocol._store.transaction import Transaction
+from osprotocol._values.json import decode, encode
+
+KEPT_US = 7 * 86_400 * US_PER_S
+"""A message is kept at least this long."""
+_RECHECK_US = 3_600 * US_PER_S
+"""Finding the horizon reads every run that can still execute, so it is done at most this often."""
+_HORIZON = "message-horizon"
+"""The setting with the horizon, and when it was found."""
+_SCOPE = "messages"
+"""In the origin of a retry or fork whose source was deleted: its `Scope`."""
+
+
+class Scope(NamedTuple):
+    """The messages that a run can receive. Bounds are ids of the journal: clocks may be set, this order stays.
+
+    Attributes:
+        since: where the work began that the run continues or is part of.
+        inherited: the keys of the runs that it was forked from, oldest first, each with where the fork was made.
+    """
+
+    since: int
+    inherited: tuple[tuple[str, int], ...] = ()
+
+    def keys(self, state: RunState, key: str) -> tuple[tuple[str, int], ...]:
+        """The keys whose messages answer the run's wait for a key, each up to an event."""
+        return (*(self.inherited if key == state.root_of_keys else ()), (key, ALL_ROWS))
+
+
+def scope_of(transaction: Transaction, state: RunState) -> Scope:
+    """The scope of a run that is in the store."""
+    first, inherited, since = state, list[tuple[str, int]](), None
+    while first.origin is not None:
+        origin = _origin(transaction, first)
+        if _SCOPE in origin:
+            since, earlier = origin[_SCOPE]
+            inherited[:0] = map(tuple, earlier)
+            break
+        source = transaction.find(origin["runId"])
+        if source is None:  # deleted by an earlier release
+            first = transaction.find(first.seed) or first
+            break
+        if source.root_of_keys != first.root_of_keys:
+            inherited.insert(0, (source.root_of_keys, _accepted(transaction, first)))
+        first = source
+    parent = first.parent if state.parent is None else state.parent
+    if since is None:
+        since = (
+            _accepted(transaction, first) if parent is None else scope_of(transaction, transaction.state(parent)).since
+        )
+    return Scope(since, tuple(inherited))
+
+
+def _origin(transaction: Transaction, state: RunState) -> dict[str, Any]:
+    """As it is stored: a state in memory does not know what `detach` has added."""
+    rows = transaction.rows("origin_of_run", state.key)
+    origin: dict[str, Any] = decode(rows[0][0] if rows else state.origin)
+    return origin
+
+
+def _accepted(transaction: Transaction, state: RunState) -> int:
+    event: int = (transaction.rows("first_event", state.key) or transaction.rows("last_event"))[0][0]
+    return event
+
+
+def detach(transaction: Transaction, deleted: Collection[RunState]) -> None:
+    """Runs are about to be deleted: those that were made from them store their scope, which depends on them."""
+    ids = {state.id for state in deleted}
+    for seed in {state.seed for state in deleted if state.successor is not None}:
+        for key, run_id, text in transaction.rows("runs_from_seed", seed):
+            origin = decode(text)
+            if run_id not in ids and origin["runId"] in ids:
+                scope = scope_of(transaction, transaction.state(key))
+                transaction.change("set_origin", key, encode({**origin, _SCOPE: list(scope)}))
+    transaction.change("forget_setting", _HORIZON)
+
+
+def forget_old(transaction: Transaction) -> None:
+    """Delete some of the messages that are over a week old and in the scope of no run that can still execute."""
+    now, oldest = transaction.now, transaction.rows("oldest_message")
+    if not oldest or oldest[0][0] >= now - KEPT_US:
+        return
+    stored = transaction.rows("find_setting", _HORIZON)
+    horizon, found_at = decode(stored[0][0]) if stored else (0, 0)
+    if abs(now - found_at) >= _RECHECK_US:
+        horizon, found_at = _horizon(transaction), now
+        transaction.change("put_setting", _HORIZON, encode([horizon, found_at]))
+    if transaction.change("forget_messages", min(now, found_at) - KEPT_US, horizon):
+        transaction.release_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
+
+
+def _horizon(transaction: Transaction) -> int:
+    """Where the earliest scope begins of the runs that have not ended, or that failed or were cancelled."""
+    states = map(transaction.state, transaction.keys("retryable_roots"))
+    return min((scope_of(transaction, state).since for state in states), default=ALL_ROWS)

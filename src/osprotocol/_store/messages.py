@@ -1,0 +1,220 @@
+"""Messages from outside: kept, and given to the runs whose code waits for them. One commit decides who had which."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.request_checks import topic_of
+from osprotocol._lifecycle.schema import Strictness, problems_in
+from osprotocol._lifecycle.state import RequestState, RunState
+from osprotocol._store.message_scope import forget_old, scope_of
+from osprotocol._store.queries import ALL_ROWS
+from osprotocol._store.transaction import LogRow, Transaction
+from osprotocol._values.json import decode, digest, encode
+from osprotocol._values.large import is_away, opened
+from osprotocol.engine import Acting, Message
+from osprotocol.errors import InvalidAnswerError, InvalidTransitionError
+
+_NAMES_LOGGED = 10
+_EVENTS_BACK = 200
+"""Among so many of a run's last events a message finds its place; that decides only between equal instants."""
+
+
+def send(transaction: Transaction, message: Message, by: str, who: Acting | None) -> int:
+    """Keep a message and give it to every run that waits for it; gives how many those are.
+
+    The same one again, by its name, key and id, changes nothing.
+    """
+    transaction.check_reply(who)
+    topic, now = topic_of(message.name, message.key), transaction.now
+    transaction.lock(topic)
+    if _was_sent(transaction, message):
+        return 0
+    forget_old(transaction)
+    number = _store(transaction, message, by)
+    transaction.use_value(-number, message.value)
+    detail = {"name": message.name, "key": message.key}
+    transaction.note("message.send", who, None, detail, by=by)
+    transaction.keep()  # whatever happens to one run, the message is there for the others
+    oldest = {request.run: request for request in reversed(transaction.waits_for(topic)) if not _is_over(request, now)}
+    return sum(_give(transaction, request, number, message.value, by) for request in oldest.values())
+
+
+def _ids_of(message: Message) -> tuple[str, str]:
+    """The two values that the unique column ``sent_as`` can have for a message with an id.
+
+    The first is the one that earlier releases write, and by which they recognize a repetition. It lacks the key, so the
+    second is used when a message with another key has the first.
+    """
+    return encode([message.name, message.id]), digest(encode([message.name, message.key, message.id]).encode())
+
+
+def _was_sent(transaction: Transaction, message: Message, until: int = ALL_ROWS) -> bool:
+    if message.id is None:
+        return False
+    return bool(transaction.rows("sent_message", *_ids_of(message), topic_of(message.name, message.key), until))
+
+
+def _store(transaction: Transaction, message: Message, by: str) -> int:
+    row = topic_of(message.name, message.key), message.value, by, transaction.now, transaction.keys("last_event")[0]
+    first, second = (None, None) if message.id is None else _ids_of(message)
+    return (transaction.keys("add_message", first, *row) or transaction.keys("add_message", second, *row))[0]
+
+
+def send_to(transaction: Transaction, key: int, message: Message, by: str, who: Acting | None) -> int:
+    """As `send`, to one run; `message.key` is not looked at.
+
+    Raises:
+        InvalidTransitionError: it has ended, and the message is no repetition.
+        InvalidAnswerError: it waits for a message of that name, and this is none of the form that it wants.
+    """
+    state = transaction.state(key)
+    message = message._replace(key=state.root_of_keys)
+    if state.is_final:
+        if _is_repetition(transaction, state, message):
+            return 0  # the first one may have ended the run
+        raise InvalidTransitionError(state.id, "receive a message", state.status.value)
+    waiting = [one for one in transaction.waits_for(topic_of(message.name, message.key)) if one.run == key]
+    problems = [_problems(one, message.value) for one in waiting]
+    if problems and all(problems):
+        raise InvalidAnswerError(state.id, waiting[0].id, problems[0])
+    if state.origin is not None and _is_repetition(transaction, state, message):
+        return 0
+    return send(transaction, message, by, who)
+
+
+def _is_repetition(transaction: Transaction, state: RunState, message: Message) -> bool:
+    """Whether a message with this id was sent to a run, or to one whose messages it inherits."""
+    if message.id is None:
+        return False
+    sources = ((state.root_of_keys, ALL_ROWS), *scope_of(transaction, state).inherited)
+    return any(_was_sent(transaction, message._replace(key=source), until) for source, until in sources)
+
+
+def wait_for(transaction: Transaction, key: int, command: c.OpenRequest, after: int) -> bool:
+    """Let the code of a run wait for a message, or give it the oldest that it has not had.
+
+    It has had all of that topic up to the message `after`. Returns whether it has returned one, so that this is not so.
+    """
+    assert command.topic is not None
+    transaction.lock(command.topic)
+    request: RequestState = transaction.apply(key, command).reply
+    transaction.keep()
+    # A retry asks again for what it was given here.
+    has_returned = transaction.change("return_messages", key, request.position) > 0
+    _give_next(transaction, transaction.state(key), request, 0 if has_returned else after)
+    return has_returned
+
+
+def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> bool:
+    """The code no longer waits; what it was given there and has not seen is for a later wait. Whether there was any."""
+    transaction.apply(key, command)
+    transaction.keep()
+    if not transaction.change("return_messages", key, command.position):
+        return False
+    for other in transaction.state(key).requests:  # it may be for one that waits already
+        if other.is_open and other.topic is not None:
+            transaction.lock(other.topic)
+            _give_next(transaction, transaction.state(key), other)
+    return True
+
+
+def pass_over(transaction: Transaction, key: int, request: RequestState, command: c.RefuseAnswer) -> None:
+    """The code cannot use the message that it was given: it waits for the next."""
+    assert request.topic is not None
+    transaction.lock(request.topic)
+    transaction.apply(key, command)
+    transaction.keep()
+    for message in transaction.keys("taken_at", key, request.position):
+        _note_passed(transaction, request, message, command.message)
+    state = transaction.state(key, request.id)
+    _give_next(transaction, state, next(one for one in state.requests if one.id == request.id))
+
+
+def hand_over(transaction: Transaction, source: int, key: int, kept: set[str]) -> None:
+    """A run that continues another has had the messages that the other had, but for what it does again."""
+    for message, position in transaction.rows("taken_by", source):
+        if position is None or position in kept:
+            transaction.change("take_message", key, message, None)
+
+
+def log_unread(transaction: Transaction) -> None:
+    """Add a warning to the log of each run that ends in this transaction with messages that it has not had."""
+    ended = {
+        one.state.key: one.state
+        for one in transaction.altered
+        if one.state.ended_at is not None and one.before is not None and one.before.ended_at is None
+    }
+    if not ended:
+        return
+    for key in transaction.rare_keys("runs_with_messages", encode(list(ended))):
+        state = ended[key]
+        with transaction.isolated(f"cannot count the unread messages of run {state.id}"):
+            unread = _unread(transaction, state)
+            if unread:
+                names = ", ".join(f"{count} {name!r}" for name, count in unread.most_common(_NAMES_LOGGED))
+                text = f"ended with unread messages: {names}{', and more' if len(unread) > _NAMES_LOGGED else ''}"
+                transaction.log(LogRow(key, transaction.now, "warning", text, state.attempt, None, None))
+
+
+def _unread(transaction: Transaction, state: RunState) -> Counter[str]:
+    """How many of each name: of the messages to the run itself, and of those with a name and key that it waited for."""
+    scope, own, unread = scope_of(transaction, state), state.root_of_keys, Counter[str]()
+    awaited = {topic for (topic,) in transaction.rows("topics_of_run", state.key)}
+    for awaited_key in {own, *(decode(topic)[1] for topic in awaited)}:
+        for key, until in scope.keys(state, awaited_key):
+            for topic, count in transaction.rows("count_unread", f",{encode(key)}]", scope.since, until, state.key):
+                if awaited_key == own or topic in awaited:
+                    unread[decode(topic)[0]] += count
+    return unread
+
+
+def _give_next(transaction: Transaction, state: RunState, request: RequestState, after: int = 0) -> None:
+    scope, (name, awaited_key) = scope_of(transaction, state), decode(request.topic)
+    for key, until in scope.keys(state, awaited_key):
+        among = topic_of(name, key), scope.since, until
+        while rows := transaction.rows("next_message", *among, state.key, state.event - _EVENTS_BACK, after):
+            message, value, by, at, event = rows[0]
+            if _give(transaction, request, message, value, by, (at, event or 0)) or not _problems(request, value):
+                return
+
+
+def _is_over(request: RequestState, now: int) -> bool:
+    """Whether the time of a wait is over, although no worker has closed it."""
+    return request.expires_at is not None and now >= request.expires_at
+
+
+def _give(
+    transaction: Transaction,
+    request: RequestState,
+    message: int,
+    value: str,
+    by: str,
+    sent: tuple[int, int] | None = None,
+) -> bool:
+    """Whether the wait took it; what does not fit is passed over, and the run's log says so."""
+    problems = _problems(request, value)
+    if problems:
+        _note_passed(transaction, request, message, "; ".join(f"{path}: {problem}" for path, problem in problems))
+        return False
+    deliver = c.Deliver(request.id, by, value, message, sent)
+    if _is_over(request, transaction.now) or not transaction.try_apply(request.run, deliver):
+        return False
+    transaction.change("take_message", request.run, message, request.position)
+    return True
+
+
+def _problems(request: RequestState, value: str) -> tuple[tuple[str, str], ...]:
+    """What is wrong with a message for those who wait for it; the code judges a large one that was sent before."""
+    if is_away(value):
+        return ()
+    return problems_in(decode(opened(value)), decode(request.schema), Strictness.TYPE)
+
+
+def _note_passed(transaction: Transaction, request: RequestState, message: int, problem: str) -> None:
+    transaction.change("take_message", request.run, message, None)
+    text = f"skipped a message {request.prompt!r} because its value is not valid: {problem}"
+    transaction.log(
+        LogRow(request.run, transaction.now, "warning", text, transaction.state(request.run).attempt, None, None)
+    )

@@ -1,0 +1,70 @@
+"""The named queries that every store asks, with column lists filled in from the state's own fields."""
+
+from __future__ import annotations
+
+import re
+from importlib.resources import files
+
+from osprotocol._lifecycle.schedules import Schedule
+from osprotocol._lifecycle.state import MUTABLE_COLUMNS, REQUEST_COLUMNS, RUN_COLUMNS
+
+ALL_ROWS = 2**63 - 1
+"""As the limit of a query: none."""
+_LONG = ("payload", "schema", "answer")
+"""What a request is about, which not everybody reads who asks for it."""
+_IS_READY = "ready_at IS NOT NULL"
+_IS_READY_CHILD = f"{_IS_READY} AND parent IS NOT NULL"
+_IN_PAST_CHAPTER = """EXISTS (
+  SELECT 1 FROM runs p JOIN journal chapter ON chapter.run = p.key AND chapter.number = p.chapter
+  JOIN journal started ON started.run = r.key AND started.number = 1
+  WHERE p.key = r.parent AND p.chapter > 1 AND started.id < chapter.id
+)"""
+"""Whether the child run ``r`` was started before the current chapter of its parent."""
+
+
+def read_sql(room: str, name: str) -> str:
+    """The text of a file in the sql folder of a room of the package."""
+    return files(f"osprotocol.{room}.sql").joinpath(name).read_text(encoding="utf-8")
+
+
+def read_queries(room: str, name: str) -> dict[str, str]:
+    """Query text by name, from a file in which ``-- name: x`` begins each."""
+    found = re.findall(r"^-- name: (\w+)\n(.*?);$", read_sql(room, name), flags=re.MULTILINE | re.DOTALL)
+    return {name: query.strip() for name, query in found}
+
+
+def runs_now(table: str, greatest: str) -> str:
+    """The columns of a run as it is now. Records of steps do not touch its row, so the journal knows its event.
+
+    `greatest` is the store's function that gives the higher of two numbers.
+    """
+    newest = f"(SELECT coalesce(max(number), 0) FROM journal WHERE run = {table}.key)"  # noqa: S608 - fixed names
+    last = f"{greatest}({table}.event, {newest})"
+    return ", ".join(last if column == "event" else f"{table}.{column}" for column in RUN_COLUMNS)
+
+
+def load_queries(room: str, greatest: str) -> dict[str, str]:
+    """Query text by name: what all stores ask in the same words, and what the store in `room` has of its own."""
+    filled = {
+        "{runs}": ", ".join(RUN_COLUMNS),
+        "{runs_now}": runs_now("runs", greatest),
+        "{runs_values}": ", ".join("?" * len(RUN_COLUMNS)),
+        "{runs_assign}": ", ".join(f"{column} = ?" for column in MUTABLE_COLUMNS),
+        "{in_past_chapter}": _IN_PAST_CHAPTER,
+        "{requests}": ", ".join(REQUEST_COLUMNS),
+        "{requests_values}": ", ".join("?" * len(REQUEST_COLUMNS)),
+        "{requests_taken}": ", ".join(f"{column} = excluded.{column}" for column in REQUEST_COLUMNS if column != "key"),
+        "{questions}": ", ".join("NULL" if one in _LONG else f"q.{one}" for one in REQUEST_COLUMNS),
+        "{schedules}": ", ".join(Schedule._fields),
+        "{schedules_values}": ", ".join("?" * len(Schedule._fields)),
+        "{schedules_taken}": ", ".join(f"{column} = excluded.{column}" for column in Schedule._fields[1:]),
+    }
+    queries = read_queries("_store", "queries.sql") | read_queries("_store", "limits.sql")
+    queries |= read_queries("_store", "people.sql")
+    queries |= read_queries(room, "queries.sql")
+    ready, selected = queries["ready_runs"], queries.pop("and_is_selected")
+    for name, is_ready, also in (("ready_runs", _IS_READY, ""), ("ready_children", _IS_READY_CHILD, selected)):
+        queries[name] = ready.replace("{is_ready}", is_ready).replace("{and_is_selected}", also)
+    for mark, columns in filled.items():
+        queries = {name: query.replace(mark, columns) for name, query in queries.items()}
+    return queries

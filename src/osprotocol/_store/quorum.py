@@ -1,0 +1,244 @@
+"""`Roster`: whether the users can still decide a request, and whether its guards exclude anybody."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cache, cached_property
+from itertools import islice
+from typing import Literal, NamedTuple
+
+from osprotocol._lifecycle.commands import Delegate, Reassign, Respond, Vote
+from osprotocol._lifecycle.eligibility import (
+    Bar,
+    Seat,
+    group_key,
+    identity,
+    is_group,
+    name_key,
+    required_of,
+    seat_of,
+    seat_to_reassign,
+    with_later_approvers,
+)
+from osprotocol._lifecycle.rules import escalates_at, parse_rules
+from osprotocol._lifecycle.state import RequestState, RunState
+from osprotocol._store.directory import Ask, check_answers, standing_of, user_called, user_of_row, why_unable
+from osprotocol._values.json import decode, encode, reads_stored
+from osprotocol.engine import Acting
+from osprotocol.errors import UserNotFoundError
+from osprotocol.protocol.http import UserInfo
+
+Answering = Vote | Respond | Delegate | Reassign
+_SHOWN = 40  # characters of a name that nobody has
+_REASONS = 5
+
+
+class Problem(NamedTuple):
+    """What is wrong with who may answer a request.
+
+    Attributes:
+        kind: ``quorum``: too few people can answer. ``accounts``: too few users can, but people without an account
+            could in Python or a terminal. ``four_eyes``, ``not_by``: that guard has no effect.
+        text: one clause, with what to do.
+    """
+
+    kind: Literal["quorum", "accounts", "four_eyes", "not_by"]
+    text: str
+
+
+class Roster:
+    """The users as of one instant. Each is read once, and only if a request concerns them.
+
+    Args:
+        ask: asks the database.
+        now: the instant.
+        strict: nobody approves a run that they started, as long as somebody else could and they are not named.
+    """
+
+    def __init__(self, ask: Ask, now: int, *, strict: bool = False) -> None:
+        self._ask: Ask = cache(ask)
+        self._now, self._strict = now, strict
+
+    def user(self, name: str) -> UserInfo | None:
+        """The user with that name or account address."""
+        return user_called(self._ask, name)
+
+    def seat(self, request: RequestState, workflow: str, person: str) -> Seat | Bar:
+        """From which seat somebody may answer a request, or why they may not."""
+        standing = standing_of(self._ask, person, [request], self._now, strict=self._strict, workflow=workflow)
+        return seat_of(request, person, standing)
+
+    @reads_stored
+    def seat_waiting_for(self, request: RequestState, person: str) -> Seat | None:
+        """The seat from which a request expects an answer of somebody, even if they cannot give it."""
+        seat = seat_to_reassign(request, person, standing_of(self._ask, person, [request], self._now, strict=False))
+        return seat if isinstance(seat, Seat) else None
+
+    # ------------------------------------------------------------------- quorum
+
+    def is_alone(self, request: RequestState, workflow: str, editor: str) -> bool:
+        """Whether nobody else could approve what somebody changes."""
+        anew = request._replace(responses="[]")
+        escalation = escalates_at(request.rules)
+        is_escalated = escalation is not None and escalation <= self._now
+        seat = self.seat(with_later_approvers(anew) if is_escalated else anew, workflow, editor)
+        if isinstance(seat, Bar):
+            return False  # the vote is rejected for that
+        changed = anew._replace(responses=encode([{"by": editor, "onBehalfOf": seat.name, "approved": True}]))
+        only_users = all(map(self.user, (editor, *_people_in(with_later_approvers(request)))))
+        return not self._count(changed, workflow, 1, only_users=only_users)
+
+    def _count(self, request: RequestState, workflow: str, enough: int, *, only_users: bool) -> int:
+        """How many more answers a request can get, now or after its escalation; at most `enough`."""
+        if request.approvers == "[]" and not only_users:
+            return enough
+        request = with_later_approvers(request)
+        people, seats = set[str](), set[str]()
+        for name in self._candidates(request):
+            user = self.user(name)
+            person = name_key(name if user is None else user.name)
+            if person in people or (only_users and (user is None or why_unable(user, workflow))):
+                continue
+            people.add(person)
+            seat = self.seat(request, workflow, name)
+            if isinstance(seat, Seat):
+                owner = self.user(seat.name)
+                is_reassigned = any(one.reassigned and one.by == seat.name for one in parse_rules(request.rules).handed)
+                seats.add(identity(seat.name) if is_reassigned or owner is None else name_key(owner.name))
+            if len(seats) >= enough:
+                break
+        return len(seats)
+
+    def _candidates(self, request: RequestState) -> Iterator[str]:
+        """Everybody who may have a seat. Deputies add none: whom they answer for can answer too."""
+        approvers: list[str] = decode(request.approvers)
+        yield from _people_in(request)
+        yield from (one.to for one in parse_rules(request.rules).handed)
+        groups = {group_key(name) for name in approvers if is_group(name)}
+        # Mostly these are enough. Reading every user takes long, but only that finds each spelling of a group.
+        for pattern in sorted(f"%{encode(group)}%" for group in groups) if approvers else ("%",):
+            yield from (name for (name,) in self._ask("some_members", pattern))
+        if groups or not approvers:
+            yield from (
+                one.name for one in self._everybody if not approvers or groups & set(map(group_key, one.groups))
+            )
+
+    @cached_property
+    def _everybody(self) -> list[UserInfo]:
+        return [user_of_row(row) for row in self._ask("all_users")]
+
+    @property
+    def _has_approvers(self) -> bool:
+        return bool(self._ask("any_user", '%"approver"%'))
+
+    # ------------------------------------------------------------------ reports
+
+    @reads_stored
+    def problems(self, request: RequestState, workflow: str) -> list[Problem]:
+        """What is wrong with an open approval or input. Without user accounts, any name may be a person."""
+        shortage = self.shortage(request, workflow)
+        return [*([shortage] if shortage else []), *self.useless_guards(request)]
+
+    @reads_stored
+    def useless_guards(self, request: RequestState) -> list[Problem]:
+        """The exclusions of a request that match no user and no approver."""
+        rules, found = parse_rules(request.rules), list[Problem]()
+        if not (rules.four_eyes or rules.not_by) or not self._ask("any_user", "%"):
+            return found
+        named = set(map(name_key, decode(with_later_approvers(request).approvers)))
+        unknown = [name for name in (*rules.starters, *rules.not_by) if name_key(name) not in named]
+        unknown = [name for name in unknown if self.user(name) is None]
+        if rules.four_eyes and set(rules.starters) <= set(unknown):
+            starters = f"{', '.join(rules.starters)} (not a user)" if rules.starters else "a program"
+            text = f"four_eyes excludes no user: the run was started by {starters}"
+            found.append(Problem("four_eyes", f"{text}; name the starter with with_options(by=...)"))
+        if strangers := [name for name in rules.not_by if name in unknown]:
+            text = f"not_by names {', '.join(strangers)}, but no user has such a name or account"
+            found.append(Problem("not_by", f"{text}; check the names"))
+        return found
+
+    def unable(self, request: RequestState, workflow: str) -> dict[str, str]:
+        """The users for whom a request waits by name although they cannot answer, each with the reason."""
+        found = {}
+        for name in (*_people_in(request), *(one.to for one in parse_rules(request.rules).handed if one.reassigned)):
+            user = self.user(name)
+            why = None if user is None else why_unable(user, workflow)
+            if why is not None and self.seat_waiting_for(request, name) is not None:
+                found[name] = why
+        return found
+
+    @reads_stored
+    def shortage(self, request: RequestState, workflow: str) -> Problem | None:
+        """The problem if too few people can still answer. Where approvers have accounts, only users count."""
+        missing, word = _missing(request), "approval" if request.kind == "approval" else "answer"
+        able = self._count(request, workflow, missing, only_users=self._has_approvers)
+        if able >= missing:
+            return None
+        people = "nobody" if not able else "only 1 person" if able == 1 else f"only {able} people"
+        reasons = "; ".join(islice(self._reasons(with_later_approvers(request), workflow), _REASONS))
+        more = "" if request.responses == "[]" else " more"
+        text = f"it needs {missing}{more} {word}{'s' * (missing > 1)}, but {people} can give one"
+        is_certain = self._count(request, workflow, missing, only_users=False) < missing
+        return Problem("quorum" if is_certain else "accounts", f"{text} ({reasons})" if reasons else text)
+
+    def _reasons(self, request: RequestState, workflow: str) -> Iterator[str]:
+        unable, first_names = self.unable(request, workflow), dict[str, str]()
+        yield from (f"{name} {why}" for name, why in unable.items())
+        for name in _people_in(request):
+            user, seat = self.user(name), self.seat(request, workflow, name)
+            first = first_names.setdefault(name_key(name if user is None else user.name), name)
+            if identity(first) != identity(name):
+                yield f"{first} and {name} are one person"
+            elif seat in (Bar.NOT_BY, Bar.FOUR_EYES):
+                yield f"{name} is excluded"
+            elif user is None and isinstance(seat, Seat) and self._has_approvers and not is_group(name):
+                yield f"{name} is not a user"
+        for group in filter(is_group, decode(request.approvers) if request.at_sign != "person" else ()):
+            members = [one for one in self._everybody if group_key(group) in map(group_key, one.groups)]
+            yield f"{group} has {len(members) or 'no'} member{'s' * (len(members) != 1)}"
+            for one in members:
+                seat = self.seat(request, workflow, one.name)
+                if seat is not Bar.ANSWERED and (why := why_unable(one, workflow)):
+                    yield f"{one.name} {why}"
+                elif seat in (Bar.NOT_BY, Bar.FOUR_EYES, Bar.OWN_RUN):
+                    yield f"{one.name} is excluded"
+
+
+def _missing(request: RequestState) -> int:
+    return max(1, required_of(request) - sum(bool(one["approved"]) for one in decode(request.responses)))
+
+
+def _people_in(request: RequestState) -> list[str]:
+    """The approvers that are not groups."""
+    return [name for name in decode(request.approvers) if request.at_sign != "group" or not is_group(name)]
+
+
+def with_standing(ask: Ask, command: Answering, state: RunState, who: Acting | None, now: int) -> Answering:
+    """The command with what the users say of the people in it, as of this commit; no caller can say that.
+
+    Raises:
+        UserNotFoundError, InvalidOptionError: it hands an answer to somebody who could not give it.
+    """
+    person, strict = command.by, who is not None and who.strict
+    others: tuple[str, ...] = ()
+    needs_account = who is not None
+    if isinstance(command, Reassign):
+        person, others = command.to, (command.old,)
+        strict = who is None or who.strict  # the new person will most likely answer on a server
+        needs_account = needs_account or user_called(ask, command.old) is not None
+    elif isinstance(command, Delegate):
+        others = (command.to,)
+    if isinstance(command, Delegate | Reassign):
+        user = user_called(ask, command.to)
+        if user is not None:
+            check_answers(user, "to", state.workflow)
+        elif needs_account:
+            raise UserNotFoundError(command.to[:_SHOWN])
+    standing = standing_of(ask, person, state.requests, now, others=others, strict=strict, workflow=state.workflow)
+    if isinstance(command, Vote) and command.value is not None:
+        meant = (one for one in state.requests if one.is_open and command.request_id in (None, one.id))
+        request = next((one for one in meant if one.kind == "approval"), None)
+        if request is not None and parse_rules(request.rules).four_eyes:
+            is_alone = Roster(ask, now, strict=strict).is_alone(request, state.workflow, person)
+            standing = standing._replace(is_alone=is_alone)
+    return command._replace(standing=standing)

@@ -1,0 +1,62 @@
+"""A restored backup: its original may have gone on since, so what would go on by itself asks a person first."""
+
+from __future__ import annotations
+
+import logging
+from pathlib import Path
+
+from osprotocol._clock import to_iso
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.edits import shown_digest
+from osprotocol._store.transaction import Transaction
+from osprotocol._values.json import decode, encode
+
+MARK = "backup"
+"""The name under which the settings of a copy say of what it is one, until its runs have been held back."""
+REASON = "restored"
+"""What the payload of the question gives as its reason."""
+OFF = "this database is a restored backup"
+"""Why its webhooks are off: the original may go on telling them."""
+_AT_ONCE = 500
+
+_log = logging.getLogger("osprotocol")
+
+
+def told_of(source: Path | str, now: int) -> str:
+    """What the settings of a copy say under `MARK`."""
+    return encode({"of": str(source), "at": now, "held": 0, "after": 0})
+
+
+def hold_back(transaction: Transaction) -> bool:
+    """Ask about some of the runs that were under way when the backup was made; False when none is left.
+
+    Those that wait for a person, or for an instant that is still to come, go on as always.
+    """
+    rows = transaction.rows("find_setting", MARK)
+    if not rows:
+        return False
+    told = decode(rows[0][0])
+    keys = [key for (key,) in transaction.rows("under_way", told["after"], told["at"], transaction.now, _AT_ONCE)]
+    told["held"] += sum(_ask(transaction, key, told["of"], told["at"]) for key in keys)
+    if keys:
+        told["after"] = keys[-1]
+        transaction.change("put_setting", MARK, encode(told))
+        return True
+    transaction.change("forget_setting", MARK)
+    _log.warning(
+        "this database is a backup of %s, made %s; %d runs were unfinished then and await attention: "
+        "'osp inbox --kind attention' lists them, 'osp resume --restored' continues all of them",
+        told["of"], to_iso(told["at"]), told["held"],
+    )  # fmt: skip
+    return False
+
+
+def _ask(transaction: Transaction, key: int, source: str, at: int) -> bool:
+    prompt = (
+        f"This database is a backup of {source}, made {to_iso(at)}. This run was unfinished then, and its next steps "
+        f"may already have run. Answer 'retry' to continue the run, or cancel it."
+    )
+    payload = encode({"reason": REASON, "backupOf": source, "backupAt": to_iso(at)})
+    seen = shown_digest(prompt, payload)
+    command = c.OpenRequest(None, transaction.next_request_key(), "attention", None, prompt, payload, seen)
+    return transaction.try_apply(key, command)

@@ -1,0 +1,657 @@
+"""One transaction: commands of any number of runs are decided against exact state and written together.
+
+What an operation changes is staged first, so an operation that is refused leaves nothing behind while the others of
+its group commit go through.
+"""
+
+from __future__ import annotations
+
+import zlib
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from operator import attrgetter
+from typing import Any, NamedTuple, Protocol
+
+from osprotocol._error_log import is_refusal
+from osprotocol._lifecycle.commands import (
+    CarryOver,
+    Command,
+    Delegate,
+    Deliver,
+    Entry,
+    Reassign,
+    Record,
+    RefuseAnswer,
+    Respond,
+    ReuseRequest,
+    Vote,
+)
+from osprotocol._lifecycle.decide import decide
+from osprotocol._lifecycle.state import (
+    MUTABLE_COLUMNS,
+    RUN_COLUMNS,
+    Decision,
+    Event,
+    RequestState,
+    RunState,
+    made_of,
+    reader_of,
+)
+from osprotocol._store.audit import LOCAL, AuditRecord, chained, record_of
+from osprotocol._store.queries import ALL_ROWS
+from osprotocol._store.quorum import with_standing
+from osprotocol._values.attachments import WithFiles
+from osprotocol._values.json import encode
+from osprotocol._values.large import Large, found_in
+from osprotocol.engine import Acting
+from osprotocol.errors import CorruptDatabaseError, DuplicateRequestError, RunNotFoundError, StoreError
+from osprotocol.protocol.run import RunStatus
+
+REPLY_KEPT_US = 24 * 3_600_000_000
+"""How long an Idempotency-Key is known."""
+_PART_BYTES = 262_144
+"""Of a large value, in one row: who passes it on holds one at a time."""
+_PRELOADED_EVENTS = 100
+_OPEN_REQUESTS = RUN_COLUMNS.index("open_requests")
+STATUSES = {status.value: status for status in RunStatus}
+changed_row_of = reader_of((*MUTABLE_COLUMNS, "key"))
+"""What a change may have left different in a row of ``runs``, and its key."""
+
+
+class Operation:
+    """Something to do in a transaction, and what follows once its outcome is known.
+
+    Attributes:
+        human: a person's decision or a start: synced to the disk even at durability ``normal``.
+    """
+
+    __slots__ = ("error", "result")
+    error: BaseException | None
+    result: Any
+    human = False
+
+    def run(self, transaction: Transaction) -> Any:
+        """Do it; raises to refuse."""
+
+    def finished(self) -> None:
+        """It was committed or refused; on the loop."""
+
+
+class FunctionOperation(Operation):
+    """A function, and another that is told of its outcome."""
+
+    __slots__ = ("_done", "_function")
+
+    def __init__(self, function: Callable[[Transaction], Any], done: Callable[[Operation], None] | None = None) -> None:
+        self._function, self._done = function, done
+
+    def run(self, transaction: Transaction) -> Any:
+        return self._function(transaction)
+
+    def finished(self) -> None:
+        if self._done is not None:
+            self._done(self)
+
+
+class LogRow(NamedTuple):
+    """A line of a run's log on its way to the store."""
+
+    run: int
+    at: int
+    level: str
+    message: str
+    attempt: int
+    step: str | None
+    fields: str | None
+    position: str | None = None
+
+
+def checksum(run: int, event: Event) -> int:
+    """A number that a damaged row does not have."""
+    number, at, type, status, position, name, digest, _, value, _ = event
+    text = f"{run}|{number}|{at}|{type}|{status}|{position}|{name}|{digest}|{value}"
+    return zlib.crc32(text.encode("utf-8", "surrogatepass"))
+
+
+def run_of_row(row: tuple[object, ...]) -> RunState:
+    """A row of ``runs`` as state, without its requests."""
+    state = RunState(*row)  # type: ignore[arg-type]
+    status = STATUSES.get(state.status)
+    if status is None:
+        raise CorruptDatabaseError(f"run {state.id}", f"it has the unknown status {state.status!r}")
+    if type(state.event) is not int:
+        raise CorruptDatabaseError(f"run {state.id}", "the event numbers of its journal are damaged")
+    state.status = status
+    return state
+
+
+def event_of_row(row: Sequence[Any]) -> Event:
+    """The columns number to value of a row of ``journal`` as an event."""
+    number, at, type, status, position, name, digest, started_at, value, title = row
+    return made_of(Event, (number, at, type, STATUSES.get(status), position, name, digest, started_at, value, title))
+
+
+class Change(NamedTuple):
+    """What a committed group did to one run."""
+
+    state: RunState
+    events: list[Event]
+
+
+class Altered:
+    """A run in a transaction: how it stands now and stood before, what happened, and whether to write its row."""
+
+    __slots__ = ("before", "events", "is_new", "is_rewritten", "state")
+
+    def __init__(self, state: RunState, before: RunState | None, is_new: bool) -> None:
+        self.state = state
+        self.before = before
+        self.events: list[Event] = []
+        self.is_new = is_new
+        self.is_rewritten = False
+
+
+_ANSWERING = (Vote, Respond, Delegate, Reassign)
+_NAMING = (*_ANSWERING, Deliver, RefuseAnswer, CarryOver, ReuseRequest)
+"""The commands that name a request, which is then loaded although it is closed."""
+
+
+class Cache(Protocol):
+    """The runs that this process holds, by their keys."""
+
+    def get(self, key: int, /) -> RunState | None:
+        """The run's state; None if it is not held here."""
+
+
+def _data_of(text: str) -> bytes | None:
+    return text.data if isinstance(text, Large) else None
+
+
+class Transaction(ABC):
+    """The view of the store while a group of operations commits. Not kept after it.
+
+    Each store has its own, which knows the named queries.
+    """
+
+    damages: tuple[type[Exception], ...] = (UnicodeDecodeError,)
+    """What reading a damaged row raises."""
+    failures: tuple[type[Exception], ...] = (StoreError,)
+    """What fails the whole group, and not only the operation that meets it."""
+    rejections: tuple[type[Exception], ...] = ()
+    """Those of the `failures` that come from what was written, and not from the state of the database."""
+
+    def __init__(self, cache: Cache, now: int) -> None:
+        self.now = now
+        self.claimed: list[tuple[RunState, list[Event]]] = []
+        self._cache = cache
+        self._runs: dict[int, Altered] = {}
+        self._loaded: dict[int, RunState] = {}
+        self._rows: list[tuple[int, Event]] = []
+        self._requests: dict[int, RequestState] = {}
+        self._logs: list[LogRow] = []
+        # What the operation under way changed, to take it back if it is refused.
+        self._undo: list[tuple[Altered, RunState | None, int, bool]] = []
+        self._staged_requests: list[RequestState] = []
+        self._audit: list[AuditRecord] = []
+        self._staged_audit: list[AuditRecord] = []
+        self._replies: dict[str, tuple[str, str | None]] = {}
+        self._staged_replies: dict[str, tuple[str, str | None]] = {}
+        self.lines: dict[str, None] = {}
+        self.rated_claims: list[int] = []  # made at the end of the commit, when all its lines can be locked in order
+        self.stored_starts: dict[tuple[object, ...], list[int]] = {}  # read once for all runs in a line
+        self._keys_by_line: dict[str, dict[int, None]] = {}
+        self._has_large = False
+        self.item_errors: list[tuple[str, Exception]] = []
+
+    # ------------------------------------------------------------------ reading
+
+    def state(self, key: int, request_id: str | None = None) -> RunState:
+        """The run's exact state, with its open requests and the named one.
+
+        Raises:
+            RunNotFoundError: there is no such row.
+        """
+        altered = self._runs.get(key)
+        state = self._cache.get(key) if altered is None else altered.state
+        if state is None:
+            state = self._loaded.get(key) or self._load("load_run", key)
+            if state is None:
+                raise RunNotFoundError(str(key))
+            self._loaded[key] = state
+        elif state.open_requests and not state.requests:
+            state = self._with_requests(state, None)
+        if request_id is not None and all(request.id != request_id for request in state.requests):
+            named = [request for request in self._requests.values() if request.id == request_id]
+            if named:
+                state = state.but(requests=(*state.requests, named[0]))
+            else:
+                state = self._with_requests(state, request_id)
+        return state
+
+    def find_keyed(self, workflow: str, idempotency_key: str) -> RunState | None:
+        """The newest run of a workflow that has the key; None if there is none."""
+        new = (altered.state for altered in reversed(self._runs.values()) if altered.is_new)
+        found = next((one for one in new if (one.workflow, one.idempotency_key) == (workflow, idempotency_key)), None)
+        stored = self._load("load_run_by_key", workflow, idempotency_key) if found is None else None
+        return found if stored is None else self.state(stored.key)
+
+    def state_if_any(self, key: int) -> RunState | None:
+        """As `state`; None if there is no such row."""
+        try:
+            return self.state(key)
+        except RunNotFoundError:
+            return None
+
+    def find(self, run_id: str) -> RunState | None:
+        """The run with that id, as this transaction leaves it; None if there is none."""
+        found = self._load("load_run_by_id", run_id)
+        return None if found is None else self.state(found.key)
+
+    def _load(self, query: str, *arguments: int | str) -> RunState | None:
+        rows = self.rows(query, *arguments)
+        if not rows:
+            return None
+        state = run_of_row(rows[0])
+        return self._with_requests(state, None) if state.open_requests else state
+
+    def _with_requests(self, state: RunState, named: str | None) -> RunState:
+        rows = self.rows("open_requests", state.key, named)
+        known = {request.key: request for request in map(RequestState._make, rows)}
+        for request in (*self._requests.values(), *self._staged_requests):
+            if request.run == state.key:
+                known[request.key] = request
+        kept = [known[key] for key in sorted(known) if known[key].is_open or known[key].id == named]
+        return state.but(requests=tuple(kept))
+
+    def requests(self, key: int) -> list[RequestState]:
+        """Every request of a run, those of this transaction included, oldest first."""
+        known = {request.key: request for request in map(RequestState._make, self.rows("requests_of_run", key))}
+        for request in (*self._requests.values(), *self._staged_requests):
+            if request.run == key:
+                known[request.key] = request
+        return [known[number] for number in sorted(known)]
+
+    def waits_for(self, topic: str) -> list[RequestState]:
+        """The open requests that a message on that topic answers, those of this transaction included, oldest first."""
+        known = {request.key: request for request in map(RequestState._make, self.rows("waits_for", topic))}
+        for request in (*self._requests.values(), *self._staged_requests):
+            if request.topic == topic:
+                known[request.key] = request
+        return [known[key] for key in sorted(known) if known[key].is_open]
+
+    def journal(self, key: int) -> list[Event]:
+        """Every event of a run's chapter, those of this transaction included.
+
+        Raises:
+            CorruptDatabaseError: a row cannot be read or does not have its checksum, or a number is missing.
+        """
+        altered, state = self._runs.get(key), self.state(key)
+        first = state.chapter
+        events = [] if altered is None else [event for event in altered.events if event.number >= first]
+        if not events or events[0].number != first:
+            events = self._stored_journal(key, first) + events
+        last = first + len(events) - 1
+        if last != state.event:
+            raise CorruptDatabaseError(f"journal of run {key}", f"records after number {last} are missing")
+        return events
+
+    def _stored_journal(self, key: int, first: int) -> list[Event]:
+        events: list[Event] = []
+        try:
+            for _, run, *columns, stored in self.look("events_of_run", key, first - 1, ALL_ROWS):
+                event = event_of_row(columns)
+                if checksum(run, event) != stored or event.number != first + len(events):
+                    raise CorruptDatabaseError(f"journal of run {key}", f"record {event.number} is damaged")
+                events.append(event)
+        except self.damages as error:
+            # One run's, as far as anybody knows: its neighbours must not stand still for it.
+            problem = f"records after number {first + len(events) - 1} cannot be read: {error}"
+            raise CorruptDatabaseError(f"journal of run {key}", problem) from error
+        return events
+
+    @abstractmethod
+    def look(self, query: str, *arguments: object) -> Iterator[tuple[Any, ...]]:
+        """The rows of a named query, one after the other."""
+
+    @abstractmethod
+    def change(self, query: str, *arguments: object) -> int:
+        """Do what a named query says; gives how many rows it changed."""
+
+    @abstractmethod
+    def change_many(self, query: str, rows: Iterable[Sequence[object]]) -> None:
+        """Do it for each of many rows."""
+
+    @abstractmethod
+    def lock(self, *names: str) -> None:
+        """Let nobody else who locks one of the names go on before this transaction is over. Locks them in order."""
+
+    @abstractmethod
+    def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
+        """A query is about to be asked with each of these arguments: where that is a round trip each, ask all at once.
+
+        Returns the rows that were read for that. They are kept until the next `change` or new `lock`.
+        """
+
+    def preload(self, keys: Iterable[int]) -> None:
+        """`prefetch` the states of some runs."""
+        missing = ((key,) for key in keys if key not in self._runs and key not in self._loaded)
+        rows = self.prefetch("load_run", missing)
+        self.prefetch("open_requests", ((row[0], None) for row in rows if row[_OPEN_REQUESTS]))
+
+    def preload_journals(self, states: Iterable[RunState]) -> None:
+        """`prefetch` the short journals of some runs that this transaction has changed, as far as they are stored."""
+        stored = (one for one in states if one.length <= _PRELOADED_EVENTS and not self._runs[one.key].is_new)
+        self.prefetch("events_of_run", ((state.key, state.chapter - 1, ALL_ROWS) for state in stored))
+
+    @abstractmethod
+    def savepoint(self) -> AbstractContextManager[object]:
+        """What is written inside is taken back if it raises."""
+
+    def rows(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
+        """The rows of a named query."""
+        return list(self.look(query, *arguments))
+
+    def keys(self, query: str, *arguments: object) -> list[int]:
+        """The first column of a named query's rows."""
+        return [row[0] for row in self.rows(query, *arguments)]
+
+    def rare_keys(self, query: str, argument: str) -> list[int]:
+        """As `keys`, for a query that seldom finds any. A store may assume none, and decide again if that was wrong."""
+        return self.keys(query, argument)
+
+    # ------------------------------------------------------------------ writing
+
+    @abstractmethod
+    def next_run_key(self) -> int:
+        """The key that a new run gets. None is used again, so nothing late finds another run."""
+
+    @abstractmethod
+    def next_request_key(self) -> int:
+        """The key that a new request gets."""
+
+    @abstractmethod
+    def leave_tombstone(self, removed: int) -> None:
+        """Runs were deleted in this transaction, which changes nothing else: let other processes notice."""
+
+    @abstractmethod
+    def write(self) -> None:
+        """Send everything that was kept to the store, inside the open transaction."""
+
+    def apply(
+        self,
+        key: int | None,
+        command: Command,
+        request_id: str | None = None,
+        who: Acting | None = None,
+        entries: Sequence[Entry] = (),
+    ) -> Decision:
+        """Decide a command, stage what it changes and what follows for parent and children.
+
+        Raises:
+            DuplicateRequestError: `who` has a reply key under which something was changed before.
+            RunError, UsageError: it is refused; nothing of this operation is kept.
+        """
+        if request_id is None and isinstance(command, _NAMING):
+            request_id = command.request_id
+        if key is not None:
+            state = self.state(key, request_id)
+            if isinstance(command, _ANSWERING):
+                command = with_standing(self.rows, command, state, who, self.now)
+            decision = decide(state, command, self.now, entries)
+        else:
+            state, decision = None, decide(None, command, self.now)
+            if not decision.state.key:
+                decision.state.key = self.next_run_key()
+        self._stage(decision, state, light=type(command) is Record and state is not None and not state.deaths)
+        if decision.followups:
+            self._follow(decision)
+        if decision.events and decision.error is None:
+            record = record_of(self.now, command, decision.state.id, decision.reply, who, state)
+            if record is not None:
+                self._note(record, who)
+        return decision
+
+    def _follow(self, decision: Decision) -> None:
+        """Decide what follows for parent and children, and what follows from that."""
+        pending = [(decision.state, followup) for followup in decision.followups]
+        while pending:
+            source, followup = pending.pop(0)
+            for target in self._targets(source, followup.target):
+                state = self.state(target)
+                followed = decide(state, followup.command, self.now)
+                self._stage(followed, state)
+                pending.extend((followed.state, further) for further in followed.followups)
+
+    def note(
+        self,
+        action: str,
+        who: Acting | None,
+        run: str | None = None,
+        detail: object = None,
+        *,
+        by: str = "",
+        made: str | None = None,
+    ) -> None:
+        """Stage an audit record of a change that is no command; `by` counts when nobody signed in.
+
+        `made` is the run that a reply key is answered with, when it is not `run`.
+        """
+        record = AuditRecord(
+            self.now,
+            who.person if who is not None else by,
+            who.via if who is not None else LOCAL,
+            action,
+            run,
+            detail=encode(detail or {}),
+        )
+        self._note(record, who, made)
+
+    def _note(self, record: AuditRecord, who: Acting | None, made: str | None = None) -> None:
+        self._staged_audit.append(record)
+        if who is not None and who.reply_key is not None and who.reply_key not in self._staged_replies:
+            self.check_reply(who)
+            self._staged_replies[who.reply_key] = (who.reply_digest, made or record.run)
+
+    def check_reply(self, who: Acting | None) -> None:
+        """Refuse to change anything a second time under one reply key.
+
+        Raises:
+            DuplicateRequestError: something was changed under it before.
+        """
+        key = None if who is None else who.reply_key
+        if key is not None and (key in self._replies or self.rows("find_reply", key, self.now - REPLY_KEPT_US)):
+            raise DuplicateRequestError(key)
+
+    def _targets(self, source: RunState, target: str) -> list[int]:
+        if target == "parent":
+            return [] if source.parent is None else [source.parent]
+        stored = self.keys("children", source.key)
+        self.preload(stored)
+        fresh = [altered.state.key for altered in self._runs.values() if altered.state.parent == source.key]
+        return [key for key in dict.fromkeys((*stored, *fresh)) if not self.state(key).is_final]
+
+    def _stage(self, decision: Decision, before: RunState | None, light: bool = False) -> None:
+        state, events = decision.state, decision.events
+        key = state.key
+        altered = self._runs.get(key)
+        if altered is None:
+            altered = self._runs[key] = Altered(state, before, state.event == len(events))
+            self._undo.append((altered, None, 0, False))
+        else:
+            self._undo.append((altered, altered.state, len(altered.events), altered.is_rewritten))
+            altered.state = state
+        if not light or (before is not None and state.policy is not before.policy):  # which has what was spent
+            altered.is_rewritten = True
+            if state.line is not None:
+                self._keys_by_line.setdefault(state.line, {})[key] = None
+            if state.line is not None and (state.placed_at is None or state.ended_at is not None):
+                self.lines[state.line] = None  # it was joined or left
+            if before is not None and before.line is not None and before.line != state.line:
+                self._keys_by_line.setdefault(before.line, {})[key] = None
+                self.lines[before.line] = None
+        for event in events:
+            altered.events.append(event)
+            self._rows.append((key, event))
+            if event.value is not None and event.value[:1] == " ":
+                self._has_large = True
+        if decision.requests:
+            self._staged_requests.extend(decision.requests)
+            for request in decision.requests:
+                if (request.answer is not None and request.answer[:1] == " ") or type(request.payload) is WithFiles:
+                    self._has_large = True
+
+    def try_apply(self, key: int, command: Command) -> bool:
+        """As `apply`, for one of many: False if this run's row is damaged, which keeps nobody else from going on."""
+        try:
+            self.apply(key, command)
+        except Exception as error:  # noqa: BLE001 - one run must not keep the others waiting
+            self._drop_item(f"cannot apply {type(command).__name__} to the run in row {key}", error)
+            return False
+        self.keep()
+        return True
+
+    @contextmanager
+    def isolated(self, problem: str) -> Iterator[None]:
+        """For one item of many: if the block raises, what it staged is dropped, and the error is only logged."""
+        self.keep()
+        try:
+            yield
+        except Exception as error:  # noqa: BLE001 - one item must not keep the others waiting
+            self._drop_item(problem, error)
+        else:
+            self.keep()
+
+    def fails_all_items(self, error: Exception) -> bool:
+        """Whether an error is one of the `failures`, other than damage to the item at hand."""
+        return isinstance(error, self.failures) and not isinstance(error, CorruptDatabaseError)
+
+    def _drop_item(self, problem: str, error: Exception) -> None:
+        if self.fails_all_items(error):
+            raise error
+        self.drop()
+        if not is_refusal(error):
+            self.item_errors.append((problem, error))
+
+    def log(self, row: LogRow) -> None:
+        """Add a line to a run's log."""
+        self._logs.append(row)
+
+    def run(self, operation: Operation) -> None:
+        """Do an operation; one that is refused has its error, and leaves nothing behind."""
+        operation.error = operation.result = None  # it may have been tried before
+        try:
+            operation.result = operation.run(self)
+            self.keep()
+        except self.failures:
+            raise
+        except Exception as error:  # noqa: BLE001 - one operation's mistake must not fail its whole group
+            self.drop()
+            operation.error = error
+
+    def keep(self) -> None:
+        """The operation succeeded: what it staged belongs to the transaction."""
+        self._undo.clear()
+        if self._staged_requests:
+            for request in self._staged_requests:
+                self._requests[request.key] = request
+            self._staged_requests = []
+        if self._staged_audit:
+            self._audit.extend(self._staged_audit)
+            self._replies.update(self._staged_replies)
+            self._staged_audit, self._staged_replies = [], {}
+
+    def drop(self) -> None:
+        """The operation was refused: nothing of it is left."""
+        while self._undo:
+            altered, state, events, is_rewritten = self._undo.pop()
+            del self._rows[len(self._rows) - len(altered.events) + events :]
+            del altered.events[events:]
+            if state is None:
+                del self._runs[altered.state.key]
+            else:
+                altered.state, altered.is_rewritten = state, is_rewritten
+        self._staged_requests, self._staged_audit, self._staged_replies = [], [], {}
+
+    @property
+    def altered(self) -> Iterable[Altered]:
+        """The runs that the transaction has changed so far."""
+        return self._runs.values()
+
+    def altered_in(self, *lines: str) -> list[Altered]:
+        """The runs whose rows the transaction has changed so far, and that are or were in one of some lines."""
+        keys = {key: None for line in lines for key in self._keys_by_line.get(line, ())}
+        return [self._runs[key] for key in keys if key in self._runs]
+
+    @property
+    def touched(self) -> list[int]:
+        """The runs that the transaction has changed so far."""
+        return list(self._runs)
+
+    def has_rows(self) -> bool:
+        """Whether there is anything to write."""
+        return bool(self._rows or self._logs or self._audit)
+
+    # ------------------------------------------------------------- large values
+
+    def _write_large(self) -> None:
+        """Keep the large values that are in what will be written, for the runs that have them."""
+        texts = [(run, event.value) for run, event in self._rows]
+        texts += [(request.run, request.answer) for request in self._requests.values()]
+        used = {(found[0], run): _data_of(text) for run, text in texts if text and (found := found_in(text))}
+        for request in self._requests.values():
+            if isinstance(request.payload, WithFiles):
+                used |= {(digest, request.run): data for digest, data in request.payload.contents.items()}
+        for digest, run in sorted(used):
+            self._use(run, digest, used[digest, run])
+
+    def use_value(self, holder: int, text: str) -> None:
+        """Keep the large value of a record for as long as there is the run, or the message, that has it.
+
+        Whoever adds or removes a use of the same value waits until this transaction is over.
+        """
+        if (found := found_in(text)) is not None:
+            self._use(holder, found[0], _data_of(text))
+
+    def _use(self, holder: int, digest: str, data: bytes | None) -> None:
+        self.lock(f"value {digest}")
+        if data is not None and not self.rows("find_value", digest):
+            for number, start in enumerate(range(0, len(data) or 1, _PART_BYTES)):
+                self.change("add_value", digest, number, data[start : start + _PART_BYTES])
+        self.change("use_value", holder, digest)
+
+    def release_values(self, digests: Iterable[str]) -> None:
+        """Remove those of some large values that nobody has any more."""
+        for digest in sorted(digests):
+            self.lock(f"value {digest}")
+            self.change("delete_unused_value", digest)
+
+    def _write_audit(self) -> tuple[int, str]:
+        """Write the audit records behind those that are there; gives number and hash of the last."""
+        newest = self.rows("newest_audit", 1)
+        number, before = newest[0] if newest else (0, "")
+        rows = []
+        for record in self._audit:
+            number += 1
+            before = chained(before, number, record)
+            rows.append((number, *record, before))
+        self.change_many("add_audit", rows)
+        return number, before
+
+    def committed(self) -> dict[int, Change]:
+        """What happened to each run, for those who listen."""
+        return {key: made_of(Change, (altered.state, altered.events)) for key, altered in self._runs.items()}
+
+    def claims(self) -> list[tuple[RunState, list[Event]]]:
+        """The claimed runs with their events, as the whole transaction left them: more may follow a claim in it."""
+        found = []
+        for claimed, events in self.claimed:
+            altered = self._runs[claimed.key]
+            if altered.state is not claimed:
+                events = [*events, *(event for event in altered.events if event.number > claimed.event)]
+            found.append((altered.state, events))
+        return found
+
+    def states(self) -> Iterator[RunState]:
+        """Every state that this transaction changed."""
+        return map(attrgetter("state"), self._runs.values())

@@ -1,0 +1,231 @@
+"""The writer: operations are queued as they arise and committed in groups.
+
+A group is sent at the end of the event loop's current round, so everything that this round produced shares a commit.
+On a quick disk the commit is made on the loop's own thread: two threads that both run Python only take turns, and pay
+for it. What would hold the loop for longer is made on the writer thread, while the loop fills the next group.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from osprotocol._clock import loop_s
+from osprotocol._error_log import ErrorLog, is_refusal
+from osprotocol._store.interface import Group, Store
+from osprotocol._store.thread import DatabaseThread
+from osprotocol._store.transaction import Operation, Transaction
+from osprotocol.errors import EngineClosedError, WrongLoopError
+
+T = TypeVar("T")
+
+
+class _Awaited(Operation):
+    """An operation that somebody awaits."""
+
+    __slots__ = ("_at_once", "_do", "_future", "human")
+
+    def __init__(
+        self,
+        do: Callable[[Transaction], Any],
+        human: bool,
+        at_once: Callable[[Any], None] | None,
+        future: asyncio.Future[Any],
+    ) -> None:
+        self._do, self.human, self._at_once, self._future = do, human, at_once, future
+
+    def run(self, transaction: Transaction) -> Any:
+        return self._do(transaction)
+
+    def finished(self) -> None:
+        error, future = self.error, self._future
+        if error is None and self._at_once is not None:
+            self._at_once(self.result)
+        if future.cancelled():
+            return
+        if error is not None:
+            future.set_exception(error)
+        else:
+            future.set_result(self.result)
+
+
+_QUICK_COMMIT_S = 0.0025
+"""How long a commit may hold the loop."""
+_SMALL = 4
+"""So many operations take about as long as the sync."""
+_WORTH_A_SYNC = 32
+"""A longer queue is committed in parts of this size at least, with a round of the loop between them."""
+_LEAST_S = 0.000_01
+
+
+class Writer:
+    """Commits the operations of one event loop.
+
+    Attributes:
+        has_large: something that is queued brings a large value. Set by who queues it, in the same round.
+        errors: the log of the engine's background work. It gets the errors of all operations that nobody awaits.
+
+    Args:
+        store: where to.
+        on_group: called on the loop after each group, before its operations' own callbacks.
+        thread: where commits are made that would hold the loop.
+    """
+
+    def __init__(self, store: Store, on_group: Callable[[Group], None], thread: DatabaseThread) -> None:
+        self._store = store
+        self._loop = asyncio.get_running_loop()
+        self._on_group = on_group
+        self._queue: list[Operation] = []
+        self._scheduled = False
+        self._in_flight = 0
+        self._commit_s = 0.0
+        self.thread = thread
+        self._stopping = False
+        self._idle: asyncio.Future[None] | None = None
+        self.errors = ErrorLog()
+        self.round = 0
+        self.has_large = False
+
+    @property
+    def is_idle(self) -> bool:
+        """Nothing is queued and nothing is being committed."""
+        return not self._queue and not self._in_flight
+
+    @property
+    def is_settled(self) -> bool:
+        """No group is being committed."""
+        return not self._in_flight
+
+    def check_loop(self) -> None:
+        """Refuse another loop or thread than the one that connected.
+
+        Raises:
+            WrongLoopError: it is another one.
+        """
+        try:
+            here = asyncio.get_running_loop()
+        except RuntimeError:
+            here = None
+        if here is not self._loop:
+            raise WrongLoopError()
+
+    def put(self, operation: Operation, *, lazy: bool = False) -> None:
+        """Queue an operation; its group is sent at the end of this round of the loop.
+
+        A `lazy` one, which nothing waits for, gives the code that it lets go on one round to add to its group.
+        """
+        if self._stopping:
+            raise EngineClosedError()
+        self._queue.append(operation)
+        if lazy:
+            self._loop.call_soon(self._schedule)
+        else:
+            self._schedule()
+
+    def replace(self, queued: Operation, operation: Operation) -> None:
+        """Do something else in place of what was queued in this round, last or nearly so."""
+        queue = self._queue
+        number = len(queue) - 1
+        while queue[number] is not queued:
+            number -= 1
+        queue[number] = operation
+
+    def _schedule(self) -> None:
+        if self._queue and not self._scheduled:
+            self._scheduled = True
+            self._loop.call_soon(self._flush)
+
+    async def execute(
+        self,
+        run: Callable[[Transaction], T],
+        *,
+        human: bool = False,
+        at_once: Callable[[T], None] | None = None,
+    ) -> T:
+        """Do something in a transaction and wait until it is durable; `at_once` is called the moment that it is.
+
+        Raises:
+            OSProtocolError: it was refused, or the database failed.
+        """
+        future: asyncio.Future[Any] = self._loop.create_future()
+        self.put(_Awaited(run, human, at_once, future))
+        result: T = await future
+        return result
+
+    def _flush(self) -> None:
+        self._scheduled = False
+        if not self._queue or self._in_flight:
+            return  # the group in flight sends the queue when it is back
+        self.round += 1
+        if self.has_large:
+            self.has_large = False
+            group, self._queue = self._queue, []
+            self._hand_over(group, self._store.commit)  # how long it takes says nothing of the others
+            return
+        room = int(_SMALL * _QUICK_COMMIT_S / max(self._commit_s, _LEAST_S))
+        if room >= min(len(self._queue), _WORTH_A_SYNC) and self._store.lock.acquire(blocking=False):
+            group, self._queue = self._queue[:room], self._queue[room:]
+            try:
+                finished = self._timed_commit(group) if self._store.begin_at_once(group) else None
+            finally:
+                self._store.lock.release()
+            if finished is not None:
+                self._finish(finished)
+                return
+            self._queue = group + self._queue
+        group, self._queue = self._queue, []
+        self._hand_over(group, self._timed_commit)
+
+    def _timed_commit(self, group: list[Operation]) -> Group:
+        before = loop_s(self._loop)
+        finished = self._store.commit(group)
+        # Moving average: one slow sync does not move the work to the thread, a slow disk does.
+        self._commit_s = 0.8 * self._commit_s + 0.2 * (loop_s(self._loop) - before) / max(1, len(group) / _SMALL)
+        return finished
+
+    def _finish(self, group: Group) -> None:
+        try:
+            self._on_group(group)
+        except BaseException as error:  # noqa: BLE001 - its mistake must not keep the others from being told
+            self.errors.report("cannot handle a commit", error)
+        for operation in group.operations:
+            if operation.error is not None and not isinstance(operation, _Awaited) and not is_refusal(operation.error):
+                self.errors.report("cannot store a change", operation.error)
+            try:
+                operation.finished()
+            except BaseException as error:  # noqa: BLE001 - nor its neighbours'
+                self.errors.report("cannot handle a commit", error)
+        self._schedule()
+        if self._idle is not None and self.is_idle:
+            self._idle.set_result(None)
+            self._idle = None
+
+    async def drain(self) -> None:
+        """Wait until everything that was queued is committed."""
+        while not self.is_idle:
+            if self._idle is None:
+                self._idle = self._loop.create_future()
+            await asyncio.shield(self._idle)
+
+    # ------------------------------------------------------------- beside the loop
+
+    def _hand_over(self, group: list[Operation], commit_group: Callable[[list[Operation]], Group]) -> None:
+        self._in_flight += 1
+
+        def commit() -> Group:
+            with self._store.lock:
+                return commit_group(group)
+
+        self.thread.do(commit, self._back)
+
+    def _back(self, group: Group) -> None:
+        self._in_flight -= 1
+        self._schedule()  # what piled up meanwhile goes out before the callbacks' own
+        self._finish(group)
+
+    async def close(self) -> None:
+        """Commit what is queued and end the thread."""
+        await self.drain()
+        self._stopping = True
+        await self.thread.close()

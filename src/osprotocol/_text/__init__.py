@@ -1,0 +1,1 @@
+"""Text for people, shared by the terminal, the console, notifications and agents."""

@@ -1,0 +1,1 @@
+"""The commands of `osp`. Importing a module registers its commands."""

@@ -1,0 +1,442 @@
+"""Commands about people: who may use a server, their tokens, and what everybody did."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import sys
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from datetime import timedelta
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from osprotocol import _limits
+from osprotocol._clock import SystemClock, from_datetime, to_datetime, to_iso
+from osprotocol.cli.commands.channels import read_addresses
+from osprotocol.cli.commands.requests import By
+from osprotocol.cli.exits import CommandError, ExitCode
+from osprotocol.cli.output import clean, instant, say, to_json, when, write
+from osprotocol.cli.registry import command, group
+from osprotocol.cli.session import Session
+from osprotocol.cli.values import duration, ending
+from osprotocol.engine import operating_system_user
+from osprotocol.errors import UserNotFoundError
+from osprotocol.protocol.http import AuditEntry, TokenInfo, UserInfo
+
+if TYPE_CHECKING:
+    from osprotocol._services.services import Books
+    from osprotocol.client import Client
+
+_LINE_CHARACTERS = 1_024
+_LINK = timedelta(days=1)
+
+users = group("user", "Manage the users of a server.")
+tokens = group("token", "Manage the tokens that programs sign in with.")
+audit = group("audit", "Read, check and export the audit log.")
+
+Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the user.")]
+Roles = Annotated[
+    list[str] | None,
+    typer.Option("--role", metavar="ROLE", help="viewer, operator, approver or admin. Repeatable."),
+]
+Groups = Annotated[
+    list[str] | None,
+    typer.Option("--group", metavar="GROUP", help="Group of the user, such as finance. Repeatable."),
+]
+Workflows = Annotated[
+    list[str] | None,
+    typer.Option("--workflow", metavar="NAME", help="Limit the user to this workflow. Repeatable."),
+]
+PasswordStdin = Annotated[
+    bool, typer.Option("--password-stdin", help="Read the password from the first line of standard input.")
+]
+
+
+def books_of(client: Client) -> Books:
+    """The books in the database of a client's runs."""
+    from osprotocol._engine.engine import EmbeddedEngine
+    from osprotocol._services.services import Books
+
+    assert isinstance(client._engine, EmbeddedEngine), "of a server the books are its own"
+    return Books(client._engine)
+
+
+Account = Annotated[
+    str | None,
+    typer.Option(
+        "--account",
+        metavar="ADDRESS",
+        help="Company account with which the user signs in: an e-mail address, or the name that a proxy gives. "
+        "'' removes it.",
+    ),
+]
+
+
+@asynccontextmanager
+async def _books(session: Session, *, create: bool = False) -> AsyncIterator[Books]:
+    """The books of the session's database."""
+    if session.is_remote:
+        raise CommandError(
+            f"{session.address!r} is a server, but this command needs its database; "
+            "use --db on the server's machine, or the server's settings page"
+        )
+    async with session.connect(create=create) as client:
+        yield books_of(client)
+
+
+def _password_hash() -> str:
+    from osprotocol.server.auth.passwords import hash_password
+
+    if sys.stdin is None:
+        raise CommandError("standard input is closed")
+    return hash_password(sys.stdin.readline(_LINE_CHARACTERS).removesuffix("\n").removesuffix("\r"))
+
+
+# ------------------------------------------------------------------------- user
+
+
+@command("add", users)
+async def user_add(
+    session: Session,
+    name: Name,
+    role: Roles = None,
+    group: Groups = None,
+    workflow: Workflows = None,
+    account: Account = None,
+    reach: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--reach",
+            metavar="CHANNEL=ADDRESS",
+            help="Where the user gets notifications, as in 'osp reach'. Repeatable.",
+        ),
+    ] = None,
+    password_stdin: PasswordStdin = False,
+) -> None:
+    """Add a user.
+
+    Without --role, the user is a viewer. Without a password or account, the user signs in with a link from
+    'osp user link'.
+    """
+    hashed = _password_hash() if password_stdin else None
+    async with _books(session, create=True) as books:
+        addresses = await read_addresses(books, reach or ())
+        added = await books.add_user(
+            name,
+            role or ["viewer"],
+            groups=group or (),
+            workflows=workflow or None,
+            account=account,
+            password_hash=hashed,
+            by=operating_system_user(),
+        )
+        if addresses:
+            await books.set_reach(added.name, addresses, by=operating_system_user())
+    session.write(added, _roles_text(added))
+
+
+def _roles_text(user: UserInfo) -> str:
+    groups = f", in {', '.join(user.groups)}" if user.groups else ""
+    limit = f", limited to {', '.join(user.workflows)}" if user.workflows else ""
+    return f"{user.name} is {', '.join(user.roles)}{groups}{limit}"
+
+
+@command("link", users)
+async def user_link(
+    session: Session,
+    name: Name,
+    address: Annotated[
+        str | None,
+        typer.Option(
+            "--address",
+            metavar="URL",
+            help="Server address in the user's browser. Default: the last address of 'osp serve'.",
+        ),
+    ] = None,
+) -> None:
+    """Print a link that signs a user in.
+
+    It works once, within a day. Send it where only that user can read it.
+    """
+    if address is not None and not re.fullmatch(r"https?://[^\s/?#]+/?", address):
+        raise CommandError(f"--address {address!r} is not valid; use an address such as https://runs.example.org")
+    from osprotocol._store.callback_urls import ADDRESS
+
+    expires = to_datetime(SystemClock().now()) + _LINK
+    async with _books(session) as books:
+        user = await books.find_user(name)
+        if user is None:
+            raise UserNotFoundError(name)
+        secret = await books.open_link(user.name, expires, by=operating_system_user())
+        address = address or await books.setting(ADDRESS) or "http://127.0.0.1:8321"
+    link = f"{address.rstrip('/')}/sign-in?code={secret}"
+    session.write({"user": user.name, "link": link, "expiresAt": to_iso(from_datetime(expires))}, link)
+
+
+@command("list", users)
+async def user_list(session: Session) -> None:
+    """List all users."""
+    async with _books(session) as books:
+        found = await books.users()
+    session.write_list(
+        found,
+        ("NAME", "ROLES", "GROUPS", "DISABLED", "SIGN-IN", "ADDED", "WORKFLOWS"),
+        _user_row,
+        "no users yet; 'osp user add' adds one",
+    )
+
+
+def _user_row(user: UserInfo) -> tuple[object, ...]:
+    disabled = "disabled" if user.disabled else ""
+    ways = ", ".join(way for way in ("password" if user.has_password else None, user.account) if way)
+    workflows = ", ".join(user.workflows or ("all",))
+    return user.name, ", ".join(user.roles), ", ".join(user.groups), disabled, ways, when(user.created_at), workflows
+
+
+@command("change", users)
+async def user_change(
+    session: Session,
+    name: Name,
+    role: Roles = None,
+    group: Groups = None,
+    no_groups: Annotated[bool, typer.Option("--no-groups", help="Remove the user from all groups.")] = False,
+    workflow: Workflows = None,
+    all_workflows: Annotated[bool, typer.Option("--all-workflows", help="Lift the limit to some workflows.")] = False,
+    account: Account = None,
+    password_stdin: PasswordStdin = False,
+    enable: Annotated[bool, typer.Option("--enable", help="Undo 'osp user disable'.")] = False,
+) -> None:
+    """Change the roles, groups, workflows, company account or password of a user.
+
+    The new roles, groups or workflows replace all old ones. A new password signs the user out everywhere.
+    """
+    if not (role or group or no_groups or workflow or all_workflows or account is not None or password_stdin or enable):
+        raise CommandError(
+            "nothing to change; use --role, --group, --no-groups, --workflow, --all-workflows, --account, "
+            "--password-stdin or --enable"
+        )
+    if workflow and all_workflows:
+        raise CommandError("--workflow and --all-workflows contradict each other; use one of them")
+    if group and no_groups:
+        raise CommandError("--group and --no-groups contradict each other; use one of them")
+    hashed = _password_hash() if password_stdin else None
+    async with _books(session) as books:
+        changed = await books.change_user(
+            name,
+            roles=role or None,
+            account=account,
+            groups=[] if no_groups else group or None,
+            workflows=workflow or None,
+            all_workflows=all_workflows,
+            password_hash=hashed,
+            disabled=False if enable else None,
+            by=operating_system_user(),
+        )
+        after = await books.with_stranded(changed)
+    _write_changed(session, after, _roles_text(changed))
+
+
+def _write_changed(session: Session, user: UserInfo, text: str) -> None:
+    """The user, and below that the requests that nobody can decide without them."""
+    session.write(user, text)
+    if user.stranded and not session.json:
+        for one in user.stranded:
+            write(clean(f"{one.request_id} of {one.workflow} is stranded: {one.problem}"))
+        say(f"to give these requests to another person: osp reassign {shlex.quote(user.name)} NEW")
+
+
+@command("disable", users)
+async def user_disable(session: Session, name: Name) -> None:
+    """Disable a user.
+
+    Sessions, sign-in links and tokens stop working immediately. Votes that the user has given still count. Lists the
+    open requests that nobody can decide now; 'osp reassign' gives them to another person.
+    """
+    async with _books(session) as books:
+        disabled = await books.change_user(name, disabled=True, by=operating_system_user())
+        after = await books.with_stranded(disabled)
+    _write_changed(session, after, f"{disabled.name} is disabled")
+
+
+@command("away")
+async def away(
+    session: Session,
+    deputy: Annotated[str | None, typer.Option("--deputy", metavar="NAME", help="User who answers for you.")] = None,
+    until: Annotated[
+        str | None,
+        typer.Option(
+            "--until",
+            metavar="TIME",
+            help="When you are back: 2027-01-07, 2027-01-07T09:00 or a duration, such as 14d.",
+        ),
+    ] = None,
+    back: Annotated[bool, typer.Option("--back", help="End the absence now.")] = False,
+    by: By = None,
+) -> None:
+    """Let another user answer requests that name you while you are away.
+
+    You can still answer them yourself.
+    """
+    if back != (deputy is None and until is None) or (deputy is None) != (until is None):
+        raise CommandError("use --deputy NAME and --until TIME, or --back")
+    ends = None if until is None else ending(until, "--until")
+    async with _books(session) as books:
+        person = by or operating_system_user()
+        if by is None and await books.find_user(person) is None:
+            raise CommandError(f"{person!r}, your name on this machine, is not a user; add --by NAME")
+        user = await books.set_away(person, ends, deputy, by=person)
+        other = None if user.away is None else await books.find_user(user.away.deputy)
+    told = f"{user.name} is back"
+    if user.away is not None:
+        told = f"{user.away.deputy} answers for {user.name} until {instant(user.away.until)}"
+    if other is not None and other.workflows is not None:
+        told += f", only in {', '.join(filter(user.sees, other.workflows))}"
+    session.write(user, told)
+
+
+# ------------------------------------------------------------------------ token
+
+
+@command("create", tokens)
+async def token_create(
+    session: Session,
+    user: Annotated[str, typer.Option("--user", metavar="NAME", help="User that the token acts for.")],
+    label: Annotated[str, typer.Option("--label", metavar="TEXT", help="What the token is for.")] = "",
+    role: Roles = None,
+    workflow: Annotated[
+        list[str] | None,
+        typer.Option("--workflow", metavar="NAME", help="Only runs of this workflow. Repeatable."),
+    ] = None,
+    expires: Annotated[
+        str | None, typer.Option("--expires", metavar="DURATION", help="Lifetime, such as 30d or 12h.")
+    ] = None,
+) -> None:
+    """Create a token and print it.
+
+    Without --role, the token has the roles that its user has now. Save it now: it cannot be shown again.
+    """
+    ends = None if expires is None else to_datetime(SystemClock().now()) + duration(expires, "--expires")
+    async with _books(session) as books:
+        token, secret = await books.add_token(
+            user,
+            label,
+            role or None,
+            workflows=workflow or None,
+            expires_at=ends,
+            by=operating_system_user(),
+        )
+        owner = await books.find_user(token.user)
+    session.write({**token.to_wire(), "token": secret}, secret)
+    if owner is not None and owner.disabled:
+        enable = f"osp user change {shlex.quote(owner.name)} --enable"
+        say(f"{owner.name} is disabled, so the token works only after: {enable}")
+    if not session.json:
+        say(f"acts for {clean(token.user)} as {', '.join(token.roles)}; save it now, it cannot be shown again")
+
+
+@command("list", tokens)
+async def token_list(
+    session: Session,
+    user: Annotated[str | None, typer.Option("--user", metavar="NAME", help="Only tokens of this user.")] = None,
+) -> None:
+    """List tokens, without their secrets."""
+    async with _books(session) as books:
+        found = await books.tokens(user)
+    titles = ("TOKEN", "FOR", "LABEL", "ROLES", "WORKFLOWS", "USED", "EXPIRES")
+    session.write_list(found, titles, _token_row, "no tokens yet")
+
+
+def _token_row(token: TokenInfo) -> tuple[object, ...]:
+    ends = "revoked" if token.revoked_at is not None else when(token.expires_at)
+    if token.expires_at is not None and token.expires_at <= to_datetime(SystemClock().now()):
+        ends = "expired"
+    workflows = "all" if token.workflows is None else ", ".join(token.workflows)
+    return token.id, token.user, token.label, ", ".join(token.roles), workflows, when(token.used_at), ends
+
+
+@command("revoke", tokens)
+async def token_revoke(
+    session: Session, token: Annotated[str, typer.Argument(metavar="ID", help="Token id from 'osp token list'.")]
+) -> None:
+    """Revoke a token."""
+    async with _books(session) as books:
+        revoked = await books.revoke_token(token, by=operating_system_user())
+    session.write(revoked, f"{revoked.id} is revoked")
+
+
+# ------------------------------------------------------------------------ audit
+
+
+@command("list", audit)
+async def audit_list(
+    session: Session,
+    by: Annotated[str | None, typer.Option("--by", metavar="NAME", help="Only actions of this user.")] = None,
+    run: Annotated[str | None, typer.Option("--run", metavar="RUN", help="Only actions on this run.")] = None,
+    limit: Annotated[
+        int,
+        typer.Option(
+            "--limit", metavar="N", min=1, max=_limits.NUMBER, help="Number of records to show, from the newest."
+        ),
+    ] = _limits.PAGE_SIZE_DEFAULT,
+) -> None:
+    """List the actions of users, oldest first."""
+    async with _books(session) as books:
+        found = (await books.audit(by=by, run=run, limit=limit))[::-1]
+    session.write_list(
+        found,
+        ("NUMBER", "AT", "BY", "VIA", "DID", "TO", "DETAIL"),
+        _audit_row,
+        "no records yet",
+    )
+
+
+def _audit_row(one: AuditEntry) -> tuple[object, ...]:
+    subject = one.request_id or one.run_id
+    return one.number, when(one.at), one.by, one.via, one.action, subject, to_json(one.detail)
+
+
+@command("verify", audit)
+async def audit_verify(
+    session: Session,
+    head: Annotated[
+        str | None,
+        typer.Option("--head", metavar="NUMBER:HASH", help="An earlier output of 'osp audit head'."),
+    ] = None,
+) -> int:
+    """Check that no record was changed, removed or moved.
+
+    The exit code is 1 if one was. To also detect a log that was cut off or replaced, save the output of
+    'osp audit head' elsewhere and pass it as --head.
+    """
+    noted = None if head is None else _head_of(head)
+    async with _books(session) as books:
+        broken = await books.verify_audit(noted)
+        number, newest = await books.audit_head()
+    told = f"{number} records, none changed; head {number}:{newest}"
+    if broken is not None:
+        told = f"record {broken} was changed or removed"
+        if broken > number:
+            reason = "the log was cut off, or it is another log"
+            told = f"record {broken} is missing, the last one is {number}: {reason}"
+    session.write({"records": number, "broken": broken, "head": f"{number}:{newest}"}, told)
+    return ExitCode.SUCCESS if broken is None else ExitCode.FAILED
+
+
+def _head_of(text: str) -> tuple[int, str]:
+    number, sign, noted = text.partition(":")
+    if not sign or not (number.isascii() and number.isdigit()) or len(number) > 18:
+        raise CommandError(f"--head: {text!r} must have the form NUMBER:HASH")
+    return int(number), noted
+
+
+@command("head", audit)
+async def audit_head(session: Session) -> None:
+    """Print the number and hash of the newest record.
+
+    Save them elsewhere. 'osp audit verify --head' then detects whether the log was cut off.
+    """
+    async with _books(session) as books:
+        number, newest = await books.audit_head()
+    session.write({"number": number, "hash": newest}, f"{number}:{newest}")

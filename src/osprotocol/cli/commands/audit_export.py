@@ -1,0 +1,107 @@
+"""``osp audit export``: what people decided in a period, from a database or a server."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import AsyncIterator
+from datetime import datetime
+from typing import TYPE_CHECKING, Annotated, Literal
+
+import typer
+
+from osprotocol.cli.commands.accounts import audit
+from osprotocol.cli.exits import CommandError
+from osprotocol.cli.output import say
+from osprotocol.cli.registry import command
+from osprotocol.cli.session import Session
+from osprotocol.cli.values import is_duration, moment
+
+if TYPE_CHECKING:
+    from osprotocol.client import Client
+    from osprotocol.protocol.audit import Decision
+
+
+@command("export", audit)
+async def audit_export(
+    session: Session,
+    since: Annotated[
+        str | None,
+        typer.Option("--since", metavar="TIME", help="From this day or time on, or for a duration such as 30d."),
+    ] = None,
+    until: Annotated[
+        str | None, typer.Option("--until", metavar="TIME", help="Up to the end of this day, or before this time.")
+    ] = None,
+    format: Annotated[
+        Literal["ndjson", "csv"],
+        typer.Option("--format", help="ndjson has a line for each request, csv a row for each vote."),
+    ] = "ndjson",
+    delimiter: Annotated[
+        str | None,
+        typer.Option(
+            "--delimiter", metavar="CHARACTER", help="For csv: ',' by default, or ';' as German Excel expects."
+        ),
+    ] = None,
+) -> None:
+    """Print the requests that were decided in a period, with question, payloads and voters.
+
+    Dates and times without a zone are in the time zone of this machine. Secrets are redacted. Of a deleted run, only
+    the votes are left.
+    """
+    from osprotocol._text.audit_files import DELIMITERS, as_csv, as_ndjson
+
+    if delimiter is not None and (format != "csv" or delimiter not in DELIMITERS):
+        raise CommandError("--delimiter must be ',' or ';', and needs --format csv")
+    if session.json and format == "csv":
+        raise CommandError("--json and --format csv contradict each other; use one of them")
+    start, end = _bound(since, "--since"), _bound(until, "--until")
+    if start is not None and end is not None and start >= end:
+        raise CommandError("--since must be before --until")
+    number = 0
+
+    async def counted(found: AsyncIterator[Decision]) -> AsyncIterator[Decision]:
+        nonlocal number
+        async for decision in found:
+            number += 1
+            yield decision
+
+    async with session.connect() as client:
+        found = counted(await _decisions(client, start, end))
+        async for chunk in as_csv(found, delimiter or ",", None) if format == "csv" else as_ndjson(found):
+            sys.stdout.buffer.write(chunk)  # as it is, whatever the encoding and line ends of this system
+    sys.stdout.buffer.flush()
+    if not session.json:
+        period = "".join(
+            f" {word} {at.astimezone().isoformat(' ', 'seconds')}"
+            for word, at in (("from", start), ("before", end))
+            if at
+        )
+        say(f"exported {number} {'request' if number == 1 else 'requests'}{period}")
+
+
+def _bound(text: str | None, option: str) -> datetime | None:
+    from osprotocol._text.audit_files import read_bound
+
+    if text is None:
+        return None
+    return moment(text, option) if is_duration(text) else read_bound(text, option, None, is_end=option == "--until")
+
+
+async def _decisions(client: Client, since: datetime | None, until: datetime | None) -> AsyncIterator[Decision]:
+    from osprotocol._engine.engine import EmbeddedEngine
+    from osprotocol._http.engine import HttpEngine
+    from osprotocol._http.updates import load
+    from osprotocol._services.audit_export import decisions
+    from osprotocol.protocol.audit import Decision
+
+    engine = client._engine
+    if isinstance(engine, EmbeddedEngine):
+        return decisions(engine.readers, since, until)
+    assert isinstance(engine, HttpEngine), "there are no other engines"
+    period = {"since": since and since.isoformat(), "until": until and until.isoformat()}
+    page = await engine.calls.get("/audit/decisions", period)
+
+    async def received() -> AsyncIterator[Decision]:
+        for item in page["items"]:
+            yield load(Decision, item)
+
+    return received()

@@ -1,0 +1,105 @@
+"""The command `check`: whether unfinished runs would go on with changed code, tried on a copy."""
+
+from __future__ import annotations
+
+import asyncio
+import tempfile
+from collections import defaultdict
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from osprotocol._clock import SystemClock
+from osprotocol._extras import require_extra
+from osprotocol.cli.exits import CommandError, ExitCode
+from osprotocol.cli.output import clean, to_json, write
+from osprotocol.cli.registry import command
+from osprotocol.cli.session import Session
+from osprotocol.cli.target import load_workflows
+from osprotocol.errors import NotSupportedError
+
+if TYPE_CHECKING:
+    from osprotocol._sqlite.replay_check import Rehearsed
+
+_NAMED = 3
+_PROBLEMS = 20
+
+
+@command("check")
+async def check(
+    session: Session,
+    targets: Annotated[list[str], typer.Argument(metavar="TARGET...", help="Modules or files with the new code.")],
+    workflow: Annotated[
+        str | None, typer.Option("--workflow", "-w", metavar="NAME", help="Only runs of this workflow.")
+    ] = None,
+) -> int:
+    """Check whether unfinished runs can continue with changed code.
+
+    The runs are replayed on a copy of the database until something new would happen. No step is executed and nothing
+    is changed. --db can also be a backup. The exit code is 1 if a run would stop.
+    """
+    from osprotocol._sqlite.replay_check import rehearse
+
+    if session.is_remote:
+        raise NotSupportedError("check", session.scheme, "use --db on the server's machine, or with a backup")
+    found: dict[str, list[Rehearsed]] = defaultdict(list)
+    async with _file(session) as path:
+        load_workflows(targets)
+        async for one in rehearse(path, workflow):
+            found[one.workflow].append(one)
+    for name in sorted(found):
+        _tell(session, name, found[name])
+    if not found and not session.json:
+        write("no unfinished runs")
+    return ExitCode.FAILED if any(one.problem for runs in found.values() for one in runs) else ExitCode.SUCCESS
+
+
+@asynccontextmanager
+async def _file(session: Session) -> AsyncIterator[Path]:
+    """The database; one that is no file, as a copy."""
+    path = session.database()
+    if path is None:
+        require_extra("postgres", "a PostgreSQL database")
+        from osprotocol._postgres.address import read_address
+        from osprotocol._transfer import save
+
+        with tempfile.TemporaryDirectory(prefix="osp-check-") as folder:
+            path = Path(folder) / "runs.db"
+            # Not through a client, which would upgrade the schema.
+            await asyncio.to_thread(save, read_address(session.address or ""), path, SystemClock().now())
+            yield path
+    elif path.exists():
+        yield path
+    else:
+        raise CommandError(f"no database at {path}; choose another one with --db", "no-database", ExitCode.NOT_FOUND)
+
+
+def _tell(session: Session, name: str, runs: list[Rehearsed]) -> None:
+    stopped = [one for one in runs if one.problem is not None]
+    anew = sum(one.asks_anew for one in runs if one.problem is None)
+    if session.json:
+        told = {"workflow": name, "runs": len(runs), "goOn": len(runs) - len(stopped), "askAnew": anew}
+        write(to_json({**told, "stop": [_wire(one) for one in stopped]}))
+        return
+    line = f"{clean(name)}: {len(runs) - len(stopped)} of {len(runs)} runs would continue"
+    write(line + (f", {anew} of them after a new question" if anew else ""))
+    by_problem: dict[str, list[str]] = defaultdict(list)
+    for one in stopped:
+        by_problem[one.problem or ""].append(one.run_id)
+    most_first = sorted(by_problem.items(), key=lambda item: -len(item[1]))
+    for problem, ids in most_first[:_PROBLEMS]:
+        more = f" and {len(ids) - _NAMED} more" if len(ids) > _NAMED else ""
+        write(f"  {len(ids)} would stop: {clean(problem)}")
+        write(f"    {', '.join(ids[:_NAMED])}{more}")
+    if len(most_first) > _PROBLEMS:
+        write(f"  and {len(most_first) - _PROBLEMS} more reasons; --json lists all")
+
+
+def _wire(one: Rehearsed) -> dict[str, Any]:
+    difference = one.difference
+    sides = {} if difference is None else {"key": difference.key, "recorded": difference.recorded}
+    asked = {} if difference is None else {"asked": difference.asked}
+    return {"runId": one.run_id, "message": one.problem, **sides, **asked}

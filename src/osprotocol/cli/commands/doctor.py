@@ -1,0 +1,177 @@
+"""What `osp doctor` checks: the database by itself, then what lives on it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import AsyncIterator, Iterator
+from datetime import timedelta
+from typing import TYPE_CHECKING, get_args
+
+from osprotocol._extras import require_extra
+from osprotocol._services.notifications.recipients import EVERYBODY
+from osprotocol._store.doctor import Finding, Level
+from osprotocol.cli.commands.accounts import books_of
+from osprotocol.cli.output import clean, duration, so_far
+from osprotocol.cli.session import Session
+from osprotocol.client import Client
+from osprotocol.errors import NotSupportedError, OSProtocolError
+from osprotocol.protocol.request import RequestKind
+from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
+from osprotocol.protocol.schedule import ScheduleInfo
+from osprotocol.protocol.snapshot import RunSnapshot
+from osprotocol.protocol.webhook import WebhookInfo
+
+if TYPE_CHECKING:
+    from osprotocol._services.services import Books
+    from osprotocol._store.quorum import Problem
+
+_NAMED = 5
+_QUORUM_ADVICE = "; add approvers, or use 'osp reassign OLD NEW'"
+_BEHIND = timedelta(minutes=1)
+_OPEN = tuple(status for status in RunStatus if status not in FINAL_STATUSES)
+
+
+async def check_everything(session: Session) -> list[Finding]:
+    """All findings, in order; what cannot be checked because of an earlier one is left out."""
+    findings = await asyncio.to_thread(lambda: list(_examined(session)))
+    is_current = any(one.check == "schema" and one.level == "good" for one in findings)
+    if not is_current or any(one.level == "bad" for one in findings):
+        return findings  # opening a database of an older version would bring it up to date
+    try:
+        async with session.connect() as client:
+            if session.is_shared:  # where it is a file, that was looked at in it
+                findings.append(await _audit(books_of(client)))
+            findings += [one async for one in _inhabitants(client)]
+            findings += _schedules([one.info for one in await client.schedules()])
+            findings += [_webhook(one) for one in await books_of(client).webhooks()]
+            findings += [one async for one in _notifications(books_of(client))]
+            findings += await _approvers(books_of(client))
+            findings += _request_problems(await books_of(client).request_problems())
+    except OSProtocolError as error:
+        findings.append(Finding("opening", "bad", str(error)))
+    return findings
+
+
+def _examined(session: Session) -> Iterator[Finding]:
+    """The database by itself."""
+    if session.is_shared:
+        require_extra("postgres", "a PostgreSQL database")
+        from osprotocol._postgres.doctor import examine as examine_server
+
+        return examine_server(session.address or "")
+    path = session.database()
+    if path is None:
+        raise NotSupportedError("doctor", session.scheme, "use --db on the server's machine")
+    from osprotocol._sqlite.doctor import examine
+
+    return examine(path)
+
+
+async def _audit(books: Books) -> Finding:
+    broken = await books.verify_audit()
+    if broken is not None:
+        return Finding("audit", "bad", f"record {broken} of the audit log was changed or removed")
+    number, _ = await books.audit_head()
+    return Finding("audit", "good", f"{number} records, none changed")
+
+
+def _schedules(schedules: list[ScheduleInfo]) -> list[Finding]:
+    """The schedules that start no runs. Skipping is what ``overlap="skip"`` asks for, so it is only a note."""
+    findings = [
+        Finding("schedules", "note" if one.is_blocked else "bad", clean(f"{one.name} {one.warning}"))
+        for one in schedules
+        if one.warning is not None
+    ]
+    if schedules and not findings:
+        paused = sum(one.paused_at is not None for one in schedules)
+        findings.append(Finding("schedules", "good", f"{len(schedules) - paused} on time, {paused} paused"))
+    return findings
+
+
+def _webhook(info: WebhookInfo) -> Finding:
+    """Whether a webhook works."""
+    name = clean(info.name)
+    since = "" if info.oldest_at is None else f"; messages wait for {duration(so_far(info.oldest_at))}"
+    if info.off_at is not None:
+        return Finding("webhook", "bad", f"{name}: {clean(info.off_reason)}{since}; 'osp webhook on {name}'")
+    if info.failing_since is not None and info.failed:
+        return Finding("webhook", "bad", f"{name}: {clean(info.failed[0].problem)}{since}; it is tried again")
+    if info.oldest_at is not None and so_far(info.oldest_at) > _BEHIND:
+        return Finding("webhook", "bad", f"{name}{since}; start 'osp serve', which sends the messages")
+    return Finding("webhook", "good", f"{name}: everything is delivered")
+
+
+async def _notifications(books: Books) -> AsyncIterator[Finding]:
+    """Who gets none, and where none arrive."""
+    for reach in await books.everybodys_reach():
+        for one in reach.failing:
+            who, since = clean(reach.owner), duration(so_far(one.since))
+            problem = f"{who} by {one.channel}: {clean(one.problem)}, for {since}"
+            yield Finding("addresses", "bad", f"{problem}; 'osp reach {who} --test' tries again")
+    missing = await books.unreached_approvers()
+    if missing:
+        names = _few(["requests without approvers (*)" if one == EVERYBODY else one for one in missing])
+        yield Finding("addresses", "note", f"no address for {names}; 'osp reach WHO mail=ADDRESS' adds one")
+
+
+async def _approvers(books: Books) -> list[Finding]:
+    """Whom requests ask in vain, for example because a name is misspelled."""
+    unknown = await books.unknown_approvers()
+    advice = "check the names, or add users with 'osp user add'"
+    problem = f"open requests name {_few(unknown)}, but no user can answer for them; {advice}"
+    return [Finding("approvers", "note", problem)] if unknown else []
+
+
+def _request_problems(problems: list[tuple[str, Problem]]) -> list[Finding]:
+    """Quorums that cannot be reached, and guards that exclude nobody; the oldest few of each kind."""
+    findings = []
+    for kind in dict.fromkeys(problem.kind for _, problem in problems):
+        ids_by_text: dict[str, list[str]] = {}
+        for request_id, problem in problems:
+            if problem.kind == kind:
+                ids_by_text.setdefault(problem.text, []).append(request_id)
+        level: Level = "bad" if kind == "quorum" else "note"
+        check, advice = ("guards", "") if kind in ("four_eyes", "not_by") else ("quorum", _QUORUM_ADVICE)
+        groups = list(ids_by_text.items())
+        findings += [Finding(check, level, f"{_few(ids)}: {clean(text)}{advice}") for text, ids in groups[:_NAMED]]
+        if rest := sum(len(ids) for _, ids in groups[_NAMED:]):
+            findings.append(Finding(check, level, f"and {rest} more requests like these"))
+    return findings
+
+
+def _few(names: list[str]) -> str:
+    more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
+    return ", ".join(map(clean, names[:_NAMED])) + more
+
+
+async def _inhabitants(client: Client) -> AsyncIterator[Finding]:
+    workers = await client.workers()
+    alive = [one for one in workers if one.status == "alive"]
+    names = ", ".join(f"{one.id} ({one.runs} runs)" for one in alive[:_NAMED])
+    yield Finding("workers", "good" if alive else "note", f"{len(alive)} alive{f': {names}' if names else ''}")
+    for one in alive:
+        if one.problem is not None:
+            yield Finding("workers", "bad", clean(f"{one.id} ({one.name}) {one.problem}"))
+        elif one.abandoned_threads:
+            threads = f"abandoned threads: {one.abandoned_threads}; its log names the steps that they still execute"
+            yield Finding("workers", "note", clean(f"{one.id} ({one.name}) has {threads}"))
+    by_status, stuck = Counter[str](), list[RunSnapshot]()
+    async for run in client.runs(status=_OPEN):
+        by_status[run.status.value] += 1
+        if run.stuck or run.damaged:
+            stuck.append(run)
+    counts = ", ".join(f"{count} {status}" for status, count in by_status.items())
+    yield Finding("runs", "good", f"{by_status.total()} unfinished{f': {counts}' if counts else ''}")
+    if stuck:
+        reasons = "; ".join(f"{run.id}: {run.stuck or run.damaged}" for run in stuck[:_NAMED])
+        more = f"; and {len(stuck) - _NAMED} more" if len(stuck) > _NAMED else ""
+        yield Finding("stuck", "bad", f"{len(stuck)} stuck runs: {reasons}{more}")
+    else:
+        yield Finding("stuck", "good", "no stuck runs")
+    counted = Counter[str]()
+    async for request in client.requests():
+        counted[request.kind] += 1
+    level: Level = "note" if counted["attention"] else "good"
+    told = ", ".join(f"{counted[kind]} {kind}" for kind in get_args(RequestKind))
+    yield Finding("requests", level, f"open: {told}; 'osp inbox' lists them")

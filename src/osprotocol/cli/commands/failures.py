@@ -1,0 +1,47 @@
+"""`osp failures`: why runs failed."""
+
+from __future__ import annotations
+
+import shlex
+from typing import Annotated
+
+import typer
+
+from osprotocol.cli.commands.runs import EndedSince, ended
+from osprotocol.cli.output import clean, say, short, when
+from osprotocol.cli.registry import command
+from osprotocol.cli.session import Session
+from osprotocol.protocol.failures import Failure
+
+_DAY = "24h"
+_ERROR_CHARACTERS = 200
+
+
+@command("failures")
+async def failures(
+    session: Session,
+    workflow: Annotated[
+        str | None, typer.Option("--workflow", "-w", metavar="NAME", help="Only runs of this workflow.")
+    ] = None,
+    label: Annotated[
+        list[str] | None,
+        typer.Option("--label", "-l", metavar="NAME=VALUE", help="Only runs with this label. Repeatable."),
+    ] = None,
+    ended_since: EndedSince = _DAY,
+) -> None:
+    """List why runs failed, and how many for each reason.
+
+    Runs that already continue as another run, and child runs, do not count.
+    """
+    since = ended_since or _DAY
+    async with session.connect() as client:
+        found = await client.failures(workflow=workflow, label=label, **ended(None, since))
+    session.write_list(found.items, ("FAILURE", "RUNS", "LAST", "WORKFLOW", "ERROR"), _row, "no failures")
+    if found.items and not session.json:
+        first = found.items[0]
+        retry = f"osp retry --failure {first.id} --ended-since {shlex.quote(clean(since))}"
+        say(f"{found.runs} runs failed; to retry the {first.runs} of the first line: {retry}")
+
+
+def _row(one: Failure) -> tuple[object, ...]:
+    return one.id, one.runs, when(one.last_at), one.workflow, short(f"{one.type}: {one.message}", _ERROR_CHARACTERS)

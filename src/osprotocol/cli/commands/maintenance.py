@@ -1,0 +1,100 @@
+"""Commands about the whole database: backup, move, prune, migrate, doctor."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import asdict, replace
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from osprotocol._extras import require_extra
+from osprotocol.cli.exits import CommandError, ExitCode
+from osprotocol.cli.registry import command
+from osprotocol.cli.session import Session
+from osprotocol.cli.values import moment
+from osprotocol.connect import is_postgres
+
+
+@command("backup")
+async def backup(session: Session, target: Annotated[Path, typer.Argument(metavar="FILE", help="A new file.")]) -> None:
+    """Back up the whole database to a new file. Workers can keep running."""
+    async with session.connect() as client:
+        if target.exists():
+            raise CommandError(f"{target} already exists; choose a new file", "exists", ExitCode.CONFLICT)
+        await client.backup(target)
+    size = target.stat().st_size
+    session.write({"file": str(target), "bytes": size}, f"{target} ({size} bytes)")
+
+
+@command("move")
+async def move(
+    session: Session,
+    source: Annotated[Path, typer.Argument(metavar="FILE", help="The database file. No other process may use it.")],
+    target: Annotated[str, typer.Argument(metavar="URL", help="postgresql://USER@HOST/DATABASE, without runs.")],
+) -> None:
+    """Move all runs from a database file to a PostgreSQL database.
+
+    Open requests, users and the audit log move too. The file stays, and refers to the new database. If the command is
+    interrupted, run it again.
+    """
+    if not is_postgres(target):
+        raise CommandError(f"{target!r} is not valid; use postgresql://USER@HOST/DATABASE")
+    require_extra("postgres", "a PostgreSQL database")
+    from osprotocol._postgres.address import read_address
+    from osprotocol._transfer import move as move_all
+
+    address = read_address(target)
+    async with replace(session, url=str(source)).connect():
+        pass  # brings an older file up to date, and gives back what dead workers held
+    count = await asyncio.to_thread(move_all, source, address)
+    session.write({"runs": count, "to": address.shown}, f"{count} runs moved; set --db or OSP_URL to the new database")
+
+
+@command("prune")
+async def prune(
+    session: Session,
+    older_than: Annotated[
+        str, typer.Option("--older-than", metavar="WHEN", help="Age since the end, such as 30d, or an ISO 8601 date.")
+    ],
+) -> None:
+    """Delete old runs that have ended."""
+    async with session.connect() as client:
+        count = await client.prune(older_than=moment(older_than, "--older-than"))
+    session.write({"runs": count}, f"{count} runs deleted")
+
+
+@command("migrate")
+async def migrate(
+    session: Session,
+    grant: Annotated[
+        list[str] | None,
+        typer.Option("--grant", metavar="ROLE", help="Role that may use the tables but not change them. Repeatable."),
+    ] = None,
+) -> None:
+    """Create or upgrade the tables in a PostgreSQL database.
+
+    Workers and servers do this when they start, if their role is allowed to.
+    """
+    if not session.is_shared:
+        raise CommandError("choose a PostgreSQL database with --db; a database file is upgraded at the next start")
+    require_extra("postgres", "a PostgreSQL database")
+    from osprotocol._postgres.migrations import prepare
+
+    version = await asyncio.to_thread(prepare, session.address or "", grant or [])
+    session.write({"schemaVersion": version}, f"schema version {version}")
+
+
+@command("doctor")
+async def doctor(session: Session) -> ExitCode:
+    """Check the database, its workers and its runs.
+
+    The exit code is 1 if there is a problem.
+    """
+    from osprotocol.cli.commands.doctor import check_everything
+
+    findings = await check_everything(session)
+    for finding in findings:
+        session.write(asdict(finding), f"{finding.level:<5}{finding.check:<13}{finding.message}")
+    return ExitCode.FAILED if any(finding.level == "bad" for finding in findings) else ExitCode.SUCCESS

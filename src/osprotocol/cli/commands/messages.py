@@ -1,0 +1,52 @@
+"""`osp send`."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import typer
+
+from osprotocol.cli.commands.requests import By
+from osprotocol.cli.exits import CommandError
+from osprotocol.cli.registry import command
+from osprotocol.cli.session import Session
+from osprotocol.cli.values import read_source, value_for
+
+
+@command("send")
+async def send(
+    session: Session,
+    name: Annotated[str, typer.Argument(metavar="NAME", help="Name of the message in the workflow.")],
+    value: Annotated[
+        str, typer.Argument(metavar="[VALUE]", help="JSON, text, @FILE, or - for standard input.")
+    ] = "null",
+    key: Annotated[
+        str | None, typer.Option("--key", metavar="KEY", help="Send to all runs that wait for this key.")
+    ] = None,
+    run: Annotated[str | None, typer.Option("--run", metavar="RUN", help="Send to this run only.")] = None,
+    id: Annotated[
+        str | None,
+        typer.Option(
+            "--id", metavar="ID", help="Your own id for the message. A message with the same id counts only once."
+        ),
+    ] = None,
+    by: By = None,
+) -> None:
+    """Send a message to the runs that wait for it.
+
+    Runs that have started and wait for it later also receive it.
+    """
+    if (key is None) == (run is None):
+        raise CommandError("use --key KEY, or --run RUN for a single run")
+    source = read_source(value)
+    content = value_for(value if source is None else source.removesuffix("\n"), {}, "message")
+    async with session.connect() as client:
+        if run is not None:
+            execution = await client.get(run)
+            count = int(await execution.send(name, content, id=id, by=by))
+        else:
+            count = await client.send(name, content, key=key or "", id=id, by=by)
+    runs = f"{count} {'run' if count == 1 else 'runs'} received the message"
+    session.write(
+        {"runs": count}, runs if count else "no run is waiting for it yet; runs that have started can still receive it"
+    )

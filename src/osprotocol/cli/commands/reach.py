@@ -1,0 +1,105 @@
+"""The command `reach`: where people get notifications."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from osprotocol.cli.commands.accounts import books_of
+from osprotocol.cli.commands.channels import channel_settings, read_addresses, word_of
+from osprotocol.cli.exits import CommandError, ExitCode
+from osprotocol.cli.output import say
+from osprotocol.cli.registry import command
+from osprotocol.cli.session import Session
+from osprotocol.engine import operating_system_user
+from osprotocol.protocol.reach import Reach, ReachTest
+
+if TYPE_CHECKING:
+    from osprotocol._services.services import Books
+
+
+@asynccontextmanager
+async def _books(session: Session) -> AsyncIterator[Books]:
+    if session.is_remote:
+        raise CommandError(
+            f"{session.address!r} is a server, but this command needs its database; "
+            "use --db on the server's machine, or the server's settings page"
+        )
+    async with session.connect() as client:
+        yield books_of(client)
+
+
+@command("reach")
+async def reach(
+    session: Session,
+    who: Annotated[
+        str | None,
+        typer.Argument(
+            metavar="[WHO]", help="A user, a group such as @finance, or '*' for requests without approvers."
+        ),
+    ] = None,
+    addresses: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="[CHANNEL=ADDRESS]...",
+            help="The new addresses, such as mail=ann@example.org. They replace the old ones. With :10m at the end, a "
+            "notification is sent only if the request is still open after ten minutes.",
+        ),
+    ] = None,
+    outcomes: Annotated[
+        bool, typer.Option("--outcomes", help="Also send the results of runs that the user started.")
+    ] = False,
+    remove: Annotated[bool, typer.Option("--remove", help="Remove all addresses.")] = False,
+    test: Annotated[
+        bool, typer.Option("--test", help="Send a test notification to each address from this machine.")
+    ] = False,
+) -> ExitCode:
+    """Choose where people get notifications, or list their addresses.
+
+    Each OSP_CHANNEL_... variable of 'osp serve' is a channel.
+    """
+    if who is None and (outcomes or remove or test):
+        raise CommandError("name a user, a group or '*', such as 'osp reach ann --test'")
+    if (remove and addresses) or (outcomes and not addresses):
+        raise CommandError("--remove takes no addresses, and --outcomes needs one")
+    async with _books(session) as books:
+        if who is None:
+            found = await books.everybodys_reach()
+            session.write_list(found, ("WHO", "ADDRESSES", "STATE"), _row, "no addresses; 'osp reach WHO mail=ADDRESS'")
+            return ExitCode.SUCCESS
+        if addresses or remove:
+            chosen = await read_addresses(books, addresses or (), outcomes=outcomes)
+            await books.set_reach(who, chosen, by=operating_system_user())
+        now = await books.reach(who)
+        if test:
+            return await _test(session, books, now)
+    where = ", ".join(map(word_of, now.addresses))
+    what = "notifications and results of runs" if any(one.outcomes for one in now.addresses) else "notifications"
+    session.write(now, f"{now.owner} gets {what} at {where}" if where else f"{now.owner} gets no notifications")
+    if now.unconfirmed and not session.json:
+        say(f"to vote in Slack, {now.owner} confirms {', '.join(now.unconfirmed)} at the first click there")
+    return ExitCode.SUCCESS
+
+
+def _row(found: Reach) -> tuple[object, ...]:
+    problems = [f"{one.channel}: {one.problem}" for one in found.failing]
+    problems += [f"slack: {member} is not confirmed" for member in found.unconfirmed]
+    return found.owner, ", ".join(map(word_of, found.addresses)), "; ".join(problems)
+
+
+async def _test(session: Session, books: Books, found: Reach) -> ExitCode:
+    from osprotocol._store.callback_urls import ADDRESS
+    from osprotocol.server.channels.channels import Channels
+
+    channels = Channels(channel_settings(), books)
+    channels.address = await books.setting(ADDRESS) or "http://127.0.0.1:8321"
+    results = await channels.test(found.addresses)
+    session.write_list(results, ("CHANNEL", "ADDRESS", "RESULT"), _result, f"{found.owner} has no addresses")
+    return ExitCode.SUCCESS if results and all(one.ok for one in results) else ExitCode.FAILED
+
+
+def _result(one: ReachTest) -> tuple[object, ...]:
+    return one.channel, one.to, one.problem or "sent"

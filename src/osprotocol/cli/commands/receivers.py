@@ -1,0 +1,124 @@
+"""Commands about receivers, where webhooks of other services come in: add, list, remove."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from osprotocol.cli.commands.accounts import books_of
+from osprotocol.cli.exits import CommandError
+from osprotocol.cli.output import say
+from osprotocol.cli.registry import command, group
+from osprotocol.cli.session import Session
+from osprotocol.cli.target import load_workflow
+from osprotocol.engine import operating_system_user
+
+if TYPE_CHECKING:
+    from osprotocol._services.services import Books
+    from osprotocol._services.webhooks.receivers import Receiver
+
+receivers = group("receiver", "Manage receivers, which accept webhooks from other services.")
+
+Name = Annotated[
+    str, typer.Argument(metavar="NAME", help="Name of the receiver. Its address ends with /webhooks/NAME.")
+]
+
+
+@asynccontextmanager
+async def _books(session: Session, *, create: bool = False) -> AsyncIterator[Books]:
+    if session.is_remote:
+        raise CommandError(
+            f"{session.address!r} is a server, but this command needs its database; use --db on the server's machine"
+        )
+    async with session.connect(create=create) as client:
+        yield books_of(client)
+
+
+@command("add", receivers)
+async def receiver_add(
+    session: Session,
+    name: Name,
+    scheme: Annotated[
+        str,
+        typer.Option("--scheme", metavar="SCHEME", help="Signature scheme of the service: standard, stripe or github."),
+    ] = "standard",
+    key: Annotated[
+        str | None,
+        typer.Option(
+            "--key", metavar="PATH", help="Path of the message's key in the JSON body, such as data.order.id."
+        ),
+    ] = None,
+    start: Annotated[
+        str | None,
+        typer.Option(
+            "--start",
+            metavar="WORKFLOW",
+            help="Start a run of this workflow for each webhook, instead of sending a message.",
+        ),
+    ] = None,
+) -> None:
+    """Add a receiver for webhooks at /webhooks/NAME of 'osp serve', or replace it.
+
+    Each webhook becomes a message NAME to the runs that wait for its key. Pass the signing secret of the service as the
+    first line of standard input.
+    """
+    from osprotocol._services.webhooks.receivers import Receiver
+    from osprotocol.server.signatures import SCHEMES, key_of
+
+    if scheme not in SCHEMES:
+        raise CommandError(f"--scheme: must be one of {', '.join(SCHEMES)}, not {scheme!r}")
+    if (key is None) == (start is None):
+        raise CommandError("use --key PATH to send messages, or --start WORKFLOW to start runs")
+    workflow = load_workflow(start).name if start is not None and (":" in start or start.endswith(".py")) else start
+    secret = "" if sys.stdin is None else sys.stdin.readline().strip()
+    if not secret:
+        raise CommandError(f"the secret is missing; pass it on standard input: osp receiver add {name} ... < FILE")
+    if scheme == "standard":
+        key_of(secret)
+    added = Receiver(name, scheme, secret, key, workflow)
+    async with _books(session, create=True) as books:
+        await books.set_receiver(added, by=operating_system_user())
+    session.write(_told(added), f"/webhooks/{name} {_does(added)}")
+
+
+def _told(receiver: Receiver) -> dict[str, str | None]:
+    """A receiver without its secret."""
+    known = receiver._asdict()
+    return {"name": receiver.name, "scheme": receiver.scheme, "key": known["key_path"], "workflow": receiver.workflow}
+
+
+def _does(receiver: Receiver) -> str:
+    if receiver.workflow is not None:
+        return f"starts runs of {receiver.workflow}"
+    return f"sends message {receiver.name}, with the key at {receiver.key_path}"
+
+
+@command("list", receivers)
+async def receiver_list(session: Session) -> None:
+    """List receivers, without their secrets."""
+    async with _books(session) as books:
+        found = await books.receivers()
+    if session.json:
+        session.write_list([_told(one) for one in found], (), lambda one: (), "")
+        return
+    session.write_list(
+        found,
+        ("RECEIVER", "ADDRESS", "SCHEME", "ACTION"),
+        lambda one: (one.name, f"/webhooks/{one.name}", one.scheme, _does(one)),
+        "no receivers; 'osp receiver add' adds one",
+    )
+
+
+@command("remove", receivers)
+async def receiver_remove(session: Session, name: Name) -> None:
+    """Remove a receiver."""
+    async with _books(session) as books:
+        await books.delete_receiver(name, by=operating_system_user())
+    if session.json:
+        session.write({"name": name}, "")
+    else:
+        say(f"{name} removed")

@@ -1,0 +1,223 @@
+"""Commands for people who are asked: inbox, approve, reject, respond, delegate."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Annotated, Any
+
+import typer
+
+from osprotocol._text.changes import changes_of, summary
+from osprotocol._text.facts import facts_in
+from osprotocol._text.status import now_asked
+from osprotocol.cli.commands.runs import all_requests, find
+from osprotocol.cli.exits import CommandError
+from osprotocol.cli.interactive.changes import changed_payload
+from osprotocol.cli.interactive.forms import NobodyAnswersError, ask_value, show_payload
+from osprotocol.cli.interactive.terminal import Terminal
+from osprotocol.cli.output import clean, say, short, to_json, when, write
+from osprotocol.cli.registry import command
+from osprotocol.cli.session import Session
+from osprotocol.cli.values import read_source, readers_mark, value_for
+from osprotocol.client import Client
+from osprotocol.errors import AmbiguousRequestError, RequestClosedError, RequestNotFoundError
+from osprotocol.execution import Execution
+from osprotocol.protocol.request import Request
+
+_ABOUT_CHARACTERS = 120
+RequestId = Annotated[
+    str,
+    typer.Argument(metavar="REQUEST|RUN", help="Request id, or the id of a run with one open request of that kind."),
+]
+By = Annotated[str | None, typer.Option("--by", metavar="NAME", help="Name of the person who acts. Default: you.")]
+Reason = Annotated[str | None, typer.Option("--reason", "-r", metavar="TEXT", help="Reason to record.")]
+Seen = Annotated[
+    str | None,
+    typer.Option(
+        "--seen",
+        metavar="SEEN",
+        help="'Seen' value from 'osp show'. If the request has changed since, the answer is rejected.",
+    ),
+]
+
+
+@command("inbox")
+async def inbox(
+    session: Session,
+    person: Annotated[
+        str | None, typer.Option("--person", "-p", metavar="NAME", help="Only requests that this person may answer.")
+    ] = None,
+    kind: Annotated[
+        str | None, typer.Option("--kind", "-k", metavar="KIND", help="approval, input or attention.")
+    ] = None,
+    run: Annotated[str | None, typer.Option("--run", metavar="RUN", help="Only requests of this run.")] = None,
+    closed: Annotated[bool, typer.Option("--closed", help="Closed requests instead of open ones.")] = False,
+) -> None:
+    """List open requests, oldest first."""
+    if kind not in (None, "approval", "input", "attention"):
+        raise CommandError(f"--kind: must be approval, input or attention, not {kind!r}")
+    async with session.connect() as client:
+        run_id = (await client.get(run)).id if run is not None else None
+        requests = await all_requests(client, open=not closed, person=person, kind=kind, run_id=run_id)
+    titles = ("REQUEST", "KIND", "WORKFLOW", "PROMPT", "WHO", "ASKED", "OUTCOME" if closed else "EXPIRES")
+    nothing = "no closed requests" if closed else "no open requests"
+    session.write_list(requests, titles, lambda request: _row(request, closed), nothing)
+
+
+def _row(request: Request, closed: bool) -> tuple[object, ...]:
+    who = ", ".join(now_asked(request))
+    if request.required_approvals > 1:
+        given = sum(1 for response in request.responses if response.approved)
+        who = f"{who or 'anyone'} ({given}/{request.required_approvals})"
+    end = request.status if closed else when(request.expires_at)
+    return request.id, request.kind, request.workflow, _asked(request), who, when(request.opened_at), end
+
+
+def _asked(request: Request) -> str:
+    """What a request asks, with the facts that the prompt does not have."""
+    facts = [] if request.kind == "attention" else facts_in(request.payload, request.prompt, readers_mark())
+    about = ", ".join(f"{name}: {text}" if name else text for name, text in facts)
+    if changes := changes_of(request):
+        about = f"changed: {summary(changes)}"
+    return f"{short(request.prompt)} ({short(about, _ABOUT_CHARACTERS)})" if about else short(request.prompt)
+
+
+@command("approve")
+async def approve(
+    session: Session,
+    request: RequestId,
+    value: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--value",
+            metavar="VALUE",
+            help="Change what you approve, if the request allows it: FIELD=VALUE, or the whole value as JSON, text, "
+            "@FILE, or - for standard input.",
+        ),
+    ] = None,
+    reason: Reason = None,
+    by: By = None,
+    seen: Seen = None,
+) -> None:
+    """Approve a request."""
+    async with session.connect() as client:
+        execution, found = await find(client, request)
+        changed = None
+        if value:
+            found = found or only_open(execution, ("approval",))
+            changed = changed_payload(value, found, seen)
+        request_id = found.id if found else None
+        answered = await execution.approve(reason, value=changed, request_id=request_id, by=by, seen=seen)
+        await _tell(session, client, answered)
+
+
+@command("reject")
+async def reject(session: Session, request: RequestId, reason: Reason = None, by: By = None, seen: Seen = None) -> None:
+    """Reject a request."""
+    async with session.connect() as client:
+        execution, found = await find(client, request)
+        answered = await execution.reject(reason, request_id=found.id if found else None, by=by, seen=seen)
+        await _tell(session, client, answered)
+
+
+@command("delegate")
+async def delegate(
+    session: Session,
+    request: RequestId,
+    to: Annotated[str, typer.Argument(metavar="NAME", help="Who answers instead.")],
+    reason: Reason = None,
+    by: By = None,
+) -> None:
+    """Let another person answer a request in your place.
+
+    You can still answer it until that person does.
+    """
+    async with session.connect() as client:
+        execution, found = await find(client, request)
+        asked = await execution.delegate(to, reason, request_id=found.id if found else None, by=by)
+        session.write(asked, f"{asked.id}: {to} can answer for {by or client.person}")
+
+
+@command("respond")
+async def respond(
+    session: Session,
+    request: RequestId,
+    value: Annotated[
+        str | None,
+        typer.Argument(metavar="[VALUE]", help="JSON, text, @FILE, or - for standard input. Without it, osp asks."),
+    ] = None,
+    by: By = None,
+    seen: Seen = None,
+    alike: Annotated[
+        bool, typer.Option("--alike", help="Also answer all other runs of the workflow with the same mismatch.")
+    ] = False,
+) -> None:
+    """Answer an input or attention request.
+
+    Answer an input with its value. Answer attention with retry, with accept if the request offers it, or with
+    {"action": "skip", "value": ...} for an interrupted step.
+    """
+    async with session.connect() as client:
+        execution, found = await find(client, request)
+        asked = found or only_open(execution, ("input", "attention"))
+        answer = await _answer(session, asked, value)
+        others = await _alike(client, asked) if alike else []
+        await _tell(session, client, await execution.respond(answer, request_id=asked.id, by=by, seen=seen))
+        for other in others:
+            with suppress(RequestClosedError):  # by somebody else meanwhile
+                await _tell(session, client, await other.respond(answer, by=by))
+
+
+async def _alike(client: Client, asked: Request) -> list[Request]:
+    """The other open questions about the same disagreement of code and journal."""
+    if _difference_of(asked) is None:
+        raise CommandError(f"--alike: request {asked.id} is not about changed code; answer it without --alike")
+    found = await all_requests(client, kind="attention")
+    return [one for one in found if one.id != asked.id and _difference_of(one) == _difference_of(asked)]
+
+
+def _difference_of(request: Request) -> tuple[object, ...] | None:
+    about = request.payload if request.kind == "attention" and isinstance(request.payload, dict) else {}
+    if about.get("reason") != "mismatch":
+        return None
+    return request.workflow, about.get("key"), about.get("recorded"), about.get("asked")
+
+
+def only_open(execution: Execution[Any], kinds: tuple[str, ...]) -> Request:
+    """The only open request of these kinds of a run."""
+    asked = [request for request in execution.requests if request.kind in kinds]
+    if not asked:
+        raise RequestNotFoundError(execution.id, "", kinds[0])
+    if len(asked) > 1:
+        raise AmbiguousRequestError(execution.id, "", kinds[0], tuple(request.id for request in asked))
+    return asked[0]
+
+
+async def _answer(session: Session, request: Request, word: str | None) -> Any:
+    schema = request.schema_ or {}
+    if word is not None:
+        source = read_source(word)
+        return value_for(word if source is None else source.removesuffix("\n"), schema, "answer")
+    if not session.interactive:
+        raise CommandError(f"no answer to {short(request.prompt)!r}; use: osp respond {request.id} VALUE")
+    say(clean(request.prompt, lines=True))
+    show_payload(request.payload, request.id)
+    try:
+        return await ask_value(Terminal(), "Answer", schema)
+    except NobodyAnswersError:
+        raise CommandError("no answer; the request stays open") from None
+
+
+async def _tell(session: Session, client: Client, request: Request) -> None:
+    if not session.json and (changes := changes_of(request)):
+        say(clean(f"changed: {summary(changes)}"))
+    if session.json:
+        write(to_json(request))
+    elif request.status == "open":
+        votes = sum(1 for response in request.responses if response.approved)
+        write(f"{request.id} recorded; {votes} of {request.required_approvals} approvals, still open")
+    else:
+        write(f"{request.id} {request.status}")
+        stuck = (await client.get(request.run_id)).snapshot.stuck
+        if stuck:
+            say(clean(stuck))

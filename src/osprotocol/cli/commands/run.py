@@ -1,0 +1,199 @@
+"""`osp run`."""
+
+from __future__ import annotations
+
+import json
+import os
+import shlex
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from osprotocol._definition.parameters import Arguments, named_by_shape
+from osprotocol.cli.commands.run_each import start_each
+from osprotocol.cli.exits import CommandError, ExitCode
+from osprotocol.cli.interactive.answers import Answers
+from osprotocol.cli.interactive.display import Bar, Lines, Silence
+from osprotocol.cli.interactive.follow import Follower, LeftError
+from osprotocol.cli.interactive.forms import NobodyAnswersError, ask_missing
+from osprotocol.cli.interactive.terminal import Terminal
+from osprotocol.cli.interrupt import Interrupts
+from osprotocol.cli.log_output import Beside
+from osprotocol.cli.output import clean, pretty, say, to_json, write
+from osprotocol.cli.registry import command
+from osprotocol.cli.session import Session
+from osprotocol.cli.target import load_workflow
+from osprotocol.cli.values import duration, input_of, labels, retry, start_time, wanted
+from osprotocol.client import Client
+from osprotocol.errors import OSProtocolError, UnknownWorkflowError
+from osprotocol.execution import Execution
+from osprotocol.protocol.run import RunOptions, RunStatus
+from osprotocol.protocol.timeout import Timeout
+from osprotocol.workflow import Workflow, served_workflow
+
+_ENDS = {
+    RunStatus.COMPLETED: ExitCode.SUCCESS,
+    RunStatus.FAILED: ExitCode.FAILED,
+    RunStatus.CANCELLED: ExitCode.CANCELLED,
+}
+
+
+@command("run")
+async def run(
+    session: Session,
+    target: Annotated[
+        str,
+        typer.Argument(
+            metavar="TARGET", help="module:workflow or file.py:workflow. With a server: the workflow's name."
+        ),
+    ],
+    words: Annotated[
+        list[str] | None,
+        typer.Argument(metavar="[INPUT]...", help="JSON, key=value pairs, text, @FILE, or - for standard input."),
+    ] = None,
+    detach: Annotated[bool, typer.Option("--detach", "-d", help="Start the run, print its id and exit.")] = False,
+    answers: Annotated[
+        Path | None, typer.Option("--answers", metavar="FILE", help="File with answers to approvals and inputs.")
+    ] = None,
+    wait: Annotated[
+        bool, typer.Option("--wait/--no-wait", help="Keep waiting, or exit, when the run needs another person.")
+    ] = True,
+    timeout: Annotated[
+        str | None, typer.Option("--timeout", metavar="DURATION", help="Timeout of each attempt, such as 30s or 5m.")
+    ] = None,
+    on_timeout: Annotated[
+        str, typer.Option("--on-timeout", metavar="ACTION", help="fail, cancel or continue.")
+    ] = "fail",
+    retries: Annotated[
+        str | None,
+        typer.Option("--retry", metavar="N[:DELAY[:BACKOFF]]", help="Retries of the run, such as 3:1s:exponential."),
+    ] = None,
+    label: Annotated[
+        list[str] | None, typer.Option("--label", "-l", metavar="NAME=VALUE", help="Label of the run. Repeatable.")
+    ] = None,
+    key: Annotated[
+        str | None,
+        typer.Option("--key", metavar="KEY", help="Idempotency key: the same key and input give the same run."),
+    ] = None,
+    at: Annotated[
+        str | None, typer.Option("--at", metavar="WHEN", help="Start time: 2h (from now) or 2026-12-24T09:00+01:00.")
+    ] = None,
+    each: Annotated[
+        str | None,
+        typer.Option(
+            "--each", metavar="FILE", help="Start a run for each line of FILE, with the line as JSON input, and exit."
+        ),
+    ] = None,
+    quiet: Annotated[bool, typer.Option("--quiet", "-q", help="Hide progress and log lines.")] = False,
+) -> int:
+    """Start a run and follow it until it ends.
+
+    This process executes the run; with a server, its workers do. To continue a run after a crash, repeat the command
+    with the same --key, or start a worker.
+    """
+    workflow, schema = await find_target(session, target)
+    if on_timeout not in ("fail", "cancel", "continue"):
+        raise CommandError(f"--on-timeout: must be fail, cancel or continue, not {on_timeout!r}")
+    options = RunOptions(
+        timeout=Timeout(ms=duration(timeout, "--timeout"), on_timeout=on_timeout) if timeout else None,  # type: ignore[arg-type]
+        retry=retry(retries) if retries else None,
+        labels=labels(label or []),
+        idempotency_key=key,
+        start_at=None if at is None else start_time(at, "--at"),
+    )
+    given = Answers(answers) if answers is not None else None
+    workflow = workflow.with_options(options)
+    if each is not None:
+        return await start_each(session, workflow, each, words or [], target)
+    args, kwargs = await input_from(session, workflow, schema, words or [])
+    if detach:
+        return await _detach(session, workflow, (args, kwargs), target)
+    works = not session.is_remote
+    with Interrupts(may_ask=session.interactive) as interrupts, Beside() as beside:
+        async with session.connect(worker=works, create=True) as client:
+            execution = await client.start(workflow, *args, **kwargs)
+            beside.follow(execution.id)
+            if not quiet and not session.json and works:
+                await _tell_company(client, execution)
+            if not quiet and not session.json and not works and execution.snapshot.stuck:
+                say(f"run {execution.id} is waiting: {clean(execution.snapshot.stuck)}")
+            display = Silence() if quiet or session.json else (Bar() if session.interactive else Lines())
+            follower = Follower(session, client, execution, interrupts, display, target, given, wait)
+            try:
+                status = await follower.to_end()
+            except LeftError as left:
+                if session.json:
+                    write(to_json(execution.snapshot))
+                return left.exit_code
+            await _print_end(session, workflow, execution)
+            return _ENDS[status]
+
+
+async def find_target(session: Session, target: str) -> tuple[Workflow[..., Any], dict[str, Any] | None]:
+    """The workflow that a target names, and the schema of its input."""
+    if session.is_remote:
+        async with session.connect() as client:
+            for info in client.workflows():
+                if info.name == target:
+                    return served_workflow(info), info.input_schema
+            if ":" not in target and not target.endswith(".py"):
+                raise UnknownWorkflowError(target, tuple(info.name for info in client.workflows()))
+    workflow = load_workflow(target)
+    return workflow, workflow.parameters.schema
+
+
+async def input_from(
+    session: Session, workflow: Workflow[..., Any], schema: dict[str, Any] | None, words: list[str]
+) -> Arguments:
+    """The workflow's arguments: from the command line, and what is missing from the person."""
+    what = f"input of workflow {workflow.name!r}"
+    if schema is None:
+        if words:
+            raise CommandError(f"workflow {workflow.name!r} takes no input, but got {words[0]!r}", "input")
+        return (), {}
+    value = input_of(words, schema, what)
+    if not words and schema.get("required") and not session.interactive:
+        raise CommandError(f"{what} is missing; use {wanted(schema)}", "input")
+    if session.interactive:
+        try:
+            value = await ask_missing(Terminal(), named_by_shape(value, schema), schema, schema)
+        except NobodyAnswersError:
+            raise CommandError(f"{what} is missing", "input") from None
+    return workflow.parameters.read(value)
+
+
+async def _detach(session: Session, workflow: Workflow[..., Any], arguments: Arguments, target: str) -> int:
+    async with session.connect(create=True) as client:
+        execution = await client.start(workflow, *arguments[0], **arguments[1])
+        snapshot = execution.snapshot
+    session.write(snapshot, snapshot.id)
+    if snapshot.stuck and not session.is_remote:
+        say(f"no running worker has this workflow; start one with: osp worker {shlex.quote(clean(target))}")
+    return ExitCode.SUCCESS
+
+
+async def _tell_company(client: Client, execution: Execution[Any]) -> None:
+    """Say that this process, a worker while it lasts, has taken over unfinished runs of the same file."""
+    held = await client.runs(status=[RunStatus.IN_PROGRESS])
+    ours = f":{os.getpid()}"  # a worker's name is host:process
+    count = sum(
+        1 for one in held.items if (one.worker or "").endswith(ours) and execution.id not in (one.id, one.parent_id)
+    )
+    if count:
+        runs = f"{count}{'+' if held.next_cursor else ''} unfinished {'run' if count == 1 else 'runs'}"
+        say(f"also continuing {runs} of this file until run {execution.id} ends")
+
+
+async def _print_end(session: Session, workflow: Workflow[..., Any], execution: Execution[Any]) -> None:
+    result, error = None, None
+    try:
+        result = json.loads(workflow.output.dump(await execution.result)[0])
+    except OSProtocolError as caught:
+        error = caught
+    if session.json:
+        write(to_json({**execution.snapshot.to_wire(), "result": result}))
+    elif error is not None:
+        say(f"osp: {clean(error)}")
+    elif result is not None:
+        write(pretty(result))

@@ -1,0 +1,443 @@
+"""Commands that look: list, show, logs, events."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import AsyncExitStack
+from typing import Annotated, Any
+
+import typer
+
+from osprotocol import _limits
+from osprotocol._tasks import cancel_all
+from osprotocol._text.changes import changes_of, summary
+from osprotocol._values.attachments import attachments_in
+from osprotocol._values.json import encode
+from osprotocol._values.large import WHOLE_BYTES, preview_of
+from osprotocol.cli.exits import CommandError
+from osprotocol.cli.interactive.display import log_text, own_title, progress_text, state_text
+from osprotocol.cli.interactive.live_text import LiveText
+from osprotocol.cli.output import (
+    clean,
+    duration,
+    instant,
+    on_terminal,
+    pretty,
+    say,
+    short,
+    so_far,
+    to_json,
+    when,
+    write,
+    write_table,
+)
+from osprotocol.cli.registry import Chosen, command
+from osprotocol.cli.session import Session
+from osprotocol.cli.values import moment
+from osprotocol.client import Client
+from osprotocol.errors import RequestNotFoundError, RunNotFoundError
+from osprotocol.execution import Execution
+from osprotocol.protocol._wire import Wire
+from osprotocol.protocol.events import Event, StepRecord
+from osprotocol.protocol.large import LargeValue, preview
+from osprotocol.protocol.request import Request
+from osprotocol.protocol.run import RunStatus
+from osprotocol.protocol.snapshot import RunSnapshot, Waiting
+
+_FOLLOW_S = 0.2
+
+RunId = Annotated[str, typer.Argument(metavar="RUN", help="Run id, or its first characters.")]
+FailureId = Annotated[
+    str | None,
+    typer.Option("--failure", metavar="ID", help="Only runs that failed for this reason; see 'osp failures'."),
+]
+EndedSince = Annotated[
+    str | None,
+    typer.Option("--ended-since", metavar="WHEN", help="Only runs that ended since: 2h, 7d or an ISO 8601 date."),
+]
+Follow = Annotated[bool, typer.Option("--follow", "-f", help="Keep printing until the run ends.")]
+
+
+@command("list")
+async def list_runs(
+    session: Session,
+    *,
+    chosen: Chosen,
+    since: Annotated[
+        str | None, typer.Option("--since", metavar="WHEN", help="Only runs created since: 2h, 7d or an ISO 8601 date.")
+    ] = None,
+    failure: FailureId = None,
+    ended_since: EndedSince = None,
+    parent: Annotated[str | None, typer.Option("--parent", metavar="RUN", help="Only children of this run.")] = None,
+    limit: Annotated[
+        int, typer.Option("--limit", "-n", min=1, max=_limits.NUMBER, help="Number of runs.")
+    ] = _limits.PAGE_SIZE_DEFAULT,
+    everything: Annotated[bool, typer.Option("--all", "-a", help="List all runs.")] = False,
+) -> None:
+    """List runs, newest first."""
+    if since:
+        chosen["started_after"] = moment(since, "--since")
+    chosen.update(ended(failure, ended_since))
+    async with session.connect() as client:
+        if parent is not None:
+            chosen["parent"] = (await client.get(parent)).id
+        runs, more = await _pages(client, chosen, None if everything else limit)
+    has_titles = not on_terminal() or any(map(own_title, runs))
+
+    def row(run: RunSnapshot) -> tuple[object, ...]:
+        progress = progress_text(run.progress).strip()
+        cells = run.id, run.workflow, state_text(run), progress, when(run.created_at)
+        return (*cells, own_title(run)) if has_titles else cells
+
+    columns = ("RUN", "WORKFLOW", "STATUS", "PROGRESS", "CREATED", *(["TITLE"] * has_titles))
+    session.write_list(runs, columns, row, "no runs")
+    if more and not session.json:
+        say("more runs exist; use --limit or --all")
+
+
+def ended(failure: str | None, since: str | None) -> dict[str, Any]:
+    """What the options about the end of runs add to a filter."""
+    given = {"failure": failure, "ended_after": None if since is None else moment(since, "--ended-since")}
+    return {name: value for name, value in given.items() if value is not None}
+
+
+async def _pages(client: Client, chosen: Chosen, limit: int | None) -> tuple[list[RunSnapshot], bool]:
+    runs: list[RunSnapshot] = []
+    cursor: str | None = None
+    while True:
+        size = _limits.PAGE_SIZE if limit is None else min(limit - len(runs), _limits.PAGE_SIZE)
+        page = await client.runs(**chosen, limit=size, cursor=cursor)
+        runs += page.items
+        cursor = page.next_cursor
+        if cursor is None or len(runs) == limit:
+            return runs, cursor is not None
+
+
+async def all_requests(client: Client, **filter: Any) -> list[Request]:
+    """Every request that a filter of `Client.requests` lets through, oldest first."""
+    return [request async for request in client.requests(**filter)]
+
+
+async def find(client: Client, id: str) -> tuple[Execution[Any], Request | None]:
+    """A run by its id, or a request by its id and its run.
+
+    Raises:
+        RunNotFoundError: neither has that id.
+    """
+    try:
+        return await client.get(id), None
+    except RunNotFoundError:
+        try:
+            return await client.find_request(id)
+        except RequestNotFoundError:
+            pass
+        raise
+
+
+@command("show")
+async def show(
+    session: Session,
+    id: Annotated[str, typer.Argument(metavar="RUN|REQUEST", help="Id of a run or request, or its first characters.")],
+    value: Annotated[
+        str | None,
+        typer.Option(
+            "--value",
+            metavar="NAME",
+            help="Print one value in full: input, result or the key of a step; for a request: answer.",
+        ),
+    ] = None,
+) -> None:
+    """Show a run or a request.
+
+    For a run: input, steps, open requests and result. For a request: prompt, payload, votes, and the value for --seen.
+    Of values over 64 KiB (with --json: over 1 MiB), only the beginning is shown; --value prints all of one.
+    """
+    async with session.connect() as client:
+        execution, request = await find(client, id)
+        if request is not None:
+            if value is not None:
+                found = await _answer(execution, request, value)
+                write(to_json(found) if session.json else pretty(found))
+            else:
+                write(to_json(request)) if session.json else _write_request(request)
+            return
+        if value is not None:
+            found = await _whole(client, execution, value)
+            write(to_json(found) if session.json else pretty(found))
+            return
+        run, steps = (
+            execution.snapshot,
+            await (execution.steps() if session.json else client._engine.steps(execution.id)),
+        )
+        given, large_input, chapter = await _input(client, run)
+        result, large = None, None
+        if run.status is RunStatus.COMPLETED:
+            if execution._value is None:
+                await execution.result  # says why there is none
+            result, large = preview(execution._value)
+            if session.json and large is not None and large.size <= WHOLE_BYTES:
+                result = await execution.read_value(large)
+        requests = execution.requests
+        children = (await client.runs(parent=run.id, limit=_limits.PAGE_SIZE)).items
+    if session.json:
+        parts: dict[str, Sequence[Wire]] = {"requests": requests, "steps": steps, "children": children}
+        lists = {name: [one.to_wire() for one in ones] for name, ones in parts.items()}
+        sizes = {"inputLarge": large_input and large_input.to_wire(), "large": large and large.to_wire()}
+        write(to_json({**run.to_wire(), "input": given, "result": result, **sizes, **lists}))
+        return
+    _write_run(run, given, children, chapter)
+    for asked in requests:
+        say_to = f"  {asked.id}  {asked.kind}: {short(asked.prompt)}"
+        say_to += f" (changed: {clean(summary(changes))})" if (changes := changes_of(asked)) else ""
+        write("Open request:\n" + say_to)
+    if steps:
+        write("Steps:")
+        write_table(
+            ("KEY", "KIND", "NAME", "STATUS", "ATTEMPTS", "TOOK", "RESULT"), [_step_row(one) for one in steps], ""
+        )
+    failed_at = run.error and run.error.details.get("position")
+    for step in steps:
+        if step.key == failed_at and step.arguments:
+            write(f"Arguments of {clean(step.name)}:\n" + pretty(step.arguments))
+    if result is not None:
+        write("Result:\n" + pretty(result))
+    partial = {"input": large_input, "result": large, **{step.key: step.large for step in steps}}
+    for name, one in partial.items():
+        _say_cut(run.id, name, one)
+
+
+def _say_cut(id: str, name: str, large: LargeValue | None) -> None:
+    """Say how to get all of a value, if only its beginning was printed."""
+    if large is not None:
+        say(f"{name}: the beginning of {large.size:,} bytes; 'osp show {id} --value {name}' prints all of it")
+
+
+async def _answer(execution: Execution[Any], request: Request, name: str) -> Any:
+    """The answer to a request, however large it is.
+
+    Raises:
+        CommandError: it is not the answer that is wanted.
+    """
+    if name != "answer":
+        raise CommandError(f"--value: request {request.id} has no value {name!r}; use answer")
+    return request.answer if request.large is None else await execution.read_value(request.large)
+
+
+async def _input(client: Client, run: RunSnapshot) -> tuple[Any, LargeValue | None, str | None]:
+    """What the chapter of a run began with, and which chapter that is, if it is not the first."""
+    found = await client._engine.read_events(run.id, run.chapter_event - 1, 1)
+    if not found:
+        return None, None, None
+    first = await client._engine.whole(found[0])
+    chapter = f"{first.name}, began {instant(first.at)}" if run.chapter_event > 1 else None
+    return (first.data or {}).get("input"), first.large, chapter
+
+
+async def _whole(client: Client, execution: Execution[Any], name: str) -> Any:
+    """The input or result of a run, or what a step gave, however large it is.
+
+    Raises:
+        CommandError: the run has no such value.
+    """
+    if name == "result":
+        if not execution.status.is_final:
+            raise CommandError(f"--value: run {execution.id} has no result yet; it is {execution.status.value}")
+        return await execution.result
+    value, large, _ = await _input(client, execution.snapshot)
+    if name != "input":
+        step = next((one for one in await client._engine.steps(execution.id) if one.key == name), None)
+        if step is None:
+            advice = f"use input, result, or a key from 'osp show {execution.id}'"
+            raise CommandError(f"--value: run {execution.id} has no value {name!r}; {advice}")
+        value, large = step.result, step.large
+    return value if large is None else await execution.read_value(large)
+
+
+def _step_row(step: StepRecord) -> tuple[object, ...]:
+    took = ""
+    if step.started_at is not None and (step.ended_at is not None or step.status == "running"):
+        took = duration(step.ended_at - step.started_at if step.ended_at else so_far(step.started_at))
+    outcome = f"{step.error.type}: {step.error.message}" if step.error else (
+        "" if step.result is None else (step.result if isinstance(step.result, str) else to_json(step.result))
+    )  # fmt: skip
+    if step.progress is not None:
+        outcome = progress_text(step.progress).strip()
+    name = f"{step.name}: {step.title}" if step.title else step.name
+    return step.key, step.kind, name, step.status, step.attempts, took, short(outcome)
+
+
+def _write_run(run: RunSnapshot, value: Any, children: tuple[RunSnapshot, ...], chapter: str | None) -> None:
+    origin = f"{run.origin.kind} of {run.origin.run_id}" if run.origin else None
+    if run.origin and run.origin.after_step:
+        origin = f"{origin} after {run.origin.after_step}"
+    write_facts(
+        {
+            "Run": run.id,
+            "Title": own_title(run),
+            "Workflow": run.workflow + (f" (version {run.version})" if run.version else ""),
+            "Status": state_text(run),
+            "Waits for": "; ".join(filter(None, map(_wait_text, run.waiting_on))),
+            "Starts": instant(run.start_at) if run.start_at else None,
+            "Stuck": run.stuck,
+            "Damaged": run.damaged,
+            "Progress": progress_text(run.progress).strip(),
+            "Spent": run.spending,
+            "Chapter": chapter,
+            "Attempt": run.attempt or None,
+            "Input": None if value is None else short(value if isinstance(value, str) else to_json(value), 200),
+            "Labels": ", ".join(f"{name}={text}" for name, text in run.labels.items()),
+            "Key": run.idempotency_key,
+            "Origin": origin,
+            "Continued as": run.successor,
+            "Parent": run.parent_id,
+            "Children": ", ".join(child.id for child in children),
+            "Worker": run.worker,
+            "Created": instant(run.created_at),
+            "Ended": instant(run.ended_at) if run.ended_at else None,
+            "Cancelled by": run.cancelled_by,
+            "Reason": run.cancel_reason,
+            "Paused": next((wait.prompt or "yes" for wait in run.waiting_on if wait.kind == "paused"), None),
+            "Error": short(f"{run.error.type}: {run.error.message}", _limits.ERROR_CHARACTERS) if run.error else None,
+        }
+    )
+    if run.error and run.error.traceback:
+        write(clean(run.error.traceback, lines=True))
+
+
+def _wait_text(wait: Waiting) -> str | None:
+    """What a run waits for that is no question to people."""
+    if wait.kind == "message":
+        return f"message {wait.prompt}, key {wait.key}" + (f", until {instant(wait.until)}" if wait.until else "")
+    if wait.kind == "place":
+        return f"a place; run {wait.run_id} has it, {wait.prompt}" if wait.run_id else f"a place, {wait.prompt}"
+    return None
+
+
+def _write_request(request: Request) -> None:
+    answer = request.answer if request.large is None else preview_of(encode(request.answer).encode())
+    write_facts(
+        {
+            "Request": request.id,
+            "Run": request.run_id,
+            "Workflow": request.workflow,
+            "Kind": request.kind,
+            "Status": request.status,
+            "Prompt": request.prompt,
+            "Changed": summary(changes_of(request), most=20),
+            "Approvers": ", ".join(request.approvers),
+            "Not by": ", ".join([*request.not_by, *(request.started_by if request.four_eyes else ())]),
+            "Later also": f"{', '.join(request.escalate_to)} from {instant(request.escalates_at)}"
+            if request.escalates_at
+            else None,
+            "Needed": request.required_approvals if request.kind == "approval" else None,
+            "Channels": ", ".join(request.channels),
+            "Asked": instant(request.opened_at),
+            "Expires": instant(request.expires_at) if request.expires_at else None,
+            "Closed": instant(request.closed_at) if request.closed_at else None,
+            "Seen": request.seen,
+            "Schema": to_json(request.schema_) if request.schema_ else None,
+            "Asked again": request.message,
+            "Answer": None if request.answer is None else to_json(answer),
+        }
+    )
+    for response in request.responses:
+        vote = {True: "approved", False: "rejected", None: "answered"}[response.approved]
+        vote = "changed and approved" if response.changed else vote
+        vote += f" for {clean(response.on_behalf_of)}" if response.on_behalf_of else ""
+        write(f"{clean(response.by)} {vote} {instant(response.at)} {clean(response.reason or '')}".rstrip())
+    for one in request.delegations:
+        told = f"reassigned from {one.by} to {one.to}" if one.reassigned else f"{one.by} asked {one.to} to answer"
+        write(clean(f"{told} {one.reason or ''}".rstrip()))
+    if request.payload is not None:
+        write("Payload:\n" + pretty(request.payload))
+    if attachments_in(request.payload):
+        write(f"'osp download {request.id}' saves the files")
+    if request.original is not None:
+        write("Before it was changed:\n" + pretty(request.original))
+    _say_cut(request.id, "answer", request.large)
+
+
+def write_facts(facts: dict[str, object]) -> None:
+    """Names and facts, one a line, without those that are empty."""
+    width = max(len(name) for name in facts) + 2
+    for name, fact in facts.items():
+        if fact not in (None, ""):
+            write(f"{name + ':':<{width}}{clean(fact)}")
+
+
+@command("logs")
+async def logs(
+    session: Session,
+    run: RunId,
+    follow: Follow = False,
+    tail: Annotated[
+        int | None,
+        typer.Option("--tail", "-n", min=1, max=_limits.NUMBER, help="Number of lines to show, from the newest."),
+    ] = None,
+) -> None:
+    """Print the log of a run. With --follow, also the text that running steps send."""
+    async with session.connect() as client, AsyncExitStack() as stack:
+        execution, text = await client.get(run), LiveText()
+        following = None
+        if follow and not session.json and not execution.status.is_final:
+            following = asyncio.create_task(text.follow(execution))
+            stack.push_async_callback(cancel_all, following)
+        number = 0
+        if tail is not None:
+            newest = await execution.read_logs(limit=-tail)
+            number = newest[0].number - 1 if newest else 0
+        while True:
+            ended = execution.status.is_final  # asked before reading, so that nothing is missed
+            while lines := await execution.read_logs(after=number):
+                text.pause()
+                for line in lines:
+                    write(to_json(line) if session.json else log_text(line))
+                number = lines[-1].number
+            if ended or not follow:
+                break
+            await asyncio.sleep(_FOLLOW_S)
+            await execution.refresh()
+        if following is not None:
+            await following
+
+
+@command("events")
+async def events(
+    session: Session,
+    run: Annotated[str | None, typer.Argument(metavar="[RUN]", help="Run id. Default: all runs.")] = None,
+    follow: Follow = False,
+    after: Annotated[
+        int,
+        typer.Option(
+            "--after",
+            min=0,
+            max=_limits.NUMBER,
+            help="Only events after this number, or after this cursor for all runs.",
+        ),
+    ] = 0,
+) -> None:
+    """Print the events of a run, or of all runs."""
+    async with session.connect() as client:
+        run_id = None if run is None else (await client.get(run)).id
+        if follow:
+            async for event in client._engine.events(run_id, after):
+                await _write_event(session, client, event, with_run=run is None)
+        while not follow and (found := await client._engine.read_events(run_id, after, _limits.PAGE_SIZE)):
+            for event in found:
+                await _write_event(session, client, event, with_run=run is None)
+            after = found[-1].cursor if run is None else found[-1].number
+
+
+async def _write_event(session: Session, client: Client, event: Event, *, with_run: bool) -> None:
+    if session.json:
+        write(to_json(await client._engine.whole(event)))
+        return
+    data = "" if event.data is None else short(to_json(event.data), 100)
+    parts = [event.run_id] if with_run else []
+    parts += [f"{event.cursor if with_run else event.number}", instant(event.at), event.type]
+    parts += [event.key or "", event.name or "", event.status.value if event.status else "", data]
+    if on_terminal():
+        write("  ".join(clean(part) for part in parts if part))
+    else:
+        write("\t".join(clean(part) for part in parts))

@@ -1,0 +1,214 @@
+"""Commands about schedules: add, list, show, pause, resume, delete, backfill."""
+
+from __future__ import annotations
+
+import shlex
+from typing import Annotated, Any
+
+import typer
+
+from osprotocol._lifecycle.ticks import zone_for_display, zone_named
+from osprotocol._schedule import Schedule
+from osprotocol.cli.commands.requests import By
+from osprotocol.cli.commands.run import find_target, input_from
+from osprotocol.cli.commands.runs import write_facts
+from osprotocol.cli.exits import CommandError
+from osprotocol.cli.output import clean, instant, say, short, to_json, when, write
+from osprotocol.cli.registry import command, group
+from osprotocol.cli.session import Session
+from osprotocol.cli.target import load_workflows
+from osprotocol.cli.values import duration, moment
+from osprotocol.client import Client
+from osprotocol.errors import ScheduleNotFoundError, UnknownWorkflowError
+from osprotocol.protocol.http import RunIds
+from osprotocol.protocol.schedule import EVERY, ScheduleInfo
+
+_OVERLAPS = {
+    "skip": "skip, while the last run has not ended",
+    "allow": "allow, runs may overlap",
+    "cancel": "cancel the last run, if it has not ended",
+}
+_SHOWN = "%a %Y-%m-%d %H:%M:%S %Z"
+
+schedules = group("schedule", "Manage schedules, which start runs at set times.")
+
+Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the schedule.")]
+
+
+async def _find(client: Client, name: str) -> Schedule:
+    """The schedule of that name.
+
+    Raises:
+        ScheduleNotFoundError: there is none.
+    """
+    for schedule in await client.schedules():
+        if schedule.name == name:
+            return schedule
+    raise ScheduleNotFoundError(name)
+
+
+@command("add", schedules)
+async def schedule_add(
+    session: Session,
+    name: Annotated[
+        str, typer.Argument(metavar="NAME", help="Name of the schedule. Its runs have the label schedule=NAME.")
+    ],
+    rule: Annotated[
+        str, typer.Argument(metavar="RULE", help="Five cron fields in quotes, a name such as @daily, or 'every 30m'.")
+    ],
+    target: Annotated[
+        str,
+        typer.Argument(
+            metavar="TARGET", help="module:workflow or file.py:workflow. With a server: the workflow's name."
+        ),
+    ],
+    words: Annotated[
+        list[str] | None, typer.Argument(metavar="[INPUT]...", help="Input of each run, as for 'osp run'.")
+    ] = None,
+    zone: Annotated[str, typer.Option("--zone", metavar="ZONE", help="Time zone of the rule.")] = "UTC",
+    overlap: Annotated[
+        str,
+        typer.Option(
+            "--overlap",
+            metavar="HOW",
+            help="If the last run has not ended: skip the new run, allow both, or cancel the last one.",
+        ),
+    ] = "skip",
+    by: By = None,
+) -> None:
+    """Create or replace a schedule, which starts a workflow at set times.
+
+    The runs have the options of the workflow, such as retries.
+    """
+    workflow, schema = await find_target(session, target)
+    args, kwargs = await input_from(session, workflow, schema, words or [])
+    every = duration(rule.removeprefix(EVERY), "RULE") if rule.startswith(EVERY) else None
+    async with session.connect(create=True) as client:
+        run = client.create_run(workflow, *args, **kwargs)
+        schedule = await client.schedule(name, rule if every is None else every, run, zone=zone, overlap=overlap, by=by)  # type: ignore[arg-type]
+        alive = [one for one in await client.workers() if one.status == "alive"]
+    session.write(schedule.info, f"{name} starts {schedule.info.workflow} {_next(schedule.info)}")
+    if not session.json and not any(workflow.name in one.workflows for one in alive):
+        say(f"to start and execute its runs, start a worker: osp worker {shlex.quote(clean(target))}")
+
+
+@command("list", schedules)
+async def schedule_list(session: Session) -> None:
+    """List schedules by name."""
+    async with session.connect() as client:
+        found = [schedule.info for schedule in await client.schedules()]
+    titles = ("SCHEDULE", "WORKFLOW", "RULE", "ZONE", "NEXT", "LAST RUN")
+    session.write_list(found, titles, _row, "no schedules; 'osp schedule add' adds one")
+
+
+def _row(info: ScheduleInfo) -> tuple[object, ...]:
+    coming = "paused" if info.paused_at else when(info.next_ticks[0] if info.next_ticks else None)
+    if info.overdue_since is not None:
+        coming = "overdue"
+    return info.name, info.workflow, info.rule_text, info.zone, coming, info.last_run
+
+
+def _next(info: ScheduleInfo) -> str:
+    if info.paused_at:
+        return "when it is resumed"
+    return (
+        f"next at {info.next_ticks[0].astimezone(zone_for_display(info.zone)):{_SHOWN}}" if info.next_ticks else "never"
+    )
+
+
+@command("show", schedules)
+async def schedule_show(session: Session, name: Name) -> None:
+    """Show a schedule: its rule, its next runs, and what it skipped or missed."""
+    async with session.connect() as client:
+        info = (await _find(client, name)).info
+        runs = (await client.runs(label={"schedule": name}, limit=5)).items
+    if session.json:
+        write(to_json(info))
+        return
+    skipped = f"{info.skipped}, the last because of run {info.skipped_for}" if info.skipped else None
+    write_facts(
+        {
+            "Schedule": info.name,
+            "Workflow": info.workflow,
+            "Rule": info.rule_text,
+            "Zone": info.zone,
+            "Input": None if info.input == {} else short(to_json(info.input), 200),
+            "Overlap": _OVERLAPS[info.overlap],
+            "Paused": f"{instant(info.paused_at)} by {info.paused_by}" if info.paused_at else None,
+            "Problem": info.warning,
+            "Skipped": skipped,
+            "Missed": info.missed or None,
+        }
+    )
+    ticks = () if info.overdue_since else info.next_ticks
+    if ticks:
+        write("Next runs:")
+    for tick in ticks:
+        write(f"  {tick.astimezone(zone_for_display(info.zone)):{_SHOWN}}  {when(tick)}")
+    if runs:
+        write("Last runs:")
+    for run in runs:
+        write(f"  {run.id}  {run.status.value}  {when(run.created_at)}")
+
+
+@command("pause", schedules)
+async def schedule_pause(session: Session, name: Name, by: By = None) -> None:
+    """Pause a schedule. It starts no runs until you resume it."""
+    await _change(session, name, "paused", by)
+
+
+@command("resume", schedules)
+async def schedule_resume(session: Session, name: Name, by: By = None) -> None:
+    """Resume a schedule. Runs that were due during the pause do not start later."""
+    await _change(session, name, "resumed", by)
+
+
+@command("delete", schedules)
+async def schedule_delete(session: Session, name: Name, by: By = None) -> None:
+    """Delete a schedule. Its runs stay."""
+    await _change(session, name, "deleted", by)
+
+
+async def _change(session: Session, name: str, done: str, by: str | None) -> None:
+    async with session.connect() as client:
+        schedule = await _find(client, name)
+        acts: dict[str, Any] = {"paused": schedule.pause, "resumed": schedule.resume, "deleted": schedule.delete}
+        await acts[done](by=by)
+    session.write(schedule.info, f"{name} {done}")
+
+
+@command("backfill", schedules)
+async def schedule_backfill(
+    session: Session,
+    name: Name,
+    start: Annotated[
+        str, typer.Option("--from", metavar="WHEN", help="Start of the period, such as 2026-12-01 or 7d (ago).")
+    ],
+    target: Annotated[
+        str | None,
+        typer.Argument(metavar="[TARGET]", help="Module or file of the workflow. Not needed with a server."),
+    ] = None,
+    end: Annotated[str | None, typer.Option("--to", metavar="WHEN", help="End of the period. Default: now.")] = None,
+    by: By = None,
+) -> None:
+    """Start the missed and skipped runs of a past period.
+
+    Runs that already started do not start again, even if they were pruned. Times are in the time zone of the schedule.
+    """
+    if target is not None and not session.is_remote:
+        load_workflows([target])
+    async with session.connect() as client:
+        schedule = await _find(client, name)
+        zone = zone_named(schedule.info.zone)
+        first, last = moment(start, "--from", zone), moment(end or "0s", "--to", zone)
+        try:
+            ids = await schedule.backfill(first, last, by=by)
+        except UnknownWorkflowError as error:
+            advice = f"add its module or file: osp schedule backfill {name} ... FILE.py:{error.name}"
+            raise CommandError(f"workflow {error.name!r} is not loaded; {advice}", error.code) from None
+    if session.json:
+        write(to_json(RunIds(run_ids=tuple(ids))))
+        return
+    for run_id in ids:
+        write(run_id)
+    say(f"{len(ids)} runs of {clean(name)}")

@@ -1,0 +1,185 @@
+"""The command `serve`: workers, the HTTP API and the console in one process."""
+
+from __future__ import annotations
+
+import logging
+import sys
+from datetime import timedelta
+from typing import TYPE_CHECKING, Annotated, Any
+from urllib.parse import quote
+
+import typer
+
+from osprotocol._clock import SystemClock, to_datetime
+from osprotocol.cli.commands.accounts import books_of
+from osprotocol.cli.commands.channels import channel_settings
+from osprotocol.cli.commands.sso import (
+    ProxyFrom,
+    ProxyGroups,
+    ProxyUser,
+    Sso,
+    SsoClient,
+    SsoGroups,
+    SsoRole,
+    company_settings,
+)
+from osprotocol.cli.commands.workers import DEFAULT_GRACE, Concurrency, Grace
+from osprotocol.cli.exits import CommandError
+from osprotocol.cli.interrupt import Interrupts
+from osprotocol.cli.log_output import show_warnings
+from osprotocol.cli.memory import share_memory
+from osprotocol.cli.output import say, to_json, write
+from osprotocol.cli.registry import command
+from osprotocol.cli.session import Session
+from osprotocol.cli.target import load_selection
+from osprotocol.cli.values import duration
+from osprotocol.engine import operating_system_user
+from osprotocol.protocol.http import ROLES
+from osprotocol.workflow import known_workflows
+
+if TYPE_CHECKING:
+    from osprotocol._services.services import Books
+    from osprotocol.client import Client
+    from osprotocol.server.settings import ServerSettings
+
+_LINK = timedelta(minutes=10)
+
+Targets = Annotated[
+    list[str] | None,
+    typer.Argument(
+        metavar="[TARGET]...", help="The workflows to execute, as for 'osp worker'. Without one, osp only serves."
+    ),
+]
+
+
+@command("serve")
+async def serve(
+    session: Session,
+    targets: Targets = None,
+    host: Annotated[
+        str,
+        typer.Option(
+            "--host", metavar="ADDRESS", help="Address to listen on. An address other than loopback requires a user."
+        ),
+    ] = "127.0.0.1",
+    port: Annotated[
+        int, typer.Option("--port", min=0, max=65_535, help="Port to listen on. 0 picks a free one.")
+    ] = 8321,
+    public_url: Annotated[
+        str | None,
+        typer.Option(
+            "--public-url", metavar="URL", help="Address for browsers, if the server is behind a reverse proxy."
+        ),
+    ] = None,
+    allow_host: Annotated[
+        list[str] | None,
+        typer.Option("--allow-host", metavar="NAME", help="Another host name of the server. Repeatable."),
+    ] = None,
+    allow_self_approval: Annotated[
+        bool, typer.Option("--allow-self-approval", help="Let people approve runs that they started.")
+    ] = False,
+    sso: Sso = None,
+    sso_client: SsoClient = None,
+    sso_groups: SsoGroups = "groups",
+    sso_role: SsoRole = None,
+    proxy_user: ProxyUser = None,
+    proxy_groups: ProxyGroups = None,
+    proxy_from: ProxyFrom = None,
+    concurrency: Concurrency = 100,
+    grace: Grace = DEFAULT_GRACE,
+    access_log: Annotated[bool, typer.Option("--access-log", help="Log each HTTP request.")] = False,
+) -> int:
+    """Serve the console and the HTTP API, and execute runs.
+
+    Stop it with Ctrl-C or SIGTERM: running steps may finish within --grace, and the next start continues all runs.
+    """
+    from osprotocol.server.settings import ServerSettings
+
+    settings = ServerSettings(
+        host=host,
+        port=port,
+        public_url=public_url,
+        allow_self_approval=allow_self_approval,
+        allow_hosts=tuple(allow_host or ()),
+        channels=channel_settings(),
+        **company_settings(sso, sso_client, sso_groups, sso_role, proxy_user, proxy_groups, proxy_from),
+    )
+    if session.is_remote:
+        raise CommandError(
+            f"{session.address!r} is a server, not a database; choose a database with --db, or unset OSP_URL"
+        )
+    grace_s = duration(grace, "--grace").total_seconds()
+    share_memory()
+    selected = load_selection(targets or [])
+    work: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
+    path = session.database()
+    if path is not None and not path.exists():
+        from osprotocol.server.start_checks import check_host_without_people
+
+        check_host_without_people(settings, path)  # before a database is made that nobody can use
+    _log_to_stderr(requests=access_log)
+    with Interrupts(grace_s) as interrupts:
+        async with session.connect(worker=bool(targets), create=True, **work) as client:
+            known = sorted(selected or known_workflows()) if targets else []
+            await _serve(session, client, books_of(client), settings, known, interrupts)
+    return 0
+
+
+async def _serve(
+    session: Session,
+    client: Client,
+    books: Books,
+    settings: ServerSettings,
+    known: list[str],
+    interrupts: Interrupts,
+) -> None:
+    from osprotocol._http.address import is_loopback
+    from osprotocol.server.http.connections import raise_descriptor_limit
+    from osprotocol.server.serve import address_of, serving
+
+    raise_descriptor_limit()
+    async with serving(client, books, settings) as taken:
+        address = address_of(taken)
+        link = await _link(books, address) if is_loopback(taken.host) else None
+        if session.json:
+            write(to_json({"address": address, "signIn": link, "workflows": known}))
+        else:
+            write(f"serving {address}" + (f", executing runs of {', '.join(known)}" if known else ""))
+            if link is not None:
+                write(f"sign in as {operating_system_user()} (once, within 10 minutes): {link}")
+            if settings.channels:
+                say(f"sending notifications by {', '.join(one.name for one in settings.channels)}")
+            say("press Ctrl-C to stop")
+        sys.stdout.flush()
+        await interrupts.wait_for_stop(quiet=session.json)
+        books._engine.shutdown.begin()  # steps and HTTP requests finish side by side
+
+
+async def _link(books: Books, address: str) -> str | None:
+    """A link that signs the person in who started the server; on a new database that person gets every role."""
+    me = operating_system_user()
+    if not await books.users():
+        await books.add_user(me, ROLES, by=me)
+        say(f"added the first user, {me}, with the roles {', '.join(ROLES)}")
+    user = await books.find_user(me)
+    if user is None or user.disabled:
+        say(f"sign in with a password, or with a link from 'osp user link NAME --address {address}'")
+        return None
+    until = to_datetime(SystemClock().now()) + _LINK
+    return f"{address}/sign-in?code={quote(await books.open_link(user.name, until, by=me))}"
+
+
+def _log_to_stderr(*, requests: bool) -> None:
+    """A line for what goes wrong, and if wanted for each request; the guard leaves query strings out."""
+    from osprotocol._values.redaction import RedactingFilter
+
+    handler = show_warnings()
+    handler.setLevel(logging.NOTSET)  # the loggers have theirs
+    handler.addFilter(RedactingFilter())
+    access = logging.INFO if requests else logging.WARNING
+    levels = {"osprotocol.access": access, "osprotocol.server": logging.WARNING, "uvicorn": logging.WARNING}
+    for name, level in levels.items():
+        logger = logging.getLogger(name)
+        logger.setLevel(level)
+        logger.propagate = False
+        logger.handlers = [handler]

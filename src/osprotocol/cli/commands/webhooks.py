@@ -1,0 +1,168 @@
+"""Commands about webhooks, which notify other systems: add, list, test, rotate, replay, off, on, remove."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from osprotocol._clock import SystemClock, from_datetime, to_iso
+from osprotocol.cli.commands.accounts import books_of
+from osprotocol.cli.exits import CommandError, ExitCode
+from osprotocol.cli.output import clean, say, when
+from osprotocol.cli.registry import command, group
+from osprotocol.cli.session import Session
+from osprotocol.cli.values import moment
+from osprotocol.engine import operating_system_user
+from osprotocol.protocol.webhook import NewWebhook, WebhookInfo, WebhookTest
+
+if TYPE_CHECKING:
+    from osprotocol._services.services import Books
+
+webhooks = group("webhook", "Manage webhooks, which tell other systems what happens to runs.")
+
+Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the webhook.")]
+
+
+@asynccontextmanager
+async def _books(session: Session, *, create: bool = False) -> AsyncIterator[Books]:
+    if session.is_remote:
+        raise CommandError(
+            f"{session.address!r} is a server, but this command needs its database; use --db on the server's machine, "
+            "or /api/v1/webhooks"
+        )
+    async with session.connect(create=create) as client:
+        yield books_of(client)
+
+
+@command("add", webhooks)
+async def webhook_add(
+    session: Session,
+    name: Name,
+    url: Annotated[str, typer.Argument(metavar="URL", help="Where 'osp serve' posts the messages.")],
+    event: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--event",
+            metavar="EVENT",
+            help="Type of event, such as run.failed, or a group, such as 'request.*'. Repeatable. "
+            "Default: when runs start and end, and when requests open and close.",
+        ),
+    ] = None,
+    private: Annotated[
+        bool, typer.Option("--private", help="Allow addresses in the network of the server, and http://.")
+    ] = False,
+) -> None:
+    """Add a webhook and print the secret that signs its messages.
+
+    If there is a webhook of that name, its URL and events change, and it keeps its secret.
+    """
+    async with _books(session, create=True) as books:
+        secret = await books.set_webhook(name, url, event or (), private=private or None, by=operating_system_user())
+        info = await books.webhook_info(name)
+    _write_new(session, info, secret)
+
+
+def _write_new(session: Session, info: WebhookInfo, secret: str | None) -> None:
+    told = f"{info.name} gets {', '.join(info.events)}"
+    shown = f"{told}; its secret stays the same" if secret is None else secret
+    session.write(NewWebhook(**dict(info), secret=secret), shown)
+    if secret is not None and not session.json:
+        say(f"{told}; save the secret now, it cannot be shown again")
+
+
+@command("list", webhooks)
+async def webhook_list(session: Session) -> None:
+    """List webhooks, with their undelivered messages."""
+    async with _books(session) as books:
+        found = await books.webhooks()
+    titles = ("WEBHOOK", "URL", "EVENTS", "STATE", "WAITING", "SINCE")
+    session.write_list(found, titles, _row, "no webhooks; 'osp webhook add' adds one")
+
+
+def _row(info: WebhookInfo) -> tuple[object, ...]:
+    return info.name, info.url, ", ".join(info.events), state_of(info), info.waiting, when(info.oldest_at)
+
+
+def state_of(info: WebhookInfo) -> str:
+    """Whether a webhook works, in words."""
+    if info.off_at is not None:
+        return f"off: {info.off_reason}"
+    if info.failing_since is not None and info.failed:
+        return f"failing: {info.failed[0].problem}"
+    return "on"
+
+
+@command("test", webhooks)
+async def webhook_test(session: Session, name: Name) -> ExitCode:
+    """Send a test message from this machine, and print the answer.
+
+    The exit code is 1 if the webhook did not accept it.
+    """
+    from osprotocol.server.outbound.webhooks import Sending
+
+    async with _books(session) as books, Sending(SystemClock()) as sending:
+        answer = await sending.test(await books.find_webhook(name))
+    result = WebhookTest(ok=answer.problem is None, problem=answer.problem)
+    session.write(result, f"{name} accepted the message" if result.ok else f"{name}: {result.problem}")
+    return ExitCode.SUCCESS if result.ok else ExitCode.FAILED
+
+
+@command("rotate", webhooks)
+async def webhook_rotate(session: Session, name: Name) -> None:
+    """Print a new secret. For 24 hours, messages are also signed with the old one."""
+    async with _books(session) as books:
+        secret = await books.rotate_webhook(name, by=operating_system_user())
+        info = await books.webhook_info(name)
+    _write_new(session, info, secret)
+
+
+@command("replay", webhooks)
+async def webhook_replay(
+    session: Session,
+    name: Name,
+    since: Annotated[
+        str, typer.Option("--since", metavar="WHEN", help="Time of the first event, such as 2h (ago) or 2026-12-01.")
+    ],
+) -> None:
+    """Send all messages since a time again, including those that were given up."""
+    start = moment(since, "--since")
+    async with _books(session) as books:
+        await books.replay_webhook(name, start, by=operating_system_user())
+        info = await books.webhook_info(name)
+    session.write(info, f"{name} gets the events since {to_iso(from_datetime(start))} again")
+
+
+@command("off", webhooks)
+async def webhook_off(session: Session, name: Name) -> None:
+    """Switch a webhook off. Events are kept until it is on again."""
+    async with _books(session) as books:
+        await books.switch_webhook_off(name, by=operating_system_user())
+        info = await books.webhook_info(name)
+    session.write(info, f"{name} is off")
+
+
+@command("on", webhooks)
+async def webhook_on(
+    session: Session,
+    name: Name,
+    skip: Annotated[bool, typer.Option("--skip", help="Drop the undelivered messages.")] = False,
+) -> None:
+    """Switch a webhook on, and send all undelivered messages."""
+    async with _books(session) as books:
+        await books.switch_webhook_on(name, skip=skip, by=operating_system_user())
+        info = await books.webhook_info(name)
+    session.write(info, f"{name} is on")
+
+
+@command("remove", webhooks)
+async def webhook_remove(session: Session, name: Name) -> None:
+    """Remove a webhook and its undelivered messages."""
+    async with _books(session) as books:
+        await books.delete_webhook(name, by=operating_system_user())
+    if session.json:
+        session.write({"name": name}, "")
+    else:
+        say(f"{clean(name)} removed")

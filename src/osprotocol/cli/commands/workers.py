@@ -1,0 +1,152 @@
+"""Commands about work: worker, workers, evict, workflows."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any
+
+import typer
+
+from osprotocol import _limits
+from osprotocol.cli.exits import CommandError, ExitCode
+from osprotocol.cli.interrupt import Interrupts
+from osprotocol.cli.log_output import show_warnings
+from osprotocol.cli.memory import share_memory
+from osprotocol.cli.output import clean, say, short, to_json, when, write
+from osprotocol.cli.registry import command
+from osprotocol.cli.session import Session
+from osprotocol.cli.target import load_selection, load_workflows
+from osprotocol.cli.values import duration
+from osprotocol.errors import NotSupportedError
+from osprotocol.protocol.events import WorkflowInfo
+
+Targets = Annotated[
+    list[str] | None,
+    typer.Argument(metavar="[TARGET]...", help="module, file.py, module:workflow or file.py:workflow."),
+]
+
+Concurrency = Annotated[
+    int,
+    typer.Option(
+        "--concurrency", "-c", min=1, help="Number of runs to execute at the same time. Waiting runs do not count."
+    ),
+]
+
+Grace = Annotated[
+    str, typer.Option("--grace", metavar="DURATION", help="Time that running steps have to finish when osp stops.")
+]
+DEFAULT_GRACE = f"{_limits.SHUTDOWN_GRACE_MS // 1_000}s"
+
+
+@command("worker")
+async def worker(
+    session: Session,
+    targets: Targets = None,
+    concurrency: Concurrency = 100,
+    grace: Grace = DEFAULT_GRACE,
+) -> int:
+    """Start a worker, which executes runs.
+
+    With file.py:workflow, it executes only the runs of that workflow and the child runs that they start.
+
+    Stop it with Ctrl-C or SIGTERM: running steps may finish within --grace, and the next worker continues all runs.
+    """
+    if session.is_remote:
+        raise NotSupportedError("worker", "http", "start 'osp serve' with the workflows on the server's machine")
+    if not targets:
+        raise CommandError("no TARGET; use a module or file with workflows, such as: osp worker flow.py", "input")
+    grace_s = duration(grace, "--grace").total_seconds()
+    share_memory()
+    selected = load_selection(targets)
+    settings: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
+    show_warnings()
+    with Interrupts(grace_s) as interrupts:
+        async with session.connect(worker=True, create=True, **settings) as client:
+            known = [one.name for one in client.workflows()]
+            if session.json:
+                write(to_json({"workflows": known}))
+            else:
+                say(f"executing runs of {', '.join(known)}; press Ctrl-C to stop")
+            await interrupts.wait_for_stop(quiet=session.json)
+    return ExitCode.SUCCESS
+
+
+@command("workers")
+async def workers(session: Session) -> None:
+    """List running and stopped workers."""
+    async with session.connect() as client:
+        found = await client.workers()
+    session.write_list(
+        found,
+        ("WORKER", "NAME", "STATUS", "RUNS", "SEEN", "WORKFLOWS"),
+        lambda one: (one.id, one.name, one.status, one.runs, when(one.seen_at), ", ".join(one.workflows)),
+        "no workers yet",
+    )
+    for one in found:
+        if one.problem is not None and not session.json:
+            say(f"{one.id} {clean(one.problem)}")
+
+
+@command("evict")
+async def evict(
+    session: Session,
+    worker: Annotated[str, typer.Argument(metavar="WORKER", help="Worker id, or its first characters.")],
+) -> None:
+    """Take all runs away from a worker that hangs.
+
+    Other workers pick up its runs, and anything that it still writes is rejected.
+    """
+    async with session.connect() as client:
+        alive = [
+            one for one in await client.workers() if worker and one.id.startswith(worker) and one.status == "alive"
+        ]
+        if not alive:
+            raise CommandError(
+                f"no worker {worker!r} is running; 'osp workers' lists the running workers",
+                "worker-not-found",
+                ExitCode.NOT_FOUND,
+            )
+        if len(alive) > 1:
+            names = ", ".join(one.id for one in alive)
+            raise CommandError(
+                f"worker id {worker!r} matches several workers: {names}; type more characters",
+                "ambiguous-worker",
+                ExitCode.CONFLICT,
+            )
+        count = await client.evict(alive[0].id)
+    session.write({"worker": alive[0].id, "runs": count}, f"{alive[0].id} evicted, {count} runs")
+
+
+@command("workflows")
+async def workflows(
+    session: Session,
+    targets: Targets = None,
+) -> None:
+    """List the workflows of modules, files or a server."""
+    if targets:
+        infos = [one.info for one in load_workflows(targets)]
+    elif session.is_remote:
+        async with session.connect() as client:
+            infos = client.workflows()
+    else:
+        raise CommandError("use a TARGET, or a server with --url")
+    session.write_list(
+        infos,
+        ("WORKFLOW", "VERSION", "INPUT", "OUTPUT", "DESCRIPTION"),
+        _workflow_row,
+        "no workflows",
+    )
+
+
+def _workflow_row(one: WorkflowInfo) -> tuple[object, ...]:
+    return one.name, one.version, _arguments(one.input_schema), _type(one.output_schema), short(one.description or "")
+
+
+def _arguments(schema: dict[str, Any] | None) -> str:
+    """Their names; those in brackets may be left out."""
+    names = {} if schema is None else schema["properties"]
+    needed = () if schema is None else schema.get("required", ())
+    return clean(" ".join(name if name in needed else f"[{name}]" for name in names) or "nothing")
+
+
+def _type(schema: dict[str, object]) -> str:
+    return clean(schema.get("title") or schema.get("type") or "any JSON")

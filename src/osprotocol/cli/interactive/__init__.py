@@ -1,0 +1,1 @@
+"""Following a run in the terminal, and prompting for its answers."""

@@ -1,0 +1,187 @@
+"""Asking a person in the terminal: values by their JSON Schema, and the requests of a run."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from osprotocol._lifecycle.schema import Strictness, problems_in
+from osprotocol._text.changes import changes_between, changes_of, summary
+from osprotocol._text.numbers import AmbiguousError
+from osprotocol._text.status import outstanding
+from osprotocol._values.attachments import attachments_in, described
+from osprotocol.cli.interactive.changes import ask_changes
+from osprotocol.cli.interactive.terminal import Terminal
+from osprotocol.cli.output import clean, pretty, say, short, when
+from osprotocol.cli.values import resolve, typed_value
+from osprotocol.errors import InvalidValueError
+from osprotocol.protocol.request import Request
+
+_PAYLOAD_LINES = 40
+_CHANGES = 10
+_YES_OR_NO = {"y": True, "yes": True, "n": False, "no": False}
+
+
+class NobodyAnswersError(Exception):
+    """The person ended the input (Ctrl-D) instead of answering."""
+
+
+async def ask_value(terminal: Terminal, prompt: str, schema: Any, root: Any = None) -> Any:
+    """Ask until there is a value that fits the schema; an object is asked field by field, those that are required.
+
+    Raises:
+        NobodyAnswersError: the input ended.
+    """
+    root = schema if root is None else root
+    plain = resolve(schema, root)
+    if plain.get("type") == "object" and plain.get("properties"):
+        say(f"{clean(prompt)}")
+        return await ask_missing(terminal, {}, plain, root)
+    kind, hint = plain.get("type"), _hint(plain, plain.get("type"))
+    question = f"{clean(prompt, lines=True)}{f' ({clean(hint)})' if hint else ''}: "
+    wanted = {**schema, "$defs": root.get("$defs", {})} if isinstance(schema, Mapping) else schema
+    while (text := await terminal.ask(question)) is not None:
+        if not text.strip():
+            if kind == "string":
+                say('  type a value, or "" for an empty text')
+            continue
+        if kind == "boolean" and text.strip().lower() in _YES_OR_NO:
+            return _YES_OR_NO[text.strip().lower()]
+        try:
+            value = typed_value(text, schema, prompt, root)
+        except AmbiguousError as error:
+            say(f"  {clean(error)}")
+            continue
+        except InvalidValueError:
+            say(f"  not a valid {clean(kind or 'JSON')} value")
+            continue
+        problems = problems_in(value, wanted, Strictness.TYPE)
+        if not problems:
+            return value
+        say("  " + "; ".join(clean(f"{path}: {message}") for path, message in problems))
+    raise NobodyAnswersError
+
+
+async def ask_missing(terminal: Terminal, value: dict[str, Any], schema: dict[str, Any], root: Any) -> dict[str, Any]:
+    """The object with the required fields that it lacks, and those that its objects lack, asked one by one."""
+    filled, fields = dict(value), schema.get("properties", {})
+    for name in schema.get("required", ()):
+        if name not in filled:
+            filled[name] = await ask_value(terminal, name, fields.get(name, {}), root)
+        elif isinstance(filled[name], dict):
+            filled[name] = await ask_missing(terminal, filled[name], resolve(fields.get(name, {}), root), root)
+    return filled
+
+
+def _hint(plain: dict[str, Any], kind: Any) -> str:
+    if plain.get("enum"):
+        return " | ".join(str(one) for one in plain["enum"])
+    if kind == "boolean":
+        return "y/n"
+    if isinstance(kind, str) and kind != "string":
+        return kind if kind in ("integer", "number") else f"{kind}, as JSON"
+    return str(plain.get("format") or plain.get("description") or "")
+
+
+async def ask_request(terminal: Terminal, request: Request) -> Request:
+    """Show a request of a run, ask the person, and give the answer. Gives the request as it is after that.
+
+    Raises:
+        NobodyAnswersError: the input ended.
+        OSProtocolError: the answer was refused.
+    """
+    say(f"\n{clean(request.workflow)} asks for {_article(request.kind)}: {clean(request.prompt, lines=True)}")
+    if request.message:
+        say(f"  The last answer was rejected: {clean(request.message)}")
+    if request.original is not None:
+        editors = ", ".join(one.by for one in request.responses if one.changed)
+        say(clean(f"  Changed by {editors}: {summary(changes_of(request), _CHANGES)}"))
+    show_payload(request.payload, request.id)
+    if standing := standing_text(request):
+        say(f"  {standing}")
+    terminal.forget()  # it was typed before the question was there
+    if request.kind == "approval":
+        return await _ask_approval(terminal, request)
+    if request.kind == "input":
+        value = await ask_value(terminal, "Answer", request.schema_ or {})
+    else:
+        can_accept = isinstance(request.payload, dict) and "accept" in request.payload
+        others = "accept" if can_accept else '{"action": "skip", "value": ...} to skip an interrupted step'
+        say(f"  Answer retry, or {others}.")
+        value = await ask_value(terminal, "Answer", {})
+    return await request.respond(value)
+
+
+def standing_text(request: Request) -> str:
+    """Votes, who is waited for and until when; empty where one answer of anyone decides and nothing expires."""
+    parts = []
+    if request.kind == "input" and request.approvers:
+        parts.append(f"for {clean(', '.join(request.approvers))}")
+    elif request.approvers or max(request.required_approvals, request.reject_threshold) > 1:
+        given = sum(1 for response in request.responses if response.approved)
+        against = len(request.responses) - given
+        parts.append(f"{given} of {_count(request.required_approvals, 'approval')}")
+        if against:
+            parts[0] += f", {against} of {_count(request.reject_threshold, 'rejection')}"
+        parts.append(f"waiting for {_missing(request, request.required_approvals - given)}")
+    if request.expires_at is not None:
+        fate = "approved automatically" if request.auto_approve_on_timeout else "expires"
+        parts.append(f"{fate} {when(request.expires_at)}")
+    return "; ".join(parts)
+
+
+def _missing(request: Request, count: int) -> str:
+    if not request.approvers:
+        return f"{count}{' more' if request.responses else ''} {'person' if count == 1 else 'people'}"
+    left = outstanding(request)
+    names = clean(", ".join(left))
+    return names if len(left) <= count else f"{count} of {names}"
+
+
+def _count(number: int, word: str) -> str:
+    return f"{number} {word}{'' if number == 1 else 's'}"
+
+
+def _article(kind: str) -> str:
+    return "attention" if kind == "attention" else f"an {kind}"
+
+
+def show_payload(payload: Any, request_id: str) -> None:
+    """What a decision is about, indented and bounded."""
+    if payload is None:
+        return
+    has_files, payload = bool(attachments_in(payload)), described(payload)
+    parts = payload.items() if isinstance(payload, dict) else [("", payload)]
+    lines: list[str] = []
+    for name, value in parts:
+        text = pretty(value).splitlines() or [""]
+        if len(text) == 1:
+            lines.append(f"{clean(name)}: {text[0]}" if name else text[0])
+        else:
+            lines += [f"{clean(name)}:"] if name else []
+            lines += [f"  {line}" for line in text]
+    for line in lines[:_PAYLOAD_LINES]:
+        say(f"  | {line}")
+    if len(lines) > _PAYLOAD_LINES:
+        say(f"  | ... {len(lines) - _PAYLOAD_LINES} more lines; 'osp show {request_id}' prints all")
+    if has_files:
+        say(f"  'osp download {request_id}' saves the files")
+
+
+async def _ask_approval(terminal: Terminal, request: Request) -> Request:
+    changed, choices = None, "y/n" if request.schema_ is None else "y/n, or c to change it first"
+    while (line := await terminal.ask(f"Approve? ({choices}, optionally with a reason): ", fresh=True)) is not None:
+        word, _, reason = line.strip().partition(" ")
+        if word.lower() == "c" and request.schema_ is not None:
+            say("  Type new values. Press Enter to keep a value.")
+            changed = await ask_changes(terminal, request.payload if changed is None else changed, request.schema_)
+            show_payload(changed, request.id)
+            if changes := changes_between(request.payload, changed, request.schema_):
+                say(clean(f"  You changed: {summary(changes, _CHANGES)}"))
+        elif _YES_OR_NO.get(word.lower()):
+            return await request.approve(reason.strip() or None, value=changed)
+        elif word.lower() in _YES_OR_NO:
+            return await request.reject(reason.strip() or None)
+        elif word:
+            say(f"  answer y or n, not {short(word)!r}")
+    raise NobodyAnswersError

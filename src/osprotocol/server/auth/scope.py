@@ -1,0 +1,131 @@
+"""`Scope`: removes the traces of other workflows from the runs that a limited principal sees.
+
+A run names its parent and its children, what these wait for and how they ended, and the runs that hold the places of
+its limit. Each of them may belong to another workflow.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Any, Final, TypeVar
+
+from pydantic import BaseModel
+
+from osprotocol._engine.runs import deadlocks
+from osprotocol.engine import Engine, EventHead
+from osprotocol.errors import RunNotFoundError
+from osprotocol.protocol.events import Event, StepRecord
+from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot, Waiting
+from osprotocol.server.auth.permissions import Principal
+
+V = TypeVar("V")
+
+OTHER_WORKFLOW: Final = "another workflow"
+_OTHER_FAILURE: Final = f"a child run of {OTHER_WORKFLOW} did not complete"
+_OTHER_ERROR: Final = {"type": "ChildFailedError", "message": _OTHER_FAILURE}
+_CHILD_FAILURE: Final = re.compile(r"child run \S+ of workflow '([^']+)' ")
+"""The text of `ChildFailedError`, which goes on with the error of the child."""
+_NAMED_AFTER_CHILD: Final = ("child.started", "child.completed")
+_FAILURES: Final = ("run.failed", "run.retrying", "run.cancelled")
+
+
+def may_tell_of_others(event_type: str) -> bool:
+    """Whether events of a type can hold something of another run."""
+    return event_type.startswith("child.") or event_type in _FAILURES
+
+
+class Scope:
+    """The workflows of one principal. Its methods return the same object when there is nothing to remove.
+
+    Args:
+        engine: finds the workflow of a run.
+        who: the principal.
+    """
+
+    def __init__(self, engine: Engine, who: Principal) -> None:
+        self._engine, self._who = engine, who
+        self._is_limited = who.workflows is not None
+
+    async def run(self, run: RunSnapshot) -> RunSnapshot:
+        """A run without its relatives in other workflows."""
+        if not self._is_limited:
+            return run
+        in_deadlock = deadlocks.runs_named_in(run.stuck or "")
+        named = {run.parent_id, *(wait.run_id for wait in run.waiting_on), *in_deadlock}
+        hidden = {run_id for run_id in named if run_id is not None and await self._is_hidden(run_id)}
+        error = self.without_child_errors(run.error)
+        if not hidden and error is run.error:
+            return run
+        changes = {
+            "parent_id": None if run.parent_id in hidden else run.parent_id,
+            "waiting_on": _without(run.waiting_on, hidden),
+            "stuck": run.stuck if hidden.isdisjoint(in_deadlock) else deadlocks.WITHOUT_NAMES,
+            "error": error,
+        }
+        return run.model_copy(update=changes)
+
+    async def event(self, event: Event) -> Event:
+        """An event that says no more of a child in another workflow than its status."""
+        name, data = await self._name_and_data(event)
+        if name is event.name and data is event.data:
+            return event
+        return event.model_copy(update={"name": name, "data": data, "large": None})
+
+    async def head(self, head: EventHead) -> EventHead:
+        """As `event`."""
+        name, data = await self._name_and_data(head)
+        return head if name is head.name and data is head.data else head._replace(name=name, data=data)
+
+    def step(self, step: StepRecord) -> StepRecord:
+        """As `event`."""
+        if step.kind != "child" or self._who.sees(step.name):
+            error = self.without_child_errors(step.error)
+            return step if error is step.error else step.model_copy(update={"error": error})
+        error = None if step.error is None else ErrorInfo.model_validate(_OTHER_ERROR)
+        changes = {"name": OTHER_WORKFLOW, "title": None, "result": None, "large": None, "error": error}
+        return step.model_copy(update=changes)
+
+    def without_child_errors(self, value: V) -> V:
+        """A value in which no text repeats the error or the traceback of a child in another workflow."""
+        cleaned: V = self._cleaned(value) if self._is_limited else value
+        return cleaned
+
+    def _cleaned(self, value: Any) -> Any:
+        if isinstance(value, str):
+            return value if all(map(self._who.sees, _CHILD_FAILURE.findall(value))) else _OTHER_FAILURE
+        if isinstance(value, list | tuple):
+            items = [self._cleaned(item) for item in value]
+            return value if all(new is old for new, old in zip(items, value, strict=True)) else type(value)(items)
+        if not isinstance(value, dict | BaseModel):
+            return value
+        changes = {name: new for name, old in dict(value).items() if (new := self._cleaned(old)) is not old}
+        if not changes:
+            return value
+        return value | changes if isinstance(value, dict) else value.model_copy(update=changes)
+
+    async def _name_and_data(self, event: Event | EventHead) -> tuple[str | None, Any]:
+        name, data = event.name, event.data
+        if not self._is_limited or not may_tell_of_others(event.type) or not isinstance(data, dict):
+            return name, data
+        if event.type in _NAMED_AFTER_CHILD and not self._who.sees(name or ""):
+            kept = {key: data[key] for key in ("status", "startedAt") if key in data}
+            return OTHER_WORKFLOW, kept | ({"error": _OTHER_ERROR} if data.get("error") else {})
+        if event.type not in _NAMED_AFTER_CHILD and "runId" in data and await self._is_hidden(data["runId"]):
+            data = {key: value for key, value in data.items() if key != "runId"}
+        return name, self._cleaned(data)
+
+    async def _is_hidden(self, run_id: str) -> bool:
+        try:
+            return not self._who.sees((await self._engine.get(run_id)).read().workflow)
+        except RunNotFoundError:
+            return False  # the id of a deleted run leads nowhere
+
+
+def _without(waits: Sequence[Waiting], hidden: set[str]) -> tuple[Waiting, ...]:
+    """The run still waits for its place, whoever has it. What a hidden child waits for is left out."""
+    return tuple(
+        wait.model_copy(update={"run_id": None}) if wait.run_id in hidden else wait
+        for wait in waits
+        if wait.run_id not in hidden or wait.kind == "place"
+    )

@@ -1,0 +1,187 @@
+"""`Clicks`: what people press in Slack.
+
+To be in the channel gives nobody a vote. The Slack account must be an address of a user, who has proved to own it;
+then the vote is judged like any other.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from urllib.parse import urlencode
+
+from osprotocol._error_log import ErrorLog
+from osprotocol._values.json import decode
+from osprotocol.errors import OSProtocolError
+from osprotocol.protocol.http import VoteBody
+from osprotocol.server.auth.authenticator import acting_as
+from osprotocol.server.auth.permissions import Permission, Principal
+from osprotocol.server.channels.messages import prompt_of
+from osprotocol.server.channels.slack.api import CallError
+from osprotocol.server.channels.slack.message_sync import Board
+from osprotocol.server.channels.slack.messages import Message, Version, notice, reason_view, version_in
+from osprotocol.server.console.pages.slack import PATH as CONFIRM_PATH
+from osprotocol.server.console.requests.answering import receipt
+from osprotocol.server.eligibility import blocked
+from osprotocol.server.routes.requests import vote
+from osprotocol.server.state import Serving, ServingFor
+
+if TYPE_CHECKING:
+    from osprotocol.server.channels.channels import Channels
+
+_CHANGED: Final = "This request has changed. Read the new version, then answer again."
+_NO_USER: Final = (
+    "Your answer was not recorded, because this Slack account belongs to no user. Open your settings and add the "
+    "address {} for the channel slack."
+)
+_UNCONFIRMED: Final = (
+    "Your answer was not recorded. First confirm, once, that this Slack account belongs to the user {}: press the "
+    "button below and sign in. Then answer again. The button works for ten minutes; do not pass on its link."
+)
+_log = logging.getLogger("osprotocol.server")
+
+
+class _NoVoteError(Exception):
+    """The Slack account cannot vote yet; `message` says what to do."""
+
+    def __init__(self, message: Message) -> None:
+        super().__init__(message.text)
+        self.message = message
+
+
+class Click(NamedTuple):
+    """A button that somebody pressed.
+
+    Attributes:
+        member: the ID of the Slack account.
+        channel: where.
+        version: of the request that the message showed.
+        approved: the vote; None if the reason for a rejection is yet to be asked.
+        reason: of a rejection.
+        trigger: lets a window open, for three seconds.
+        message: in which the button is; "" if it is in a window.
+    """
+
+    member: str
+    channel: str
+    version: Version
+    approved: bool | None
+    reason: str | None = None
+    trigger: str = ""
+    message: str = ""
+
+
+def click_in(told: dict[str, Any]) -> Click | None:
+    """What Slack tells of; None for anything but a vote, such as the button Open."""
+    match told:
+        case {
+            "type": "block_actions",
+            "user": {"id": str(member)},
+            "channel": {"id": str(channel)},
+            "message": {"ts": str(message)},
+            "trigger_id": str(trigger),
+            "actions": [{"action_id": "approve" | "reject" as verb, "value": str(value)}],
+        }:
+            approved = True if verb == "approve" else None
+            return Click(member, channel, version_in(value), approved, trigger=trigger, message=message)
+        case {
+            "type": "view_submission",
+            "user": {"id": str(member)},
+            "view": {"callback_id": "reject", "private_metadata": str(kept), "state": {"values": values}},
+        }:
+            request_id, seen, channel = decode(kept)
+            reason = (values["reason"]["reason"]["value"] or "").strip() or None
+            return Click(member, channel, Version(request_id, seen), False, reason)
+        case _:
+            return None
+
+
+class _Here(ServingFor):
+    """The parts of the server for a person who comes by no HTTP request."""
+
+    def __init__(self, serving: Serving, who: Principal) -> None:
+        self.whole, self._who = serving, who
+        self.books, self.settings, self.hub = serving.books, serving.settings, serving.hub
+
+    @property
+    def who(self) -> Principal:
+        return self._who
+
+
+class Clicks:
+    """Takes votes from Slack.
+
+    Args:
+        board: the messages that they come from.
+        serving: the server.
+        channels: of it.
+    """
+
+    def __init__(self, board: Board, serving: Serving, channels: Channels) -> None:
+        self._board, self._serving, self._channels = board, serving, channels
+        self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
+
+    async def take(self, told: dict[str, Any]) -> None:
+        """Do what a person pressed. If that is not possible, tell only that person why."""
+        click = click_in(told)
+        if click is None:
+            return
+        try:
+            problem = await self._act(click)
+        except _NoVoteError as error:
+            await self._whisper(click, error.message)
+            return
+        except OSProtocolError as error:
+            problem = f"Your answer was not recorded: {str(error).removeprefix(f'request {click.version.request}: ')}."
+        except CallError as error:
+            problem = f"Your answer was not recorded, because {error.problem}. Try again."
+        except Exception as error:  # noqa: BLE001 - a mistake of ours must not end the connection
+            self._errors.report("Slack: a vote failed", error)
+            problem = "Your answer was not recorded, because the server had an error."
+        if problem:
+            await self._whisper(click, notice(problem))
+
+    async def _act(self, click: Click) -> str:
+        """Vote, or ask for the reason; gives why that is not possible, or ""."""
+        who = await self._find(click.member)
+        here = _Here(self._serving, who)
+        request = await here.engine.find_request(click.version.request)
+        if click.message:
+            await self._board.find(request.id, click.channel, click.message)
+        if request.status != "open":
+            return f"{receipt(request, who.name)}. Your answer was not recorded."
+        problem = await blocked(here, request)
+        if problem or click.version.seen != request.seen:
+            return problem or _CHANGED
+        if click.approved is None:
+            view = reason_view(click.version, click.channel, prompt_of(request))
+            await self._board.slack.call("views.open", trigger_id=click.trigger, view=view)
+            return ""
+        who.check(Permission.ANSWER)
+        with acting_as(who):
+            await vote(here, request, click.approved, VoteBody(reason=click.reason, seen=click.version.seen))
+        return ""
+
+    async def _find(self, member: str) -> Principal:
+        """The user to whom a Slack account belongs, with the roles of now.
+
+        Raises:
+            _NoVoteError: there is none, or the user has yet to prove to own it.
+        """
+        books, address = self._serving.books, self._channels.address
+        user = await books.person_in_slack(member)
+        if user is None:
+            raise _NoVoteError(notice(_NO_USER.format(member), "Open settings", f"{address}/settings#reach"))
+        if member not in await books.slack_accounts(user.name):
+            query = urlencode({"member": member, "proof": await books.open_slack_link(user.name, member)})
+            link = f"{address}{CONFIRM_PATH}?{query}"
+            raise _NoVoteError(notice(_UNCONFIRMED.format(user.name), "Confirm account", link))
+        return Principal.of(user, f"slack {member}", self._serving.settings)
+
+    async def _whisper(self, click: Click, message: Message) -> None:
+        try:
+            await self._board.slack.call(
+                "chat.postEphemeral", channel=click.channel, user=click.member, **message.fields
+            )
+        except CallError as error:
+            _log.warning("Slack: a person was not told that a vote does not count: %s", error.problem)

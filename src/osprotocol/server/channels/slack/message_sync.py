@@ -1,0 +1,135 @@
+"""`Board`: the messages in Slack that show requests. Each is rewritten for everybody when its request changes."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from osprotocol._clock import US_PER_S, monotonic_s
+from osprotocol._engine.views.lookup import find_request
+from osprotocol._error_log import ErrorLog, is_outage
+from osprotocol._lifecycle.state import RequestState
+from osprotocol._services.notifications.chat_messages import (
+    GONE,
+    Post,
+    find_post,
+    forget_post,
+    keep_post,
+    outdated_posts,
+    state_of,
+)
+from osprotocol._services.notifications.outbox import News
+from osprotocol._store.interface import Reading
+from osprotocol._store.transaction import Transaction
+from osprotocol.errors import UsageError
+from osprotocol.protocol.request import Request
+from osprotocol.server.channels.slack.api import RATE_LIMITED, CallError, Slack
+from osprotocol.server.channels.slack.messages import NO_PREVIEWS, Message, request_message
+
+if TYPE_CHECKING:
+    from osprotocol._services.services import Books
+
+_AGAIN_US: Final = 60 * US_PER_S
+_PAUSE_S: Final = 0.2
+_SHARE: Final = 20
+"""One part in so many of the time is spent on looking, however many messages there are."""
+_DELETED: Final = Message("This request was deleted.", [])
+_OUT_OF_SCOPE: Final = Message("You can no longer see this request.", [])
+
+
+class Board:
+    """Posts messages, and keeps them up to date. Several servers may do so at the same time.
+
+    Args:
+        slack: where they are.
+        books: what they show, and which there are.
+        link: gives the address at which a person, or None for several, answers a request.
+    """
+
+    def __init__(self, slack: Slack, books: Books, link: Callable[[str | None, str], Awaitable[str]]) -> None:
+        self.slack = slack
+        self._books, self._engine, self._link = books, books._engine, link
+        self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
+        self._took_s = 0.0
+
+    @property
+    def pause_s(self) -> float:
+        """How long to wait until the next look."""
+        return max(_PAUSE_S, _SHARE * self._took_s)
+
+    async def post(self, news: News) -> str | None:
+        """Show the request of some news; gives why that failed, or None."""
+        [question] = news.questions
+        request_id = question.request.id
+        if self.slack.limited_until("chat.postMessage") is not None:  # before a link is made for nothing
+            return RATE_LIMITED
+        # A link that answers without a sign-in is as good as a vote.
+        is_own = news.person is not None and news.place.to in await self._books.slack_accounts(news.person)
+        person = news.person if is_own else None
+        message, state = await self._now(request_id, person, is_reminder=question.is_reminder)
+        try:
+            sent = await self.slack.call("chat.postMessage", channel=news.place.to, **message.fields, **NO_PREVIEWS)
+        except CallError as error:
+            return error.problem
+        await self._commit(partial(keep_post, post=Post(request_id, sent["channel"], sent["ts"], person, state)))
+        return None
+
+    async def find(self, request_id: str, channel: str, id: str) -> None:
+        """Bring a message up to date that people still use, but that was forgotten."""
+        await self._commit(partial(find_post, post=Post(request_id, channel, id)))
+
+    async def work(self) -> int | None:
+        """Rewrite what is out of date; gives when to try again what failed."""
+        began = monotonic_s()
+        outdated = await self._engine.readers.ask(outdated_posts)
+        self._took_s = monotonic_s() - began
+        done = 0
+        for post in outdated:
+            if self.slack.limited_until("chat.update") is not None:
+                break
+            with self._errors.guard(f"cannot update the Slack message of request {post.request}", unless=is_outage):
+                done += await self._rewrite(post)
+        if done == len(outdated):
+            return None
+        return self.slack.limited_until("chat.update") or self._engine.clock.now() + _AGAIN_US
+
+    async def _rewrite(self, post: Post) -> bool:
+        message, state = await self._now(post.request, post.person)
+        is_over = not state.startswith("open ")
+        try:
+            await self.slack.call("chat.update", channel=post.channel, ts=post.id, **message.fields)
+        except CallError as error:
+            if not error.is_final:
+                self._errors.report(f"cannot update messages in Slack, trying again: {error.problem}", error)
+                return False
+            is_over = True  # somebody deleted the message, for example
+        # If another server wrote something older meanwhile, the next look finds that.
+        settled = partial(forget_post, post=post) if is_over else partial(keep_post, post=post._replace(shown=state))
+        await self._commit(settled)
+        return True
+
+    async def _now(self, request_id: str, person: str | None, *, is_reminder: bool = False) -> tuple[Message, str]:
+        """The message about a request as it is now, and the state that it shows."""
+
+        def read(reading: Reading) -> tuple[Request, RequestState] | None:
+            rows = reading.ask("request_by_id", request_id)
+            return (find_request(reading, request_id), RequestState._make(rows[0])) if rows else None
+
+        found = await self._engine.readers.ask(read)
+        if found is None:
+            return _DELETED, GONE
+        request, state = found
+        user = None if person is None else await self._books.find_user(person)
+        if user is not None and not user.sees(request.workflow):
+            return _OUT_OF_SCOPE, GONE
+        can_answer = person is not None and request.status == "open" and await self._books.slack_accounts(person)
+        try:
+            link = await self._link(person if can_answer else None, request_id)
+        except UsageError:  # an admin disabled the person
+            link = await self._link(None, request_id)
+        at = self._engine.clock.now()
+        return request_message(request, state, at=at, link=link, is_reminder=is_reminder), state_of(state)
+
+    async def _commit(self, act: Callable[[Transaction], Any]) -> None:
+        await self._engine.writer.execute(act, human=True)

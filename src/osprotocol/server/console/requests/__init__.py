@@ -1,0 +1,1 @@
+"""A request as an approver sees and answers it."""

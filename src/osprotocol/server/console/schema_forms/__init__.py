@@ -1,0 +1,1 @@
+"""HTML forms from JSON Schemas, and JSON values from submitted forms."""

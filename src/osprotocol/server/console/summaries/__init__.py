@@ -1,0 +1,1 @@
+"""Pure summaries of runs, failures and audit records for the pages."""

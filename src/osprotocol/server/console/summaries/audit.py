@@ -1,0 +1,116 @@
+"""Records of the audit log as sentences: who did what to which run. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from osprotocol._text.changes import FieldChange, summary
+from osprotocol._text.format import count
+from osprotocol.protocol.http import AuditEntry
+
+
+@dataclass(frozen=True, slots=True)
+class Sentence:
+    """What follows the name of the person.
+
+    Attributes:
+        verb: what they did.
+        thing: to what, where that is no run.
+        more: in which way.
+        reason: as they wrote it.
+    """
+
+    verb: str
+    thing: str = ""
+    more: str = ""
+    reason: str = ""
+
+
+_THINGS = {
+    "message.send": ("sent message", "name"),
+    "schedule.set": ("set schedule", "schedule"),
+    "schedule.pause": ("paused schedule", "schedule"),
+    "schedule.resume": ("resumed schedule", "schedule"),
+    "schedule.delete": ("deleted schedule", "schedule"),
+    "schedule.backfill": ("started missed runs of schedule", "schedule"),
+    "user.add": ("added user", "user"),
+    "user.change": ("changed user", "user"),
+    "user.away": ("set an absence of", "user"),
+    "user.back": ("ended the absence of", "user"),
+    "link.add": ("created a sign-in link for", "user"),
+    "token.add": ("created token", "label"),
+    "token.revoke": ("revoked token", "token"),
+    "reach.set": ("changed the addresses of", "owner"),
+    "slack.confirm": ("confirmed ownership of Slack account", "member"),
+    "slack.end": ("revoked the confirmation of Slack account", "member"),
+    "device.add": ("switched on notifications on", "device"),
+    "device.remove": ("switched off notifications on device", "device"),
+    "receiver.set": ("set receiver", "receiver"),
+    "receiver.delete": ("deleted receiver", "receiver"),
+    "webhook.set": ("set webhook", "webhook"),
+    "webhook.on": ("switched on webhook", "webhook"),
+    "webhook.off": ("switched off webhook", "webhook"),
+    "webhook.rotate": ("created a new secret for webhook", "webhook"),
+    "webhook.replay": ("repeated the messages of webhook", "webhook"),
+    "webhook.delete": ("deleted webhook", "webhook"),
+    "worker.evict": ("took all runs away from worker", "worker"),
+}
+_VERBS = {
+    "run.start": "started",
+    "run.pause": "paused",
+    "run.resume": "resumed",
+    "run.cancel": "cancelled",
+    "run.retry": "retried",
+    "run.fork": "forked",
+    "run.delete": "deleted",
+    "request.respond": "answered",
+    "request.delegate": "delegated an answer for",
+    "request.reassign": "reassigned a request of",
+    "request.open": "added a request to",
+    "session.open": "signed in",
+    "session.close": "signed out",
+    "session.fail": "could not sign in: the password was wrong",
+}
+ACTIONS = frozenset((*_THINGS, *_VERBS, "request.vote", "runs.prune"))
+"""Those that have a sentence; any other is said as the log has it."""
+
+
+def sentence_of(entry: AuditEntry) -> Sentence:
+    """A record in words. Its details say the rest."""
+    detail, reason = entry.detail, str(entry.detail.get("reason") or "")
+    if entry.action == "link.add" and detail.get("request"):
+        return Sentence("created a link for", f"{detail.get('user')} to answer")
+    if entry.action in _THINGS:
+        verb, name = _THINGS[entry.action]
+        return Sentence(verb, str(detail.get(name, "")), _more(entry.action, detail), reason)
+    verb = _VERBS.get(entry.action, entry.action)
+    if entry.action == "request.vote":
+        verb = "approved" if detail.get("approved") else "rejected"
+        if changes := [FieldChange(one["field"], one["from"], one["to"]) for one in detail.get("changes", ())]:
+            more = f"{_more(entry.action, detail)} ({summary(changes)})".lstrip()
+            return Sentence(f"changed and {verb}", more=more, reason=reason)
+    elif entry.action == "runs.prune":
+        return Sentence("deleted", count(detail.get("runs", 0), "old run"))
+    return Sentence(verb, more=_more(entry.action, detail), reason=reason)
+
+
+def _more(action: str, detail: Mapping[str, Any]) -> str:
+    match action:
+        case "run.cancel" if detail.get("graceful") is False:
+            return "without cleanup"
+        case "run.fork" if detail.get("afterStep"):
+            return f"after step {detail['afterStep']}"
+        case "request.delegate":
+            return f"to {detail.get('to')}"
+        case "request.reassign":
+            return f"from {detail.get('from')} to {detail.get('to')}"
+        case "message.send" if detail.get("key"):
+            return f"with key {detail['key']}"
+        case "token.add" | "slack.end":
+            return f"for {detail.get('user')}"
+        case "user.away":
+            return f"with deputy {detail.get('deputy')}"
+        case _:
+            return f"in place of {detail['onBehalfOf']}" if detail.get("onBehalfOf") else ""

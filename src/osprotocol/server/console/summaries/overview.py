@@ -1,0 +1,127 @@
+"""Today in sentences: what needs somebody, the most urgent first. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from osprotocol._text.format import count, listed, rough
+from osprotocol.protocol.events import WorkerInfo
+from osprotocol.protocol.run import RunStatus
+from osprotocol.protocol.schedule import ScheduleInfo
+from osprotocol.protocol.statistics import Statistics
+
+
+@dataclass(frozen=True, slots=True)
+class Overview:
+    """How everything stands.
+
+    Attributes:
+        workers: number of running workers.
+        orphans: number of runs that cannot continue because no running worker has their workflow, by its name.
+        deadlocks: number of cycles of runs that wait for each other's places.
+        period: in which runs ended and failed, in words: ``24 hours``.
+        ended: number of runs that ended.
+        failed: how many of them failed.
+        alike: how many failed for the most frequent reason.
+        stopped: number of runs that a developer must look at.
+        asked: number of open requests to people.
+        stopped_more, asked_more: whether there may be more of them.
+        mine: how many of them this person can answer.
+        oldest: when the oldest was opened.
+        working: number of runs in progress.
+        unhealthy: the running workers that execute nothing.
+        schedules: those that start no runs although they are not paused.
+    """
+
+    workers: int = 1
+    orphans: Mapping[str, int] = field(default_factory=dict)
+    deadlocks: int = 0
+    period: str = "24 hours"
+    ended: int = 0
+    failed: int = 0
+    alike: int = 0
+    stopped: int = 0
+    stopped_more: bool = False
+    asked: int = 0
+    asked_more: bool = False
+    mine: int = 0
+    oldest: datetime | None = None
+    working: int = 0
+    unhealthy: Sequence[WorkerInfo] = ()
+    schedules: Sequence[ScheduleInfo] = ()
+
+    @property
+    def is_down(self) -> bool:
+        """Whether runs do not continue."""
+        is_held_up = bool(self.orphans or self.deadlocks or self.unhealthy)
+        return not self.workers or is_held_up or any(one.problem for one in self.schedules)
+
+
+def orphans_of(statistics: Statistics, living: Iterable[WorkerInfo]) -> dict[str, int]:
+    """How many runs of each workflow wait for a worker that has it."""
+    known = {name for worker in living for name in worker.workflows}
+    waiting = {
+        one.workflow: one.runs.get(RunStatus.PENDING, 0) + one.runs.get(RunStatus.IN_PROGRESS, 0)
+        for one in statistics.workflows
+    }
+    return {name: runs for name, runs in waiting.items() if runs and name not in known}
+
+
+def sentences(overview: Overview, now: datetime) -> tuple[str, ...]:
+    """What there is to say, the most urgent first."""
+    told = [*_stopped(overview), *_schedules(overview), *_failed(overview), *_asked(overview, now)]
+    if not told:
+        told.append("Nothing needs you.")
+        if overview.ended:
+            told.append(f"{count(overview.ended, 'run')} ended in {overview.period}, and none failed.")
+    if overview.workers and not overview.unhealthy:
+        workers = count(overview.workers, "worker")
+        is_one = overview.working == 1
+        runs = f"{count(overview.working, 'run')} {'is' if is_one else 'are'} in progress on {workers}."
+        told.append(runs if overview.working else f"{workers} {'is' if overview.workers == 1 else 'are'} ready.")
+    return tuple(told)
+
+
+def _stopped(overview: Overview) -> Iterable[str]:
+    if not overview.workers:
+        yield "No worker is running, so no run continues. Start one with 'osp worker'."
+    elif overview.orphans:
+        names, runs = tuple(overview.orphans), count(sum(overview.orphans.values()), "run")
+        whose = f"{'workflow' if len(names) == 1 else 'workflows'} {listed(names)}"
+        yield f"No running worker has {whose}, so {runs} cannot continue."
+    if overview.deadlocks:
+        yield f"Runs wait for each other's places in {count(overview.deadlocks, 'deadlock')}."
+    if len(overview.unhealthy) == 1:
+        yield f"Worker {overview.unhealthy[0].name} is blocked."
+    elif overview.unhealthy:
+        yield f"{count(len(overview.unhealthy), 'worker')} are blocked."
+
+
+def _schedules(overview: Overview) -> Iterable[str]:
+    if len(overview.schedules) == 1:
+        yield f"Schedule {overview.schedules[0].name} starts no runs."
+    elif overview.schedules:
+        yield f"{count(len(overview.schedules), 'schedule')} start no runs."
+
+
+def _failed(overview: Overview) -> Iterable[str]:
+    if overview.failed:
+        alike = f"{overview.alike:,} of them" if overview.alike < overview.failed else "all"
+        reason = f", {alike} for one reason" if overview.alike > 1 else ""
+        yield f"{count(overview.failed, 'run')} failed in {overview.period}{reason}."
+    if overview.stopped:
+        number = f"{overview.stopped}{'+' if overview.stopped_more else ''}"
+        yield f"{number} {'run stopped and needs' if number == '1' else 'runs stopped and need'} a developer."
+
+
+def _asked(overview: Overview, now: datetime) -> Iterable[str]:
+    if overview.asked:
+        number = f"{overview.asked}{'+' if overview.asked_more else ''}"
+        waits = "request waits" if number == "1" else "requests wait"
+        whom = "you" if overview.mine == overview.asked else "people"
+        since = f", the oldest for {rough(now - overview.oldest)}" if overview.oldest and overview.asked > 1 else ""
+        yield f"{number} {waits} for {whom}{since}."
+        if 0 < overview.mine < overview.asked:
+            yield f"{overview.mine} of them {'is' if overview.mine == 1 else 'are'} for you."

@@ -1,0 +1,101 @@
+"""Which answer an error gets: a page for people, a problem for programs."""
+
+from __future__ import annotations
+
+import logging
+from contextlib import suppress
+from http import HTTPStatus
+from typing import Any
+from urllib.parse import quote
+
+from fastapi import FastAPI, Request
+from fastapi.exceptions import RequestValidationError
+from starlette.exceptions import HTTPException
+from starlette.responses import RedirectResponse, Response
+
+from osprotocol._values.problems import path_of
+from osprotocol.errors import InvalidValueError, NotSignedInError, OSProtocolError, UsageError
+from osprotocol.protocol.http import Problem
+from osprotocol.server.console import error_page
+from osprotocol.server.http.problems import answer_of, answer_with, http_problem
+
+_SIGN_IN = "/sign-in"
+_MACHINE_PATHS = ("/api/", "/mcp", "/a2a", "/.well-known/", "/webhooks/", "/healthz", "/readyz", "/metrics", "/static/")
+_UNEXPECTED = "unexpected"
+
+_log = logging.getLogger("osprotocol.server")
+
+
+def is_page(request: Request) -> bool:
+    """Whether a person's browser asks for a page, and not a program or a page's script."""
+    return not request.url.path.startswith(_MACHINE_PATHS)
+
+
+async def _on_error(request: Request, error: Exception) -> Response:
+    assert isinstance(error, OSProtocolError)
+    if isinstance(error, NotSignedInError) and is_page(request):
+        query = request.url.remove_query_params("code").query  # of a link that does not count
+        path = request.url.path + (f"?{query}" if query else "")
+        there = f"{_SIGN_IN}?next={quote(path, safe='/')}" if request.method == "GET" else _SIGN_IN
+        return RedirectResponse(there, HTTPStatus.SEE_OTHER)
+    if is_page(request):
+        return await error_page(request, error)
+    if error.http_status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+        _log.error("%s %s: %s", request.method, request.url.path, error)
+    return answer_of(error)
+
+
+async def _on_invalid(request: Request, error: Exception) -> Response:
+    """A path or query parameter is wrong."""
+    assert isinstance(error, RequestValidationError)
+    problems = tuple((path_of(tuple(one["loc"][1:])), str(one["msg"])) for one in error.errors())
+    where = sorted({str(one["loc"][0]) for one in error.errors()})
+    what = f"{' and '.join(where)} of the request" if where else "request"
+    return await _on_error(request, InvalidValueError(what, problems))
+
+
+class _RefusedError(UsageError):
+    """HTTP itself refuses: there is no such page, or it does not take that method."""
+
+    def __init__(self, status: int, detail: str) -> None:
+        super().__init__(status, detail)
+        self.http_status = status  # type: ignore[misc]
+        self.detail = detail
+
+    def __str__(self) -> str:
+        return self.detail
+
+
+async def _on_refusal(request: Request, error: Exception) -> Response:
+    assert isinstance(error, HTTPException)
+    advice = {404: "no such path; docs/http-api.md lists them", 405: f"{request.method} is not allowed for this path"}
+    if is_page(request):
+        status = error.status_code
+        if status == HTTPStatus.METHOD_NOT_ALLOWED and request.method == "GET":
+            status = HTTPStatus.NOT_FOUND  # only a form is sent there
+        advice[404] = "this page does not exist"
+        return await _on_error(request, _RefusedError(status, advice.get(status, error.detail)))
+    return http_problem(error.status_code, advice.get(error.status_code, error.detail), error.headers)
+
+
+async def _on_surprise(request: Request, error: Exception) -> Response:
+    detail = f"an unexpected {type(error).__name__}; see the server's log"
+    if is_page(request):
+        with suppress(Exception):  # what cannot be drawn is told as to a program
+            return await error_page(request, _RefusedError(HTTPStatus.INTERNAL_SERVER_ERROR, detail))
+    problem = Problem(
+        type=f"urn:osprotocol:error:{_UNEXPECTED}", title="Unexpected", status=500, detail=detail, code=_UNEXPECTED
+    )
+    return answer_with(problem, {})
+
+
+def install(app: FastAPI) -> None:
+    """Answer every error of this application in this form."""
+    handlers: dict[Any, Any] = {
+        OSProtocolError: _on_error,
+        RequestValidationError: _on_invalid,
+        HTTPException: _on_refusal,
+        Exception: _on_surprise,
+    }
+    for kind, handler in handlers.items():
+        app.add_exception_handler(kind, handler)

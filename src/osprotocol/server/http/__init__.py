@@ -1,0 +1,1 @@
+"""HTTP plumbing: connection limits, middleware, responses, errors and the OpenAPI description."""

@@ -1,0 +1,52 @@
+"""Errors as answers: ``application/problem+json`` with the error's stable code (RFC 9457)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from http import HTTPStatus
+
+from pydantic_core import to_json
+from starlette.responses import Response
+
+from osprotocol._values.redaction import redact_json
+from osprotocol.errors import NotSignedInError, OSProtocolError, TooManyRequestsError
+from osprotocol.protocol.http import Problem
+
+MEDIA_TYPE = "application/problem+json"
+
+
+def problem_of(error: OSProtocolError) -> Problem:
+    """The wire form of an error; a client makes the same error of it again."""
+    return Problem(
+        type=f"urn:osprotocol:error:{error.code}",
+        title=(type(error).__doc__ or error.code).splitlines()[0],
+        status=error.http_status,
+        detail=str(error),
+        code=error.code,
+        facts=tuple(error.args),
+        errors=tuple(getattr(error, "problems", ())),
+    )
+
+
+def answer_of(error: OSProtocolError) -> Response:
+    """An error as an HTTP answer."""
+    headers: dict[str, str] = {}
+    if isinstance(error, TooManyRequestsError):
+        headers["Retry-After"] = str(error.retry_after_s)
+    if isinstance(error, NotSignedInError):
+        headers["WWW-Authenticate"] = "Bearer"
+    return answer_with(problem_of(error), headers)
+
+
+def http_problem(status: int, detail: str, headers: Mapping[str, str] | None = None) -> Response:
+    """An answer for what HTTP itself refuses: no such path, no such method."""
+    title = HTTPStatus(status).phrase
+    code = title.lower().replace(" ", "-").replace("'", "")
+    problem = Problem(type=f"urn:osprotocol:error:{code}", title=title, status=status, detail=detail, code=code)
+    return answer_with(problem, dict(headers or {}))
+
+
+def answer_with(problem: Problem, headers: Mapping[str, str]) -> Response:
+    """A problem as an HTTP answer, without secrets: an error's text may quote what a run was given."""
+    body = redact_json(to_json(problem.model_dump(mode="python", by_alias=True), serialize_unknown=True), fully=False)
+    return Response(body, problem.status, {**headers, "Cache-Control": "no-store"}, MEDIA_TYPE)

@@ -1,0 +1,1 @@
+"""Requests that the server sends to addresses that users gave: webhooks and Web Push."""

@@ -1,0 +1,83 @@
+"""`Sending`: signs what webhooks are told, and posts it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from types import TracebackType
+from typing import TYPE_CHECKING, Self
+
+from osprotocol import __version__
+from osprotocol._clock import US_PER_S, Clock
+from osprotocol._error_log import ErrorLog
+from osprotocol._ids import Ids
+from osprotocol._services.webhooks.outbox import Answer, Delivery, Webhook
+from osprotocol._services.webhooks.payloads import message
+from osprotocol.server.signatures import sign
+
+if TYPE_CHECKING:
+    from osprotocol.server.outbound.http import Poster
+
+
+class Sending:
+    """The connections to webhooks; use it with ``async with``.
+
+    Args:
+        clock: for the time in signatures.
+        count: called after each try, with the webhook's name and whether it succeeded.
+    """
+
+    def __init__(self, clock: Clock, count: Callable[[str, bool], None] = lambda name, ok: None) -> None:
+        self._clock = clock
+        self._count = count
+        self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
+        self._posters: dict[bool, Poster] = {}
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None
+    ) -> None:
+        for poster in self._posters.values():
+            await poster.close()
+
+    async def send(self, webhook: Webhook, deliveries: list[Delivery]) -> list[Answer]:
+        """Try some deliveries at the same time; gives what came of each."""
+        return list(await asyncio.gather(*(self._deliver(webhook, one) for one in deliveries)))
+
+    async def _deliver(self, webhook: Webhook, delivery: Delivery) -> Answer:
+        try:
+            return await self._post(webhook, delivery.id, delivery.body)
+        except Exception as error:  # noqa: BLE001 - the answers of the other deliveries must count
+            self._errors.report(f"cannot send to webhook {webhook.name}", error)
+            self._count(webhook.name, False)
+            return Answer(f"unexpected {type(error).__name__}; see the server's log")
+
+    async def test(self, webhook: Webhook) -> Answer:
+        """Send a message that tells of nothing."""
+        body = message("webhook.test", self._clock.now(), {"webhook": webhook.name})
+        return await self._post(webhook, f"test-{Ids().token_id()}", body)
+
+    async def _post(self, webhook: Webhook, id: str, body: str) -> Answer:
+        now, data = self._clock.now(), body.encode()
+        secrets, at = [webhook.secret], str(now // US_PER_S)
+        if webhook.old_secret is not None and now < (webhook.old_until or 0):
+            secrets.append(webhook.old_secret)
+        headers = {
+            "Content-Type": "application/json",
+            "User-Agent": f"osprotocol/{__version__}",
+            "webhook-id": id,
+            "webhook-timestamp": at,
+            "webhook-signature": " ".join(sign(secret, id, at, data) for secret in secrets),
+        }
+        answer = await self._poster(private=bool(webhook.private)).post(webhook.url, headers, data)
+        self._count(webhook.name, answer.problem is None)
+        return answer
+
+    def _poster(self, *, private: bool) -> Poster:
+        from osprotocol.server.outbound.http import Poster  # most servers have no webhooks, and need no HTTP client
+
+        if private not in self._posters:
+            self._posters[private] = Poster(private=private)
+        return self._posters[private]

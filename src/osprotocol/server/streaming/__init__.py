@@ -1,0 +1,1 @@
+"""Server-sent events: one journal reader for any number of live streams."""

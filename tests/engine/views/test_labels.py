@@ -1,0 +1,42 @@
+"""Labels of runs, by which they are found."""
+
+from pathlib import Path
+
+from osprotocol import Context, connect, workflow
+from osprotocol._store.interface import Reading
+from tests.services.opening import engine_of
+
+
+@workflow(name="labels.greet", title="Greet {name}")
+async def greet(ctx: Context, name: str) -> str:
+    return name
+
+
+def every_label(reading: Reading) -> list[tuple[str, str]]:
+    """Names and values, as an index has them."""
+    return [(name, value) for name, value, _ in reading.rows("SELECT name, value, run FROM labels")]
+
+
+async def found_and_deleted(url: str | Path) -> None:
+    """What has to be true wherever the runs are."""
+    labels = {"customer": "Ann", "city": "Köln"}
+    async with connect(url) as client:
+        run = await client.start(greet.with_options(labels=labels), "Ann")
+        await run.result
+        await (await client.start(greet, "Bo")).result
+        assert [found.id for found in (await client.runs(label=labels)).items] == [run.id]
+        assert sorted(await engine_of(client).readers.ask(every_label)) == sorted((*pair,) for pair in labels.items())
+        await client.delete(run.id)
+        assert await engine_of(client).readers.ask(every_label) == []
+
+
+async def test_a_label_that_cannot_be_stored_has_no_runs(tmp_path: Path) -> None:
+    """It is a search like any other."""
+    async with connect(tmp_path / "runs.db") as client:
+        await (await client.start(greet, "Ann")).result
+        assert not (await client.runs(label={"city": "K\udce9ln"})).items
+
+
+async def test_a_run_is_found_by_its_labels_until_it_is_deleted(tmp_path: Path) -> None:
+    """Titles are in no index, and a run that is gone leaves nothing there."""
+    await found_and_deleted(tmp_path / "runs.db")

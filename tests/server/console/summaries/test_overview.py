@@ -1,0 +1,163 @@
+"""Today: what it says first, the reasons why runs failed, and retrying all of one reason."""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+import pytest
+
+from osprotocol import Context, TerminalError, workflow
+from osprotocol._text.format import share
+from osprotocol.protocol.events import WorkerInfo
+from osprotocol.protocol.statistics import Statistics, WorkflowStatistics
+from osprotocol.server.console.summaries.overview import Overview, orphans_of, sentences
+from tests.server.console.pages.test_run_page import opened, press, text_of
+from tests.server.console.reading import form_in
+from tests.server.security.world import world
+
+pytestmark = pytest.mark.slow
+
+NOW = datetime(2026, 12, 17, 6, 0, tzinfo=UTC)
+READY = "1 worker is ready."
+
+
+@workflow(name="page-renew", title="Renew {customer}")
+async def renew(ctx: Context, customer: str) -> None:
+    """Fails until the world is better."""
+    raise TerminalError("card processor answered 402")
+
+
+@pytest.mark.parametrize(
+    ("overview", "said"),
+    [
+        (Overview(), ("Nothing needs you.", READY)),
+        (
+            Overview(ended=9, working=3, workers=2),
+            (
+                "Nothing needs you.", "9 runs ended in 24 hours, and none failed.",
+                "3 runs are in progress on 2 workers.",
+            ),
+        ),
+        (Overview(failed=118, alike=115), ("118 runs failed in 24 hours, 115 of them for one reason.", READY)),
+        (Overview(failed=115, alike=115), ("115 runs failed in 24 hours, all for one reason.", READY)),
+        (Overview(failed=3, alike=1), ("3 runs failed in 24 hours.", READY)),
+        (Overview(failed=1, alike=1), ("1 run failed in 24 hours.", READY)),
+        (
+            Overview(failed=1, alike=1, stopped=2, asked=5, mine=1, oldest=NOW - timedelta(hours=4)),
+            (
+                "1 run failed in 24 hours.", "2 runs stopped and need a developer.",
+                "5 requests wait for people, the oldest for 4 h.", "1 of them is for you.", READY,
+            ),
+        ),
+        (Overview(asked=1, mine=1, oldest=NOW), ("1 request waits for you.", READY)),
+        (
+            Overview(asked=200, asked_more=True, stopped=50, stopped_more=True),
+            ("50+ runs stopped and need a developer.", "200+ requests wait for people.", READY),
+        ),
+        (
+            Overview(workers=0, failed=1, alike=1),
+            ("No worker is running, so no run continues. Start one with 'osp worker'.", "1 run failed in 24 hours."),
+        ),
+        (
+            Overview(orphans={"deploy": 2}),
+            ("No running worker has workflow deploy, so 2 runs cannot continue.", READY),
+        ),
+    ],
+)  # fmt: skip
+def test_what_needs_somebody_is_said_first(overview: Overview, said: tuple[str, ...]) -> None:
+    """In one sentence each."""
+    assert sentences(overview, NOW) == said
+    assert overview.is_down is said[0].startswith("No ")
+
+
+def test_runs_without_a_worker_are_those_that_could_continue() -> None:
+    """What waits for people needs no worker yet."""
+
+    def of(name: str, **runs: int) -> WorkflowStatistics:
+        return WorkflowStatistics(workflow=name, runs={status.replace("_", "-"): n for status, n in runs.items()})
+
+    counted = (
+        of("known", pending=3),
+        of("lost", pending=1, in_progress=2),
+        of("asks", awaiting=4),
+        of("old", failed=5),
+    )
+    worker = WorkerInfo(id="w", name="w", status="alive", started_at=NOW, seen_at=NOW, workflows=("known",))
+    assert orphans_of(Statistics(at=NOW, runs={}, workflows=counted), [worker]) == {"lost": 3}
+
+
+@pytest.mark.parametrize(
+    ("part", "whole", "said"), [(0, 9, "0%"), (1, 999, "1%"), (998, 999, "99%"), (3, 3, "100%"), (0, 0, "0%")]
+)
+def test_a_share_is_all_or_nothing_only_if_it_is(part: int, whole: int, said: str) -> None:
+    """A thousandth is no 0 %."""
+    assert share(part, whole) == said
+
+
+async def test_all_runs_that_failed_for_one_reason_are_retried_together() -> None:
+    """The first sentence says how many; the sheet names some of them; what fails later is left alone."""
+    async with world() as made:
+        runs = [await made.start("operator", "page-renew", f"customer {number}") for number in range(7)]
+        other = await made.start("operator", "breaking", "it")
+        browser, page = await opened(made, "operator", "/")
+        assert "<h1>8 runs failed in 24 hours, 7 of them for one reason.</h1>" in page
+        assert "Retry all 7…" in page
+        (sheet,) = re.findall(r'<dialog class="sheet" id="(sheet-retry-[0-9a-f]+)"', page)
+        asked = text_of(page.partition(f'id="{sheet}"')[2].partition("</dialog>")[0])
+        assert "Retry 7 runs?" in asked
+        assert "Renew customer 6" in asked
+        assert "and 2 more" in asked
+        await made.client.clock.advance(timedelta(minutes=1))
+        late = await made.start("operator", "page-renew", "late")
+        form = dict(form_in(page.partition(f'id="{sheet}"')[2].partition("</dialog>")[0], "/runs/bulk"))
+        done = await browser.post("/runs/bulk", data=form)
+        assert "<h1>7 runs retried</h1>" in done.text
+        assert 'href="/today"' in done.text
+        found = {run: (await made.client.get(run)).snapshot.successor is not None for run in (*runs, other, late)}
+        assert found == {**dict.fromkeys(runs, True), other: False, late: False}
+        assert "<h1>No runs matched</h1>" in (await browser.post("/runs/bulk", data=form)).text
+
+
+async def test_a_single_failure_is_retried_without_a_question() -> None:
+    """A sheet for everything is none."""
+    async with world() as made:
+        run = await made.start("operator", "breaking", "it")
+        browser, page = await opened(made, "operator", "/")
+        assert "sheet-retry" not in page
+        assert "<h1>1 run retried</h1>" in (await press(browser, page, "/runs/bulk")).text
+        assert (await made.client.get(run)).snapshot.successor is not None
+
+
+async def test_who_may_not_steer_sees_the_reasons_without_buttons() -> None:
+    """And each reason leads to its runs."""
+    async with world() as made:
+        runs = [await made.start("operator", "page-renew", customer) for customer in ("a", "b")]
+        await made.start("operator", "breaking", "it")
+        browser, page = await opened(made, "viewer", "/")
+        assert 'action="/runs/bulk"' not in page
+        href = re.findall(r'href="(/runs\?failure=[^"]+)"', page)[0].replace("&amp;", "&")
+        listed = (await browser.get(href)).text
+        assert re.findall(r'<tr data-id="([^"]+)"', listed) == runs[::-1]
+
+
+async def test_without_a_worker_the_first_sentence_is_red() -> None:
+    """Whatever else there is to say."""
+    async with world(worker=False) as made:
+        async with made.http("operator") as http:
+            await http.post("/api/v1/runs", json={"workflow": "breaking", "input": "it"})
+        _, page = await opened(made, "operator", "/")
+        assert '<h1 class="hot">No worker is running' in page
+
+
+async def test_a_limited_token_gets_the_page_without_what_it_may_not_count() -> None:
+    """A program may read it."""
+    async with world() as made:
+        await made.start("operator", "breaking", "it")
+        await made.start("operator", "echoing", "it")
+        await made.add_token("limited", "operator", "operator", workflows=["guarded", "breaking"])
+        async with made.http("limited") as http:
+            found: dict[str, Any] = {path: await http.get(path) for path in ("/", "/runs", "/workflows")}
+        assert {answer.status_code for answer in found.values()} == {200}
+        assert "<b>1</b> ended in" in found["/"].text

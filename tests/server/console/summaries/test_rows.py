@@ -1,0 +1,55 @@
+"""What a line of a list says of a run."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+
+from osprotocol.errors import StepFailedError
+from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot
+from osprotocol.server.console.summaries.rows import Matter, cause_in, matter_of
+from tests.server.console.summaries.test_headline import run, waits
+from tests.server.console.timelines.test_timeline import START
+
+
+def failed(message: str, type: str = "StepFailedError") -> RunSnapshot:
+    return run("failed", error=ErrorInfo(type=type, message=message))
+
+
+@pytest.mark.parametrize(
+    ("snapshot", "matter"),
+    [
+        (run("completed"), Matter()),
+        (failed("step 'charge' failed: CardError: declined"), Matter("CardError: declined")),
+        (failed("step 'charge' failed: TerminalError: declined"), Matter("declined")),
+        (failed("no", "ValueError"), Matter("ValueError: no")),
+        (run("cancelled", cancel_reason="ordered twice"), Matter("ordered twice")),
+        (run("in-progress"), Matter()),
+        (run("pending", stuck="no running worker has workflow 'w'; start one"),
+         Matter("no running worker has workflow 'w'", is_bad=True)),
+        (run("pending", start_at=START + timedelta(hours=2)), Matter("starts", since=START + timedelta(hours=2))),
+        (run("awaiting", waiting_on=(waits("approval", prompt="Refund?"),)),
+         Matter("Refund?", since=START, is_asking=True)),
+        (run("awaiting", waiting_on=(waits("approval", prompt="Refund?"), waits("input"))),
+         Matter("Refund? and 1 other request", since=START, is_asking=True)),
+        (run("awaiting", waiting_on=(waits("attention"),)),
+         Matter("a developer must look at it", since=START, is_asking=True)),
+        (run("awaiting", waiting_on=(waits("paused", prompt="until Monday"), waits("approval"))),
+         Matter("paused: until Monday", since=START)),
+        (run("in-progress", waiting_on=(waits("paused", settled=False),)), Matter("pausing", since=START)),
+        (run("awaiting", waiting_on=(waits("message", prompt="paid"),)), Matter("message paid", since=START)),
+        (run("pending", damaged="bad bytes"), Matter("Damaged: bad bytes", is_bad=True)),
+    ],
+)  # fmt: skip
+def test_a_line_says_what_matters_now(snapshot: RunSnapshot, matter: Matter) -> None:
+    """Why it failed, what it asks, or why it does not continue."""
+    assert matter_of(snapshot) == matter
+
+
+@pytest.mark.parametrize("step", ["charge", "it's", 'a "name"'])
+def test_the_cause_comes_without_the_step_before_it(step: str) -> None:
+    """As our own error writes it; any other text stays."""
+    error = StepFailedError("r1", step, "CardError", "step 'x' failed: y", 3)
+    assert cause_in(str(error)).startswith("CardError: step 'x' failed: y")
+    assert cause_in("ValueError: step 'a' failed: b") == "ValueError: step 'a' failed: b"

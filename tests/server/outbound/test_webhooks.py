@@ -1,0 +1,151 @@
+"""Webhooks that go out: what a server sends, to a receiver that checks it as Standard Webhooks say."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+from osprotocol import Context, connect, workflow
+from osprotocol._clock import US_PER_S
+from osprotocol._services.services import Books
+from osprotocol._services.webhooks.dispatcher import delivering
+from osprotocol.client import Client
+from osprotocol.server.outbound.webhooks import Sending
+from tests.processes.waiting import until_it
+from tests.receiving import Receiving
+from tests.services.opening import engine_of
+
+ADDRESS = "https://runs.example.org"
+
+
+@workflow(name="told")
+async def told(ctx: Context, topic: str) -> str:
+    approval = await ctx.wait_for_approval(f"Publish {topic}?", payload={"secret": topic})
+    return "published" if approval.approved else "dropped"
+
+
+@workflow(name="told.quick")
+async def quick(ctx: Context) -> None: ...
+
+
+@asynccontextmanager
+async def serving(client: Client) -> AsyncIterator[Books]:
+    """What `osp serve` does for webhooks."""
+    engine = engine_of(client)
+    async with Sending(engine.clock) as sending, delivering(engine, sending.send, ADDRESS):
+        yield Books(engine)
+
+
+async def told_all(books: Books) -> bool:
+    return (await books.webhook_info("ci")).oldest_at is None
+
+
+async def is_off(books: Books) -> bool:
+    return (await books.webhook_info("ci")).off_at is not None
+
+
+async def test_a_run_is_told_in_order_signed_and_without_its_data(tmp_path: Path) -> None:
+    """With a link to the request, or to the run; the id of a message is made of its run and event."""
+    async with connect(tmp_path / "runs.db") as client, Receiving() as ci, serving(client) as books:
+        secret = await books.set_webhook("ci", ci.url, (), private=True, by="ann")
+        assert secret is not None
+        run = await told.start("Tokyo")
+        received = [await ci.next() for _ in range(2)]
+        [request] = run.requests
+        await run.approve(by="ann")
+        received += [await ci.next() for _ in range(2)]
+        messages = [one.verified(secret) for one in received]
+        common = {"runId": run.id, "workflow": "told"}
+        assert messages[0] == {
+            "type": "run.started",
+            "timestamp": messages[0]["timestamp"],
+            "data": {**common, "number": 1, "status": "pending", "url": f"{ADDRESS}/runs/{run.id}"},
+        }
+        asked = {"requestId": request.id, "kind": "approval", "url": f"{ADDRESS}/requests/{request.id}"}
+        assert messages[1]["data"].items() >= {**common, **asked, "outcome": None}.items()
+        assert messages[2]["data"].items() >= {**common, **asked, "outcome": "approved"}.items()
+        kinds = [message["type"] for message in messages]
+        assert kinds == ["run.started", "request.opened", "request.closed", "run.completed"]
+        ids = [one.headers["webhook-id"] for one in received]
+        assert ids == [f"{run.id}-{message['data']['number']}" for message in messages]
+        assert not any(b"Tokyo" in one.body for one in received)
+
+
+@workflow(name="told.failing")
+async def failing(ctx: Context) -> None:
+    await ctx.wait_for_approval("Pay?")
+    raise ValueError("no money")
+
+
+async def test_a_request_is_told_once_however_often_its_run_is_retried(tmp_path: Path) -> None:
+    """The journal of the new run has it too, but nobody is asked again."""
+    async with connect(tmp_path / "runs.db") as client, Receiving() as ci, serving(client) as books:
+        await books.set_webhook("ci", ci.url, ["request.opened", "run.failed"], private=True, by="ann")
+        first = await failing.start()
+        received = [await ci.next()]
+        await first.approve(by="ann")
+        received.append(await ci.next())
+        await first.retry()
+        received.append(await ci.next())
+        assert [json.loads(one.body)["type"] for one in received] == ["request.opened", "run.failed", "run.failed"]
+
+
+async def test_what_an_endpoint_missed_arrives_when_it_is_up_again(tmp_path: Path) -> None:
+    """Also what happened while no server ran; the same message has the same id."""
+    async with connect(tmp_path / "runs.db") as client, Receiving(500) as ci:
+        async with serving(client) as books:
+            await books.set_webhook("ci", ci.url, ["run.completed"], private=True, by="ann")
+            await (await quick.start()).result
+            refused = await ci.next()
+        await (await quick.start()).result
+        ci.status = 200
+        async with serving(client) as books:
+            await books.switch_webhook_on("ci", by="ann")
+            received = [await ci.next() for _ in range(2)]
+            assert refused.headers["webhook-id"] in {one.headers["webhook-id"] for one in received}
+            await until_it(lambda: told_all(books))
+
+
+async def test_after_a_rotation_both_secrets_sign_for_a_day(tmp_path: Path) -> None:
+    """So that the receiver can change its own in peace."""
+    async with connect(tmp_path / "runs.db") as client, Receiving() as ci, serving(client) as books:
+        old = await books.set_webhook("ci", ci.url, ["run.completed"], private=True, by="ann")
+        new = await books.rotate_webhook("ci", by="ann")
+        assert old is not None
+        await (await quick.start()).result
+        received = await ci.next()
+        assert received.verified(old) == received.verified(new)
+        webhook = await books.find_webhook("ci")
+        signatures = received.headers["webhook-signature"].split()
+        async with Sending(_Later(engine_of(client).clock.now() + 86_401 * US_PER_S)) as sending:
+            await sending.test(webhook)
+        assert (len(signatures), len((await ci.next()).headers["webhook-signature"].split())) == (2, 1)
+
+
+class _Later:
+    """A clock that shows one instant."""
+
+    def __init__(self, now: int) -> None:
+        self._now = now
+
+    def now(self) -> int:
+        return self._now
+
+    def call_at(self, when: int, callback: Any) -> Any:
+        raise NotImplementedError
+
+
+async def test_an_endpoint_that_is_gone_switches_its_webhook_off(tmp_path: Path) -> None:
+    """It keeps its place, and the audit log has it."""
+    async with connect(tmp_path / "runs.db") as client, Receiving(410) as ci, serving(client) as books:
+        await books.set_webhook("ci", ci.url, ["run.completed"], private=True, by="ann")
+        await (await quick.start()).result
+        await ci.next()
+        await until_it(lambda: is_off(books))
+        info = await books.webhook_info("ci")
+        assert (info.off_reason, info.waiting) == ("answered 410", 1)
+        [entry] = [one for one in await books.audit() if one.action == "webhook.off"]
+        assert entry.by == "osprotocol"

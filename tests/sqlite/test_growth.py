@@ -1,0 +1,156 @@
+"""What SQLite does for an operation, in instructions of its machine, is the same at ten times the rows."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Awaitable, Callable
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import apsw
+import pytest
+
+from osprotocol import Client, Limit, connect
+from osprotocol._engine.engine import EmbeddedEngine
+from osprotocol._engine.runs import admission, schedules
+from osprotocol._engine.views.lists import RequestPage
+from osprotocol._sqlite import space
+from osprotocol.engine import RequestFilter
+from tests.store.growth import ask, bulky, check_inboxes_have_what_the_judge_allows, growing, opened, teams
+from tests.store.stores import sqlite_of
+
+Fill = Callable[[Client, int], Awaitable[object]]
+
+
+async def instructions(path: Path, fill: Fill, rows: int, read: Callable[[EmbeddedEngine], object]) -> int:
+    async with opened(path) as (client, engine):
+        await fill(client, rows)
+        read(engine)
+        counted: list[None] = []
+        sqlite_of(engine).here.reader.set_progress_handler(lambda: bool(counted.append(None)), 1)
+        read(engine)
+        return len(counted)
+
+
+async def growth(folder: Path, fill: Fill, read: Callable[[EmbeddedEngine], object]) -> float:
+    few, many = [await instructions(folder / f"{rows}.db", fill, rows, read) for rows in (20, 200)]
+    return many / few
+
+
+async def test_inboxes_have_what_the_judge_allows(tmp_path: Path) -> None:
+    await check_inboxes_have_what_the_judge_allows(tmp_path / "runs.db")
+
+
+@pytest.mark.parametrize(
+    "chosen",
+    [
+        RequestFilter(person="outsider"),
+        RequestFilter(person="carl"),
+        RequestFilter(person="carl", kind="input"),
+        RequestFilter(kind="attention"),
+        RequestFilter(workflows=frozenset({"other"})),
+    ],
+    ids=["empty", "full", "of another kind", "attention", "of another workflow"],
+)
+async def test_a_page_of_an_inbox_reads_no_other_requests(tmp_path: Path, chosen: RequestFilter) -> None:
+    def read(engine: EmbeddedEngine) -> None:
+        assert RequestPage(chosen, 3, None, 0).read(engine.store.here)
+
+    assert await growth(tmp_path, lambda client, rows: ask(client, teams(rows)), read) < 1.1
+
+
+async def test_a_closed_request_leaves_the_inboxes(tmp_path: Path) -> None:
+    async with opened(tmp_path / "runs.db") as (client, engine):
+        [run_id] = await ask(client, [["ann", "@büro"]])
+        run = await client.get(run_id)
+        await run.delegate("bob", by="ann")
+        await run.approve(by="bob")
+        assert sqlite_of(engine).here.reader.execute("SELECT count(*) FROM inboxes").get == 0
+
+
+async def test_the_next_schedule_is_found_without_reading_the_others(tmp_path: Path) -> None:
+    async def fill(client: Client, rows: int) -> None:
+        for number in range(rows):
+            await client.schedule(f"s{number}", timedelta(days=1), growing.create_run(number))
+
+    assert await growth(tmp_path, fill, lambda engine: schedules.next_due(engine.store.here.rows, 0)) < 1.1
+
+
+def limited(**options: Any) -> Fill:
+    return lambda client, rows: client.start_many(growing.with_options(limit=Limit(1), **options), range(rows))
+
+
+async def test_the_next_in_line_is_found_without_reading_runs_for_later(tmp_path: Path) -> None:
+    def read(engine: EmbeddedEngine) -> None:
+        assert engine.store.here.rows("next_in_line", ('["growing",null]', 1)) == []
+
+    assert await growth(tmp_path, limited(start_at=timedelta(days=1)), read) < 1.1
+
+
+async def test_a_position_in_line_is_counted_up_to_a_bound(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(admission, "_COUNTED_AHEAD", 10)
+
+    def read(engine: EmbeddedEngine) -> None:
+        reading = engine.store.here
+        last = reading.load(reading.rows("last_ids")[0][1])
+        assert last is not None
+        assert [one.prompt for one in admission.waiting(reading, last)] == ["over 10 ahead in line"]
+
+    assert await growth(tmp_path, limited(), read) < 1.1
+
+
+async def test_a_rate_holds_across_blocks_of_starts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(admission, "_BLOCK", 4)
+    rated = growing.with_options(limit=Limit(starts=21, per_ms=3_600_000))
+    async with opened(tmp_path / "runs.db") as (client, engine):
+        for _ in range(5):
+            await client.start_many(rated, range(6))
+        assert engine.store.here.rows("count_places", ('["growing",null]',)) == [(21,)]
+
+
+def size_of(path: Path) -> int:
+    return sum(one.stat().st_size for one in (path, Path(f"{path}-wal")))
+
+
+def as_of_a_release(path: Path) -> None:
+    """Make the file one that cannot move its pages."""
+    with contextlib.closing(apsw.Connection(str(path))) as connection:
+        connection.execute("PRAGMA journal_mode = WAL").fetchall()
+
+
+async def end_large_runs(client: Client, count: int) -> None:
+    for run_id in await client.start_many(bulky, ["x" * 40_000] * count):
+        await (await client.get(run_id)).cancel()
+
+
+@pytest.mark.parametrize("is_old", [False, True], ids=["new file", "file of a release"])
+async def test_prune_gives_space_back(tmp_path: Path, is_old: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(space, "_PAGES_AT_ONCE", 100)
+    path = tmp_path / "runs.db"
+    if is_old:
+        as_of_a_release(path)
+    async with opened(path) as (client, engine), opened(path) as (other, _):
+        assert sqlite_of(engine).here.reader.pragma("auto_vacuum") == (0 if is_old else 2)
+        await end_large_runs(client, 60)
+        [waiting] = await ask(other, [["ann"]])
+        before = size_of(path)
+        assert await client.prune(older_than=timedelta(hours=-1)) == 60
+        assert size_of(path) < 600_000 < before / 4
+        assert (await (await other.get(waiting)).approve(by="ann")).status == "approved"
+
+
+async def test_a_large_file_of_a_release_is_not_rewritten_beside_a_worker(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(space, "_REWRITTEN_BESIDE_WORKERS_BYTES", 0)
+    path = tmp_path / "runs.db"
+    as_of_a_release(path)
+    async with opened(path) as (client, _):
+        await end_large_runs(client, 30)
+        async with connect(path, durability="off"):
+            await client.prune(older_than=timedelta(hours=-1))
+            assert "prune once without workers" in caplog.text
+            assert size_of(path) > 1_200_000
+        await client.prune(older_than=timedelta(hours=-1))
+        assert size_of(path) < 600_000
