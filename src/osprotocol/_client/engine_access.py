@@ -1,0 +1,18 @@
+"""The engine behind a client, for the package's own entry points: the terminal, the server and the test tools."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Protocol
+
+if TYPE_CHECKING:
+    from osprotocol.engine import Engine
+
+
+class _Handle(Protocol):
+    @property
+    def _engine(self) -> Engine: ...
+
+
+def engine_of(handle: _Handle) -> Engine:
+    """Return the engine of a connected `Client` or of an `Execution`. Call it once, and pass the engine on."""
+    return handle._engine
