@@ -44,3 +44,8 @@ class Wire(BaseModel):
     def to_wire(self) -> dict[str, Any]:
         """The protocol's JSON form as Python data."""
         return self.model_dump(mode="json", by_alias=True)
+
+
+def json_of(model: BaseModel) -> bytes:
+    """Return a model as JSON, under its wire names."""
+    return model.__pydantic_serializer__.to_json(model, by_alias=True)
