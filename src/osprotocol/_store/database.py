@@ -1,0 +1,90 @@
+"""`Database`: reads, writes and change notifications for code that works on the database without running workflows."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, TypeVar
+
+from osprotocol._clock import Clock
+from osprotocol._ids import Ids
+from osprotocol._store.interface import Reading, Store
+from osprotocol._store.reader_pool import Readers
+from osprotocol._store.transaction import FunctionOperation, Transaction
+from osprotocol._store.writer import Writer
+from osprotocol.engine import acting
+
+T = TypeVar("T")
+
+
+class Database:
+    """An open database. It shares the connections and the group commit of its engine, which also closes them.
+
+    Attributes:
+        clock: the engine's clock.
+        ids: the engine's source of ids and random numbers. Tests seed it, so its values can be reproducible.
+        subscribe: sets the given event after every commit of any process. Returns a function that unsubscribes.
+        wake_subscribers: sets the events of this process's subscribers now.
+    """
+
+    def __init__(
+        self,
+        store: Store,
+        readers: Readers,
+        writer: Writer,
+        clock: Clock,
+        ids: Ids,
+        *,
+        subscribe: Callable[[asyncio.Event], Callable[[], None]],
+        wake_subscribers: Callable[[], None],
+    ) -> None:
+        self._store, self._readers, self._writer = store, readers, writer
+        self.clock, self.ids = clock, ids
+        self.subscribe, self.wake_subscribers = subscribe, wake_subscribers
+
+    @property
+    def path(self) -> Path | None:
+        """The SQLite file; None for PostgreSQL."""
+        return self._store.path
+
+    async def read(self, query: Callable[[Reading], T]) -> T:
+        """Run a function on a reader thread, against a snapshot that includes every earlier commit."""
+        return await self._readers.ask(query)
+
+    async def read_small(self, query: Callable[[Reading], T]) -> T:
+        """Run a function that reads a few rows: on the event loop where that takes microseconds, else as `read`."""
+        return await self._readers.look(query)
+
+    async def rows(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
+        """Return the rows of a named query that reads a few rows."""
+        return await self._readers.look(lambda reader: reader.rows(query, arguments))
+
+    async def write(self, change: Callable[[Transaction], T]) -> T:
+        """Run a function in a transaction, as the caller's `acting` person, and wait until it is synced.
+
+        If the function raises, its writes are rolled back.
+        """
+        self._store.check_usable()
+        actor = acting.get()
+
+        def in_savepoint(transaction: Transaction) -> T:
+            # The commit runs in the context of the task that opened the batch, or in a thread.
+            token = acting.set(actor)
+            try:
+                # The batch is shared: a function that raises after it wrote must undo only its own writes.
+                with transaction.savepoint():
+                    result = change(transaction)
+            finally:
+                acting.reset(token)
+            return result
+
+        return await self.commit(in_savepoint)
+
+    async def commit(self, change: Callable[[Transaction], T]) -> T:
+        """As `write`, without a savepoint or an acting person: for background work that rejects nothing."""
+        return await self._writer.execute(change, human=True)
+
+    def write_later(self, change: Callable[[Transaction], object]) -> None:
+        """Queue a write without waiting for it. A crash may lose it, and its errors are only logged."""
+        self._writer.put(FunctionOperation(change), lazy=True)
