@@ -14,6 +14,7 @@ import pytest
 from osprotocol import Client, Limit, connect
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs import admission, schedules
+from osprotocol._engine.views import snapshots
 from osprotocol._engine.views.lists import RequestPage
 from osprotocol._sqlite import space
 from osprotocol.engine import RequestFilter
@@ -89,13 +90,13 @@ async def test_the_next_in_line_is_found_without_reading_runs_for_later(tmp_path
 
 
 async def test_a_position_in_line_is_counted_up_to_a_bound(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(admission, "_COUNTED_AHEAD", 10)
+    monkeypatch.setattr(snapshots, "_COUNTED_AHEAD", 10)
 
     def read(engine: EmbeddedEngine) -> None:
         reading = engine.store.here
         last = reading.load(reading.rows("last_ids")[0][1])
         assert last is not None
-        assert [one.prompt for one in admission.waiting(reading, last)] == ["over 10 ahead in line"]
+        assert [one.prompt for one in snapshots.waiting_for_slot(reading, last)] == ["over 10 ahead in line"]
 
     assert await growth(tmp_path, limited(), read) < 1.1
 

@@ -9,8 +9,7 @@ from osprotocol._postgres.address import Address, read_address
 from osprotocol._postgres.connection import Connection, translated
 from osprotocol._postgres.migrations import SCHEMA_VERSION, version_of
 from osprotocol._postgres.queries import Queries
-from osprotocol._store.doctor import Finding
-from osprotocol._store.large import examine_values
+from osprotocol._store.doctor import Finding, examine_values
 from osprotocol.errors import EngineError
 
 _LONG_S = 60

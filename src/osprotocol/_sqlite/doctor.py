@@ -10,8 +10,7 @@ import apsw
 from osprotocol._sqlite.database import SCHEMA_VERSION, check_filesystem, check_platform, filesystem_of, give_up
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._store.audit import first_break
-from osprotocol._store.doctor import Finding
-from osprotocol._store.large import examine_values
+from osprotocol._store.doctor import Finding, examine_values
 from osprotocol.errors import EngineError
 
 

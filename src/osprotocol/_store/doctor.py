@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Literal
+from hashlib import sha256
+from typing import Any, Literal
 
 Level = Literal["good", "note", "bad"]
 
@@ -21,3 +23,21 @@ class Finding:
     check: str
     level: Level
     message: str
+
+
+def examine_values(rows: Callable[..., list[tuple[Any, ...]]]) -> Finding:
+    """Read all of them, one part at a time; `rows` answers the named queries."""
+    count, size = rows("count_values")[0]
+    after, damaged = "", list[str]()
+    while found := rows("next_value", after):
+        after = found[0][0]
+        read, part = sha256(), 0
+        while data := rows("value_part", after, part):
+            read.update(data[0][0])
+            part += 1
+        if read.hexdigest() != after:
+            damaged.append(after)
+    if damaged:
+        advice = "runs that need them stop; restore a backup made with 'osp backup'"
+        return Finding("values", "bad", f"{len(damaged)} of {count} large values are damaged; {advice}")
+    return Finding("values", "good", f"{count} large values, {size:,} bytes, none damaged")

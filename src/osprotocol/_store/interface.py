@@ -5,16 +5,14 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._store.queries import Words
 from osprotocol._store.reader import Reading as Reading
 from osprotocol._store.transaction import Change, Operation, Transaction
-
-if TYPE_CHECKING:
-    from osprotocol._engine.views.lists import Words
 
 
 class Group:

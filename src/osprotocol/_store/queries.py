@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from importlib.resources import files
+from typing import NamedTuple
 
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import MUTABLE_COLUMNS, REQUEST_COLUMNS, RUN_COLUMNS
@@ -20,6 +22,23 @@ _IN_PAST_CHAPTER = """EXISTS (
   WHERE p.key = r.parent AND p.chapter > 1 AND started.id < chapter.id
 )"""
 """Whether the child run ``r`` was started before the current chapter of its parent."""
+
+
+class Words(NamedTuple):
+    """What a store says in its own way. `r` is the table of runs.
+
+    Attributes:
+        runs: the columns of a run as it is now.
+        has_label: whether a run has a label with a name and a value.
+        mentions: whether a pattern, given three times, is in one of the texts that people read; how those are stored
+            is not searched.
+        pattern_of: matches texts that contain this one, however it is written in capitals.
+    """
+
+    runs: str
+    has_label: str
+    mentions: str
+    pattern_of: Callable[[str], str]
 
 
 def read_sql(room: str, name: str) -> str:

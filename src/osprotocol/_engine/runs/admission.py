@@ -14,17 +14,15 @@ from functools import partial
 from heapq import merge
 from typing import Any, NamedTuple
 
-from osprotocol._clock import US_PER_MS, to_datetime
+from osprotocol._clock import US_PER_MS
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import Quota, parse_policy
 from osprotocol._lifecycle.state import OWN_LIMIT, RunState
-from osprotocol._store.interface import Reading
 from osprotocol._store.reader import Rows
 from osprotocol._store.transaction import Altered, Transaction
 from osprotocol._values.json import decode, digest, encode
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.limit import Limit
-from osprotocol.protocol.snapshot import Waiting
 from osprotocol.workflow import Workflow
 
 SIDE = "+"
@@ -35,8 +33,6 @@ _AT_ONCE = 200
 """How many runs one commit admits to a line. A timer that is due immediately admits the next ones."""
 _BLOCK = 256
 """How many starts of a rate's period are read at once."""
-_COUNTED_AHEAD = 1_000
-"""A run is told its position in a line up to this one; to count them all would cost as much as the line is long."""
 _SOURCE_CHARACTERS = 12
 
 
@@ -143,7 +139,7 @@ def fill(transaction: Transaction, line: str, quotas: Quotas) -> None:
                     return
             yield state
 
-    for number, state in enumerate(merge(while_there_is_room(), side, key=_turn)):
+    for number, state in enumerate(merge(while_there_is_room(), side, key=queue_order)):
         quota = quotas.of(state)
         until = transaction.now if number == _AT_ONCE else None
         if until is None and quota.starts is not None:
@@ -187,7 +183,7 @@ def _waiting(transaction: Transaction, line: str) -> Iterator[RunState]:
         for one in altered.values()
         if one.line == line and one.placed_at is one.wake_at is one.pause_at is one.ended_at is None
     )
-    return merge(_states(transaction, stored), sorted(joined, key=_turn), key=_turn)
+    return merge(_states(transaction, stored), sorted(joined, key=queue_order), key=queue_order)
 
 
 def _states(transaction: Transaction, keys: list[int]) -> Iterator[RunState]:
@@ -199,7 +195,7 @@ def _states(transaction: Transaction, keys: list[int]) -> Iterator[RunState]:
         first += len(batch)
 
 
-def _turn(state: RunState) -> tuple[int, int]:
+def queue_order(state: RunState) -> tuple[int, int]:
     """Whose turn it is before whose."""
     return state.created_at - state.head_start, state.key
 
@@ -325,18 +321,3 @@ def line_below(transaction: Transaction, line: str | None, parent: int | None) -
 def is_queued(state: RunState) -> bool:
     """Whether a run is due, and waits for its limit."""
     return state.line is not None and state.placed_at is None and not state.is_final and state.wake_at is None
-
-
-def waiting(reading: Reading, state: RunState) -> tuple[Waiting, ...]:
-    """What there is to say of a run that waits for a place: who has one, and how many stand before it."""
-    if not is_queued(state):
-        return ()
-    holder = reading.shown("places", (state.line, 1))
-    [(before,)] = reading.rows("count_before", (state.line, *_turn(state), _COUNTED_AHEAD + 1))
-    ahead = before if before <= _COUNTED_AHEAD else f"over {_COUNTED_AHEAD}"
-    told = f"{ahead} ahead in line" if before else "next in line"
-    return (
-        Waiting(
-            kind="place", since=to_datetime(state.created_at), run_id=holder[0][1] if holder else None, prompt=told
-        ),
-    )

@@ -7,9 +7,10 @@ from typing import Any, NamedTuple
 
 from osprotocol import _limits
 from osprotocol._clock import US_PER_MS, to_datetime
-from osprotocol._engine.views.lists import Words, conditions, ended_bounds, one_of
+from osprotocol._engine.views.lists import conditions, ended_bounds, one_of
 from osprotocol._lifecycle.snapshot import reason_in
 from osprotocol._store.interface import Reading
+from osprotocol._store.queries import Words
 from osprotocol.engine import Filter, page_size, to_retry
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.failures import Failure, Failures, Histogram, HistogramColumn, Reason

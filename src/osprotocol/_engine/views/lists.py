@@ -6,10 +6,10 @@ between which others are answered and who asked may go away.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 from functools import cache
-from typing import Any, NamedTuple
+from typing import Any
 
 from osprotocol import _limits
 from osprotocol._clock import from_datetime
@@ -19,7 +19,7 @@ from osprotocol._lifecycle.snapshot import damaged_run, reason_in
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS, RequestState, RunState
 from osprotocol._store.directory import may_answer, standing_of
 from osprotocol._store.interface import Reading
-from osprotocol._store.queries import ALL_ROWS
+from osprotocol._store.queries import ALL_ROWS, Words
 from osprotocol._values.json import encode
 from osprotocol.engine import Filter, RequestFilter, page_size
 from osprotocol.errors import CorruptDatabaseError, InvalidOptionError
@@ -49,23 +49,6 @@ _BOUNDS = (
     ("ended_after", "ended_at", ">="),
     ("ended_before", "ended_at", "<"),
 )
-
-
-class Words(NamedTuple):
-    """What a store says in its own way. `r` is the table of runs.
-
-    Attributes:
-        runs: the columns of a run as it is now.
-        has_label: whether a run has a label with a name and a value.
-        mentions: whether a pattern, given three times, is in one of the texts that people read; how those are stored
-            is not searched.
-        pattern_of: matches texts that contain this one, however it is written in capitals.
-    """
-
-    runs: str
-    has_label: str
-    mentions: str
-    pattern_of: Callable[[str], str]
 
 
 class RunPage:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from osprotocol._clock import to_datetime
 from osprotocol._engine.runs import admission, deadlocks
 from osprotocol._engine.views import events as listing
 from osprotocol._engine.views.workers import has_worker
@@ -18,7 +19,10 @@ from osprotocol.protocol import events as wire
 from osprotocol.protocol._previews import Holder, whole_bytes, with_damage, with_value
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
-from osprotocol.protocol.snapshot import RunSnapshot
+from osprotocol.protocol.snapshot import RunSnapshot, Waiting
+
+_COUNTED_AHEAD = 1_000
+"""A run is told its position in a line up to this one; to count them all would cost as much as the line is long."""
 
 
 class StoredUpdate(Update):
@@ -93,10 +97,28 @@ def snapshot_in(reading: Reading, state: RunState) -> RunSnapshot:
             state,
             worker=_worker_name(reading, state.owner),
             stuck=_stuck(reading, state),
-            below=(*listing.waiting_below(reading, state), *admission.waiting(reading, state)),
+            below=(*listing.waiting_below(reading, state), *waiting_for_slot(reading, state)),
         )
     except CorruptDatabaseError:
         return damaged_run(state)
+
+
+def waiting_for_slot(reading: Reading, state: RunState) -> tuple[Waiting, ...]:
+    """What there is to say of a run that waits for a place: who has one, and how many stand before it."""
+    if not admission.is_queued(state):
+        return ()
+    holders = reading.shown("places", (state.line, 1))
+    [(before,)] = reading.rows("count_before", (state.line, *admission.queue_order(state), _COUNTED_AHEAD + 1))
+    ahead = before if before <= _COUNTED_AHEAD else f"over {_COUNTED_AHEAD}"
+    told = f"{ahead} ahead in line" if before else "next in line"
+    return (
+        Waiting(
+            kind="place",
+            since=to_datetime(state.created_at),
+            run_id=next((run_id for _, run_id in holders), None),
+            prompt=told,
+        ),
+    )
 
 
 def _worker_name(reading: Reading, key: int | None) -> str | None:
