@@ -50,6 +50,7 @@ from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.votes import check_person
 from osprotocol._store import messages
 from osprotocol._store.change_feed import Poll
+from osprotocol._store.database import Database
 from osprotocol._store.interface import Group, Reading
 from osprotocol._store.reader_pool import Readers
 from osprotocol._store.transaction import Change, LogRow, Transaction, run_of_row
@@ -152,6 +153,15 @@ class EmbeddedEngine:
         self.store = self._machine.open_store(path, self.clock, durability, vfs)
         self.writer = Writer(self.store, self._on_group, self._machine.new_thread())
         self.readers = Readers(self.store, self._machine.new_thread)
+        self.database = Database(
+            self.store,
+            self.readers,
+            self.writer,
+            self.clock,
+            self.ids,
+            subscribe=self.ring,
+            wake_subscribers=self.wake_readers,
+        )
         self.run_logs = RunLogs(self.readers, self.writer, self.clock, self._on_logs)
         self.worker = Worker(
             self.store,

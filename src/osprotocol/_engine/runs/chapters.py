@@ -11,7 +11,7 @@ from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.signals import ChapterEnded
-from osprotocol._services.webhooks.payloads import is_unread, readers_of
+from osprotocol._store.consumers import active_consumers, has_unread_events
 from osprotocol._store.message_scope import KEPT_US
 from osprotocol._store.transaction import Operation, Transaction, event_of_row
 from osprotocol._values.attachments import digests_in
@@ -84,7 +84,7 @@ def _forget(transaction: Transaction, state: RunState, before: int) -> None:
     if first == last:
         return
     key = state.key
-    if is_unread(transaction, key, readers_of(transaction), last):
+    if has_unread_events(transaction, key, active_consumers(transaction), last):
         return  # a webhook is that far behind: they stay as long as the run
     transaction.change("forget_events", key, max(first, 2), last)
     transaction.change("forget_requests", key, len(state.id) + 2, last)

@@ -9,8 +9,8 @@ from osprotocol._engine.runs import admission, deleted_ticks
 from osprotocol._engine.runs.retry_fork import newest_of
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.votes import check_winner
-from osprotocol._services.webhooks.payloads import is_unread, readers_of
 from osprotocol._store import message_scope
+from osprotocol._store.consumers import active_consumers, has_unread_events
 from osprotocol._store.interface import Store
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.thread import DatabaseThread
@@ -75,10 +75,10 @@ def prune(transaction: Transaction, before: int, who: Acting | None, after: int 
     transaction.prefetch("family", ((key,) for key in keys))
     families = [transaction.rows("family", key) for key in keys]
     ended = [{key for key, _, _ in one} for one in families if all(at is not None for _, _, at in one)]
-    webhooks, candidates = readers_of(transaction), [key for family in ended for key in family]
+    webhooks, candidates = active_consumers(transaction), [key for family in ended for key in family]
     transaction.preload(candidates)
-    transaction.prefetch("types_of_run_since", ((key, one.place, ALL_ROWS) for key in candidates for one in webhooks))
-    ended = [family for family in ended if not any(is_unread(transaction, key, webhooks) for key in family)]
+    transaction.prefetch("types_of_run_since", ((key, one.cursor, ALL_ROWS) for key in candidates for one in webhooks))
+    ended = [family for family in ended if not any(has_unread_events(transaction, key, webhooks) for key in family)]
     members = {key for family in ended if _used_by(transaction, family, before) is None for key in family}
     removed = len(members)
     if removed:
