@@ -1,4 +1,4 @@
-"""What `ctx.step` needs to know about functions, methods and callable objects."""
+"""Inspect the functions, methods and callable objects that are used as steps."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ _RUNNERS = frozenset(("run", "run_until_complete", "run_coroutine_threadsafe", "
 
 
 def is_async(function: Callable[..., Any]) -> bool:
-    """Whether a function must be called on the event loop, and not in a thread.
+    """Return whether a function must be called on the event loop rather than in a thread.
 
-    A sync wrapper of a coroutine function passes the coroutine on, unless it runs it as `asyncio.run` does.
+    A sync wrapper of a coroutine function returns the coroutine, unless it runs it as `asyncio.run` does.
     """
     wrapper: Any = function
     while not inspect.iscoroutinefunction(wrapper):
@@ -34,7 +34,7 @@ def is_async(function: Callable[..., Any]) -> bool:
 
 
 def origin_of(function: Any) -> tuple[str, str]:
-    """The name of a function with its file's, and that of its package, which depends on how the file was imported."""
+    """Return a function's ``file.qualname``, and separately its package, which depends on how the file was imported."""
     module = str(getattr(function, "__module__", None))
     if module == "__main__":
         main = sys.modules["__main__"]
@@ -49,7 +49,7 @@ def _stem(file: str) -> str:
 
 
 def is_unique(function: Any) -> bool:
-    """Whether its origin tells a function from all that behave differently: it is no lambda, closure or method."""
+    """Return whether `origin_of` identifies a function's behaviour. It does not for a lambda, closure or method."""
     if type(function) is not FunctionType or function.__code__.co_name == "<lambda>":
         return False
     is_nested = "<locals>" in function.__code__.co_qualname
@@ -58,7 +58,7 @@ def is_unique(function: Any) -> bool:
 
 
 def is_member(function: FunctionType) -> bool:
-    """Whether its module or class has a function under its name, maybe below decorators."""
+    """Return whether a function is reachable by its qualified name in its module, possibly under decorators."""
     found: Any = sys.modules.get(function.__module__)
     for name in function.__qualname__.split("."):
         found = getattr(found, "__dict__", {}).get(name)
@@ -68,7 +68,7 @@ def is_member(function: FunctionType) -> bool:
 
 
 def why_not_importable(function: Any) -> str | None:
-    """Why no other process can import a function, and what to do; None if one may be able to."""
+    """Return why another process cannot import a function, with advice; None if it may be importable."""
     while isinstance(function, partial | MethodType):
         function = function.func if isinstance(function, partial) else function.__func__
     named = function if hasattr(function, "__qualname__") else type(function)
@@ -84,13 +84,13 @@ def why_not_importable(function: Any) -> str | None:
 
 
 def is_in_class(function: Callable[..., Any]) -> bool:
-    """Whether a function is defined in the body of a class."""
+    """Return whether a function is defined in a class body."""
     owners = function.__qualname__.split(".")[:-1] if type(function) is FunctionType else []
     return bool(owners) and owners[-1] != "<locals>"
 
 
 class StepMethod:
-    """A step in a class. It stands for its function everywhere, but `with_options` of a bound one keeps the object."""
+    """A step defined in a class. Proxies its function, but `with_options` on a bound step keeps the instance."""
 
     __slots__ = ("_function", "_instance")
 
@@ -111,7 +111,7 @@ class StepMethod:
         return changed.__get__(*self._instance) if self._instance else changed
 
     def __getattribute__(self, name: str) -> Any:
-        # `__class__` too: `inspect` and pydantic's models accept only functions as methods.
+        # Forwards `__class__` too: `inspect` and pydantic's models accept only functions as methods.
         if name in ("_function", "_instance", "with_options", "__get__", "__call__"):
             return object.__getattribute__(self, name)
         return getattr(self._function, name)

@@ -1,4 +1,4 @@
-"""Which code a function is: a digest of its module, and of what that imports of the same project."""
+"""The code version of a function: a digest of its module and of the project modules that it imports."""
 
 from __future__ import annotations
 
@@ -12,43 +12,43 @@ from pathlib import Path
 from types import FunctionType, ModuleType
 from typing import Any
 
-_CHARACTERS = 12
-_INSTALLED = ("site-packages", "dist-packages")
+_DIGEST_CHARACTERS = 12
+_INSTALL_FOLDERS = ("site-packages", "dist-packages")
 
 
 def digest_of_source(function: Callable[..., Any], *kinds: type) -> str:
-    """A digest that changes with the function's module, and with those that it imports from its package or folder.
+    """Return a digest of the function's module and of the modules that it imports from its package or folder.
 
-    Take it when the function is defined: later the files may be those of the next deployment.
+    Call it when the function is defined: later, the files may belong to the next deployment.
 
     Args:
-        function: another one in the same file has another digest.
-        *kinds: types of objects that a decorator makes of functions.
+        function: two functions in the same file have different digests.
+        *kinds: the types of objects that decorators turn functions into.
     """
-    found = hashlib.sha256()
+    hasher = hashlib.sha256()
     try:
         lines, number = inspect.findsource(inspect.unwrap(function))
-        found.update(f"{number}\n{''.join(lines)}".encode("utf-8", "surrogatepass"))
-    except (OSError, TypeError, IndexError):  # it came without its source
-        found.update(getattr(getattr(function, "__code__", None), "co_code", b""))
+        hasher.update(f"{number}\n{''.join(lines)}".encode("utf-8", "surrogatepass"))
+    except (OSError, TypeError, IndexError):  # its source is not available
+        hasher.update(getattr(getattr(function, "__code__", None), "co_code", b""))
     module = sys.modules.get(function.__module__)
     if module is not None:
-        for file in sorted(_imported(module, (FunctionType, *kinds))):
-            found.update(_digest_of(file))
-    return found.hexdigest()[:_CHARACTERS]
+        for file in sorted(_imported_files(module, (FunctionType, *kinds))):
+            hasher.update(_file_digest(file))
+    return hasher.hexdigest()[:_DIGEST_CHARACTERS]
 
 
-def _imported(module: ModuleType, kinds: tuple[type, ...]) -> set[str]:
-    """The files in a module's package or folder that something in the module is from; not its own."""
+def _imported_files(module: ModuleType, kinds: tuple[type, ...]) -> set[str]:
+    """Return the other files in a module's package or folder that define one of its globals."""
     own = getattr(module, "__file__", None)
     if own is None:
         return set()
     depth = (module.__spec__.name if module.__spec__ is not None else module.__name__).count(".")
     is_package = Path(own).name == "__init__.py"
     folder = Path(own).parents[max(0, depth - (not is_package))]
-    if folder.name in _INSTALLED:
-        return set()  # everybody's modules lie there
-    # Only types that are known are looked into: other objects may do anything when they are asked for an attribute.
+    if folder.name in _INSTALL_FOLDERS:
+        return set()  # that folder holds unrelated projects
+    # Inspect known types only: attribute access on other objects may run arbitrary code.
     values = [value for value in vars(module).values() if type(value) in kinds or issubclass(type(value), type)]
     modules = [value for value in vars(module).values() if type(value) is ModuleType]
     modules += [sys.modules[value.__module__] for value in values if value.__module__ in sys.modules]
@@ -56,14 +56,14 @@ def _imported(module: ModuleType, kinds: tuple[type, ...]) -> set[str]:
     return {file for file in files if file.startswith(f"{folder}{os.sep}")}
 
 
-def _digest_of(file: str) -> bytes:
+def _file_digest(file: str) -> bytes:
     try:
-        told = os.stat(file)
-        return _digest_of_state(file, told.st_mtime_ns, told.st_size)
+        stat = os.stat(file)
+        return _cached_file_digest(file, stat.st_mtime_ns, stat.st_size)
     except OSError:
         return b""
 
 
 @lru_cache(maxsize=1_024)
-def _digest_of_state(file: str, changed_ns: int, size: int) -> bytes:
+def _cached_file_digest(file: str, changed_ns: int, size: int) -> bytes:
     return hashlib.sha256(Path(file).read_bytes()).digest()

@@ -1,4 +1,4 @@
-"""What people write in `@step(...)` and `@workflow(...)`: made into options, and refused where it is written."""
+"""Convert the arguments of `@step(...)` and `@workflow(...)` to options, and reject invalid ones at definition."""
 
 from __future__ import annotations
 
@@ -24,17 +24,17 @@ _RUN_OPTIONS = (
 
 @dataclass(frozen=True, slots=True)
 class StepOptions:
-    """What `@step` says about a function.
+    """The options that `@step` sets on a function.
 
     Attributes:
-        name: what the journal calls it; the function's name by default.
+        name: the step's name in the journal; the function's name by default.
         retry: None means one try.
-        timeout: limit of each try.
+        timeout: the time limit of each try.
         raises: exception types that are raised as themselves instead of as `StepFailedError`.
-        at_most_once: the intent is committed first and the step is never tried again by itself.
+        at_most_once: the intent is committed first, and the step is never retried automatically.
         codec: stores its results and errors; None for JSON of the declared type.
-        title: template of what people read of each call.
-        process: it executes in a process of its own.
+        title: the template of each call's title.
+        process: the step executes in its own process.
     """
 
     name: str
@@ -48,17 +48,17 @@ class StepOptions:
 
 
 def step_options(given: dict[str, Any]) -> dict[str, Any]:
-    """The fields of `StepOptions` that `@step` or ``with_options`` was given.
+    """Validate the arguments of `@step` or ``with_options``, and return them as fields of `StepOptions`.
 
     Raises:
-        InvalidOptionError: one is unknown or makes no sense.
+        InvalidOptionError: an option is unknown or invalid.
     """
-    _refuse_unknown("step", given, tuple(one.name for one in fields(StepOptions)))
-    made = {**given}
+    _reject_unknown("step", given, tuple(one.name for one in fields(StepOptions)))
+    options = {**given}
     if "retry" in given:
-        made["retry"] = _retry(given["retry"], "step.retry")
+        options["retry"] = _retry(given["retry"], "step.retry")
     if "timeout" in given:
-        made["timeout"] = _timeout(given["timeout"], "step.timeout")
+        options["timeout"] = _timeout(given["timeout"], "step.timeout")
     raises = given.get("raises", ())
     if not isinstance(raises, tuple) or not all(isinstance(one, type) and issubclass(one, Exception) for one in raises):
         raise InvalidOptionError("step.raises", "must be a tuple of exception types, such as (ValueError,)")
@@ -67,26 +67,26 @@ def step_options(given: dict[str, Any]) -> dict[str, Any]:
             raise InvalidOptionError(f"step.{flag}", "must be True or False")
     if not isinstance(given.get("codec"), StepCodec | None):
         raise InvalidOptionError("step.codec", f"must be a StepCodec, not {given['codec']!r:.60}")
-    return made
+    return options
 
 
 def workflow_settings(given: dict[str, Any]) -> dict[str, Any]:
-    """What `@workflow` was given, with its timeout and retry among the options.
+    """Validate the arguments of `@workflow`, and return them with timeout, retry and the like merged into the options.
 
     Raises:
-        InvalidOptionError: something is unknown or makes no sense.
+        InvalidOptionError: an option is unknown or invalid.
     """
-    _refuse_unknown("workflow", given, (*_SETTINGS, *_RUN_OPTIONS))
+    _reject_unknown("workflow", given, (*_SETTINGS, *_RUN_OPTIONS))
     options = {name: value for name, value in given.items() if name in _RUN_OPTIONS}
     settings = {name: value for name, value in given.items() if name not in _RUN_OPTIONS}
     return {**settings, "options": run_options("workflow", given.get("options"), options)}
 
 
 def run_options(owner: str, options: RunOptions | None, given: dict[str, Any]) -> RunOptions:
-    """Options of runs, with those in place that are given by name; None stands for not given.
+    """Return `options` with the keyword overrides in `given` applied. None means not given.
 
     Raises:
-        InvalidOptionError: one makes no sense.
+        InvalidOptionError: an option is invalid.
     """
     options = no_options() if options is None else options
     if not isinstance(options, RunOptions):
@@ -106,44 +106,44 @@ def run_options(owner: str, options: RunOptions | None, given: dict[str, Any]) -
 
 
 @cache
-def _anyone() -> ApprovalConfig:
+def _default_approval_config() -> ApprovalConfig:
     return ApprovalConfig()
 
 
 def approval_config(config: ApprovalConfig | None, call: str, **given: Any) -> ApprovalConfig:
-    """Who decides and until when, with what is given by name in place. None stands for not given.
+    """Return `config` with the keyword overrides in `given` applied. None means not given.
 
     Args:
-        config: the rest.
-        call: what `given` is of, for errors.
+        config: supplies the fields that are not overridden.
+        call: the name of the call that received `given`, for errors.
         **given: fields of `ApprovalConfig`, or ``required``; ``timeout``, ``remind`` and ``escalate`` are seconds or
             a timedelta.
 
     Raises:
-        InvalidOptionError: something makes no sense.
+        InvalidOptionError: an option is invalid.
     """
     changes = {name: value for name, value in given.items() if value is not None}
     if not changes:
-        return config or _anyone()
+        return config or _default_approval_config()
     if "required" in changes:
         changes["required_approvals"] = changes.pop("required")
     for name in ("timeout", "remind", "escalate"):
         if name in changes:
             least = 0 if (call, name) == ("wait_for_approval", "timeout") else 1
             changes[f"{name}_ms"] = span_ms(changes.pop(name), f"{call}.{name}", least=least)
-    return replace(config or _anyone(), **changes)
+    return replace(config or _default_approval_config(), **changes)
 
 
-def _refuse_unknown(owner: str, given: dict[str, Any], known: tuple[str, ...]) -> None:
+def _reject_unknown(owner: str, given: dict[str, Any], known: tuple[str, ...]) -> None:
     for name in given:
         if name not in known:
-            alike = get_close_matches(name, known, 1)
-            advice = f"; did you mean {alike[0]!r}?" if alike else f"; options are {', '.join(known)}"
+            similar = get_close_matches(name, known, 1)
+            advice = f"; did you mean {similar[0]!r}?" if similar else f"; options are {', '.join(known)}"
             raise InvalidOptionError(f"{owner}.{name[:40]}", f"is not a known option{advice}")
 
 
 def _retry(value: Any, option: str) -> Retry | None:
-    """A number is how many retries there are."""
+    """Convert an option to a `Retry`; a number is the count of retries."""
     if value is None or isinstance(value, Retry):
         return value
     if isinstance(value, bool) or not isinstance(value, int):
@@ -152,7 +152,7 @@ def _retry(value: Any, option: str) -> Retry | None:
 
 
 def _timeout(value: Any, option: str) -> Timeout | None:
-    """A number is seconds."""
+    """Convert an option to a `Timeout`; a number is in seconds."""
     if value is None or isinstance(value, Timeout):
         return value
     return Timeout(ms=given_span(value, option, "a Timeout, a timedelta or a number of seconds"))

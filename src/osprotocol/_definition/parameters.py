@@ -1,4 +1,4 @@
-"""`Parameters`: what a workflow takes besides its context. It is stored as a JSON object of named fields."""
+"""`Parameters`: a workflow's parameters besides its context. Input is stored as a JSON object of named fields."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ _NAMED = "named:"
 _UNKNOWN_FIELD = "Extra inputs are not permitted"
 
 Arguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
-"""Of a call: by position, and by name."""
+"""The positional and keyword arguments of a call."""
 
 
 def digest_of_input(data: bytes) -> str:
-    """What a run's row keeps of its input: a digest, which also says that the input is an object of named fields."""
+    """Return the input digest for a run's row. Its prefix marks the input as an object of named fields."""
     return f"{_NAMED}{digest(data)}"
 
 
@@ -38,14 +38,14 @@ class Parameters:
     """The parameters of one workflow.
 
     Args:
-        owner: name of the workflow.
-        types: annotation of each parameter, by its name, in order.
-        defaults: of those that have one.
-        positional: how many of the first can only be given by position.
+        owner: the name of the workflow.
+        types: the annotation of each parameter, by name, in order.
+        defaults: the default of each parameter that has one.
+        positional: how many leading parameters are positional-only.
 
     Attributes:
         what: how errors name the input.
-        strict: whether every loss of a part of an argument is an error.
+        strict: whether losing any part of an argument in serialization is an error.
     """
 
     def __init__(self, owner: str, types: Mapping[str, Any], defaults: Mapping[str, Any], positional: int = 0) -> None:
@@ -54,7 +54,7 @@ class Parameters:
         self._defaults = defaults
         self._is_remote = self.strict = False
         self._positional = self._names[:positional]
-        # A renamed parameter must never turn into its default: unknown fields are refused.
+        # A renamed parameter must never fall back to its default, so unknown fields are rejected.
         kinds = {name: with_any_bytes(kind) for name, kind in types.items()}
         kinds |= {name: _optional(kinds[name], default) for name, default in defaults.items()}
         fields: Any = cast(Any, TypedDict)(owner, kinds)
@@ -70,7 +70,7 @@ class Parameters:
 
     @classmethod
     def of_schema(cls, owner: str, schema: Mapping[str, Any] | None) -> Parameters:
-        """Those of a workflow that only a server has, which checks them and knows their defaults."""
+        """Return the parameters of a remote workflow. The server validates arguments and applies defaults."""
         found = cls(owner, dict.fromkeys((schema or {}).get("properties", ()), Any), {})
         found.schema = None if schema is None else dict(schema)
         found._codec = Codec(dict[str, Any], found.what)
@@ -79,31 +79,31 @@ class Parameters:
 
     @cached_property
     def schema(self) -> dict[str, Any] | None:
-        """JSON Schema of the object of named fields; None if the workflow takes nothing."""
+        """The JSON Schema of the object of named fields; None if the workflow has no parameters."""
         if not self._names:
             return None
         return {name: value for name, value in self._codec.schema().items() if name != "title"}
 
     @cached_property
     def has_sets(self) -> bool:
-        """Whether a set is declared somewhere in them."""
+        """Whether any parameter's type contains a set."""
         return re.search(r"'type': '(frozen)?set'", repr(self._codec.prepare().schema)) is not None
 
     @cached_property
     def has_records(self) -> bool:
-        """Whether a type with fields, which may ignore unknown ones, is declared somewhere in them."""
+        """Whether any parameter's type contains a type with fields, which may ignore unknown ones."""
         found = re.findall(r"'type': '(?:model|dataclass|typed-dict)'", repr(self._codec.prepare().schema))
-        return len(found) > 1  # the parameters themselves are one
+        return len(found) > 1  # the first match is the object of parameters itself
 
     def ignored_fields(self, data: str | bytes, arguments: Arguments) -> dict[str, Any]:
-        """By path, the values in a stored input that the `arguments` which were loaded from it do not have."""
+        """Return, by path, the values of a stored input that are missing from the `arguments` loaded from it."""
         values = dict(zip(self._positional, arguments[0], strict=True)) | arguments[1]
         return ignored_fields(self._codec, data.encode() if isinstance(data, str) else data, values)
 
     def without_removed(self, data: str | bytes, error: InvalidValueError) -> tuple[str, dict[str, Any]] | None:
-        """A stored input without the arguments that are no parameters any more, and those by their paths.
+        """Return a stored input without the arguments of removed parameters, and those arguments by path.
 
-        None if that is not all that `error` says, or if a parameter has no argument: it may have been renamed.
+        Returns None if `error` has other problems too, or if a parameter has no argument: it may have been renamed.
         """
         stored = from_json(data)
         unknown = {path for path, message in error.problems if message == _UNKNOWN_FIELD}
@@ -115,12 +115,12 @@ class Parameters:
         return encode(stored) + annex_of(data), removed
 
     def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any], report: Report | None = None) -> bytes:
-        """JSON of the arguments of a call, with the defaults of those that are left out.
+        """Return the JSON of a call's arguments, including the defaults of omitted ones.
 
-        What is lost of them is told to `report`; without one, it is a Python warning or an error.
+        Serialization losses are passed to `report`; without one, they cause a Python warning or an error.
 
         Raises:
-            InvalidValueError: they do not fit, or would lose an excluded field.
+            InvalidValueError: the arguments do not match the parameters, or would lose an excluded field.
         """
         if len(args) > len(self._names):
             takes = "no arguments" if not self._names else f"only {', '.join(self._names)}"
@@ -134,7 +134,7 @@ class Parameters:
         return self._codec.dump({**self._defaults, **given, **kwargs}, report or self._warn)[0]
 
     def dump_with_losses(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[bytes, tuple[Loss, ...]]:
-        """As `dump`, for a caller that learns only later whether the losses matter."""
+        """Like `dump`, but also return the losses, for a caller that learns only later whether they matter."""
         lost: list[Loss] = []
         return self.dump(args, kwargs, lambda what, losses: lost.extend(losses)), tuple(lost)
 
@@ -142,12 +142,12 @@ class Parameters:
         warn_of_losses(what, losses, is_input=True, strict=self.strict)
 
     def read(self, value: Any) -> Arguments:
-        """The arguments of the call that a program or a person outside means by a JSON value.
+        """Convert a JSON value from an outside caller to the arguments of a call.
 
-        The reading of `named` comes first. If it fails for a workflow of one parameter, the value is that argument.
+        Tries the interpretation of `named` first. If that fails and there is one parameter, the value is its argument.
 
         Raises:
-            InvalidValueError: it does not fit.
+            InvalidValueError: the value does not match the parameters.
         """
         if self._is_remote:
             return self.read_named(named_by_shape(value, self.schema))
@@ -162,18 +162,18 @@ class Parameters:
             return arguments
 
     def read_named(self, fields: Any) -> Arguments:
-        """The arguments of a call, from a JSON object that has them by name.
+        """Convert a JSON object of named fields to the arguments of a call.
 
         Raises:
-            InvalidValueError: it does not fit.
+            InvalidValueError: the object does not match the parameters.
         """
         return self._arguments(self._codec.load(encode(fields)))
 
     def _read_bare(self, value: dict[str, Any] | None) -> Arguments | None:
-        """A value as the only argument; None if it looks like a mistake in a named argument instead.
+        """Read a value as the only argument; return None if it looks like a mistake in a named argument instead.
 
         Raises:
-            InvalidValueError: it has fields of the argument's type, and does not fit.
+            InvalidValueError: it has fields of the argument's type, but is not valid for it.
         """
         name, given = self._names[0], value or {}
         declared = bare_fields(self.schema)
@@ -197,31 +197,31 @@ class Parameters:
         return True
 
     def dump_given(self, value: Any) -> bytes:
-        """JSON of the arguments that `read` gives. A value with an annex is what a client's `dump` wrote.
+        """Return the JSON of the arguments that `read` returns. A value with an annex was written by a client's `dump`.
 
         Raises:
-            InvalidValueError: the value does not fit.
+            InvalidValueError: the value does not match the parameters.
         """
         value, annex = value if isinstance(value, Annexed) else (value, "")
         return self.dump(*(self.load(encode(value) + annex) if annex else self.read(value)))
 
     def load(self, data: str | bytes, digest: str = _NAMED) -> Arguments:
-        """The arguments of the call, from what was stored with its `digest_of_input`.
+        """Return the arguments of a call from its stored input and `digest_of_input`.
 
         Raises:
-            InvalidValueError: they do not fit the parameters any more.
+            InvalidValueError: they no longer match the parameters.
         """
         if digest.startswith(_NAMED):
             return self._arguments(self._codec.load(data))
         return self._arguments(self._load_bare(data if isinstance(data, str) else data.decode()))
 
     def is_same(self, stored: str | bytes, digest: str, data: bytes, *, exactly: bool = False) -> bool:
-        """Whether a stored input is equal to that of a new call, as today's types read both.
+        """Return whether a stored input equals that of a new call, when the current types load both.
 
-        With `exactly`, their annexes must say the same too. Earlier releases wrote none.
+        With `exactly`, their annexes must match too. Earlier releases wrote none.
 
         Raises:
-            InvalidValueError: the stored one does not fit them.
+            InvalidValueError: the stored input does not match the current types.
         """
         known = self.dump(*self.load(stored, digest), lambda what, losses: None)
         if known == data or (not exactly and not annex_of(stored) and without_annex(known) == without_annex(data)):
@@ -231,7 +231,7 @@ class Parameters:
         return is_same(self._codec.load(known), self._codec.load(data))
 
     def _load_bare(self, data: str) -> dict[str, Any]:
-        """Version 0.1 knew one parameter, and stored its value alone; null where there was none."""
+        """Load an input of version 0.1, which stored the value of its one parameter alone, or null without one."""
         if not self._names:
             return {}
         try:
@@ -247,18 +247,18 @@ class Parameters:
 
 
 def _optional(kind: Any, default: Any) -> Any:
-    """The type of a field that may be left out, and says what it is then."""
+    """Return the type of an optional field, with its default in the JSON Schema."""
     if kind_of(default) == "iterator":
         return NotRequired[kind]
     try:
-        told = {"default": to_jsonable_python(default)}
+        schema_extra = {"default": to_jsonable_python(default)}
     except PydanticSerializationError:
         return NotRequired[kind]
-    return NotRequired[Annotated[kind, Field(json_schema_extra=told)]]
+    return NotRequired[Annotated[kind, Field(json_schema_extra=schema_extra)]]
 
 
 def _keeps_any(argument: Any, given: Mapping[str, Any]) -> bool:
-    """Whether an argument kept a field of the object that it was read from."""
+    """Return whether an argument kept any field of the object that it was read from."""
     if isinstance(argument, RootModel):
         return _keeps_any(argument.root, given)
     if isinstance(argument, BaseModel):
@@ -267,13 +267,14 @@ def _keeps_any(argument: Any, given: Mapping[str, Any]) -> bool:
 
 
 def named(value: Any, schema: Mapping[str, Any] | None) -> Any:
-    """An input as an object of named fields. Where one argument is enough, its value alone will do.
+    """Return an input as an object of named fields. If one argument is enough, its bare value is accepted.
 
-    An object is that value only if it has fields of the argument's type, and that type has none of the argument's name.
+    An object counts as a bare value only if it has fields of the argument's type, and that type has no field with
+    the argument's name.
 
     Args:
-        value: as JSON has it; None for nothing.
-        schema: of the workflow's input.
+        value: a JSON value; None for no input.
+        schema: the JSON Schema of the workflow's input.
     """
     if value is None:
         return {}
@@ -288,7 +289,7 @@ def named(value: Any, schema: Mapping[str, Any] | None) -> Any:
 
 
 def named_by_shape(value: Any, schema: Mapping[str, Any] | None) -> Any:
-    """Like `named`, and also names an object that can only be the argument of a workflow of one parameter.
+    """Like `named`, but also wrap an object that can only be the argument of a one-parameter workflow.
 
     For callers that cannot validate the input: only a server has the types, or a person has yet to complete it.
     """
@@ -301,12 +302,12 @@ def named_by_shape(value: Any, schema: Mapping[str, Any] | None) -> Any:
 
 
 def bare_fields(schema: Mapping[str, Any] | None) -> dict[str, Any]:
-    """The fields that the type of a workflow's one parameter declares, in any member of a union."""
+    """Return the fields that the type of a workflow's only parameter declares, in any member of a union."""
     return {name: kind for one in _bare_variants(schema) for name, kind in one.get("properties", {}).items()}
 
 
 def other_bare_fields(schema: Mapping[str, Any] | None) -> Mapping[str, Any] | None:
-    """The JSON Schema of undeclared fields, if the type of a workflow's one parameter keeps them, as a dict does."""
+    """Return the JSON Schema of undeclared fields, if the only parameter's type keeps them, as a dict does."""
     for one in _bare_variants(schema):
         is_any = one.keys() <= {"title", "description", "default"}
         is_mapping = one.get("type") == "object" and "properties" not in one
@@ -322,13 +323,13 @@ def _bare_variants(schema: Mapping[str, Any] | None) -> list[Mapping[str, Any]]:
 
 
 def only_name(schema: Mapping[str, Any] | None) -> str | None:
-    """The name of the argument that is enough: the only required one, or the first if none is."""
+    """Return the name of the one argument that is enough: the only required one, or the first if none is required."""
     names = (schema or {}).get("required") or tuple((schema or {}).get("properties", ()))[:1]
     return str(names[0]) if len(names) == 1 else None
 
 
 def fields_of(kind: Any, schema: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The fields of a model, by its part of the JSON Schema; nothing for any other type."""
+    """Return the fields of a model, given its part of the JSON Schema; empty for any other type."""
     variants = [one for one in kind.get("anyOf", ()) if one != {"type": "null"}]
     kind = variants[0] if len(variants) == 1 else kind
     kind = schema.get("$defs", {}).get(str(kind.get("$ref", "")).removeprefix("#/$defs/"), kind)

@@ -1,11 +1,11 @@
-"""How a run ends: result, failure with or without a retry, cancel; and which run goes on from it then."""
+"""End a run: completion, failure with or without a retry, and cancellation. Also records its successor."""
 
 from __future__ import annotations
 
 from osprotocol._clock import to_iso
 from osprotocol._lifecycle.commands import Cancel, Complete, Continue, EndCancelled, Fail, JudgeCancel
 from osprotocol._lifecycle.policy import backoff_us
-from osprotocol._lifecycle.transition import Change
+from osprotocol._lifecycle.transition import Transition
 from osprotocol._values.json import decode
 from osprotocol.errors import AlreadyRetriedError
 from osprotocol.protocol.run import RunStatus
@@ -13,25 +13,25 @@ from osprotocol.protocol.run import RunStatus
 _US_PER_MS = 1_000
 
 
-def complete(change: Change, command: Complete) -> None:
-    change.fence(command.epoch)
-    if change.state.cancel == "cancelling":
-        end_cancelled(change, None, None)
+def complete(transition: Transition, command: Complete) -> None:
+    transition.fence(command.epoch)
+    if transition.state.cancel == "cancelling":
+        end_cancelled(transition, None, None)
     else:
-        change.end(RunStatus.COMPLETED, "run.completed", None, text=command.result)
+        transition.end(RunStatus.COMPLETED, "run.completed", None, text=command.result)
 
 
-def fail(change: Change, command: Fail) -> None:
-    change.fence(command.epoch)
-    state, policy = change.state, change.policy
+def fail(transition: Transition, command: Fail) -> None:
+    transition.fence(command.epoch)
+    state, policy = transition.state, transition.policy
     if state.cancel == "cancelling":
-        end_cancelled(change, None, None)
+        end_cancelled(transition, None, None)
         return
     if not command.retry or state.attempt > policy.retry_attempts:
-        told = decode(command.error)
+        data = decode(command.error)
         if command.traceback is not None:
-            told["traceback"] = command.traceback
-        change.end(RunStatus.FAILED, "run.failed", told, error=command.error)
+            data["traceback"] = command.traceback
+        transition.end(RunStatus.FAILED, "run.failed", data, error=command.error)
         return
     delay = backoff_us(
         state.attempt, policy.delay_ms, policy.backoff, policy.max_delay_ms, policy.jitter, command.fraction
@@ -39,109 +39,109 @@ def fail(change: Change, command: Fail) -> None:
     if command.after_ms is not None:
         delay = command.after_ms * _US_PER_MS
     for position in (*command.forgotten, *command.offered):
-        change.close_open_requests(position)
-    number = change.emit(
+        transition.close_open_requests(position)
+    number = transition.emit(
         "run.retrying",
         {
             "attempt": state.attempt,
             "error": decode(command.error),
-            "retryAt": to_iso(change.now + delay),
+            "retryAt": to_iso(transition.now + delay),
             "forgotten": list(command.forgotten),
             "offered": list(command.offered),
         },
     )
-    change.set(owner=None, executing=False, attempt_at=None, active_us=0, active_since=None, wake=0, wake_at=None)
+    transition.set(owner=None, executing=False, attempt_at=None, active_us=0, active_since=None, wake=0, wake_at=None)
     if delay:
-        change.set(retry_at=change.now + delay)
+        transition.set(retry_at=transition.now + delay)
     else:
-        change.wake(number)
+        transition.wake(number)
 
 
-def cancel(change: Change, command: Cancel) -> None:
-    state = change.state
+def cancel(transition: Transition, command: Cancel) -> None:
+    state = transition.state
     if state.is_final:
         if not command.following:
-            raise change.refuse("cancel")
+            raise transition.rejection("cancel")
         return
-    graceful = change.policy.graceful if command.graceful is None else command.graceful
-    reason = command.reason if command.reason is not None else change.policy.cancel_reason
+    graceful = transition.policy.graceful if command.graceful is None else command.graceful
+    reason = command.reason if command.reason is not None else transition.policy.cancel_reason
     if state.attempt == 0 or state.attempt_at is None or not graceful:
-        # Nothing of its code has run, or none runs between two attempts, or it may not: there is no cleanup.
+        # No cleanup: the code has not started, the run is between attempts, or the cancel is not graceful.
         if state.cancel == "none" or command.reason is not None:
-            change.set(cancel_by=command.by, cancel_reason=reason)
-        end_cancelled(change, None, None)
-        change.reply = "cancelled"
+            transition.set(cancel_by=command.by, cancel_reason=reason)
+        end_cancelled(transition, None, None)
+        transition.reply = "cancelled"
     elif state.cancel == "cancelling" or (state.cancel == "asked" and not command.following):
-        change.reply = "cancelling" if state.cancel == "cancelling" else "asked"
+        transition.reply = "cancelling" if state.cancel == "cancelling" else "asked"
     elif state.judged and not command.following:
-        change.set(cancel="asked", cancel_at=change.now, cancel_by=command.by, cancel_reason=reason)
-        change.emit("run.cancel-asked", {"by": command.by, "reason": reason})
-        change.reply = "asked"
+        transition.set(cancel="asked", cancel_at=transition.now, cancel_by=command.by, cancel_reason=reason)
+        transition.emit("run.cancel-asked", {"by": command.by, "reason": reason})
+        transition.reply = "asked"
     else:
-        begin_cancel(change, command.by, reason)
-        change.reply = "cancelling"
+        begin_cancel(transition, command.by, reason)
+        transition.reply = "cancelling"
 
 
-def cleanup_deadline(change: Change) -> int:
-    """Until when a worker that begins the cleanup now may take; without a worker the time stands still."""
-    return change.now + change.policy.graceful_timeout_ms * _US_PER_MS
+def cleanup_deadline(transition: Transition) -> int:
+    """Return the deadline of a cleanup that starts now. Its time only counts while a worker owns the run."""
+    return transition.now + transition.policy.graceful_timeout_ms * _US_PER_MS
 
 
-def begin_cancel(change: Change, by: str, reason: str | None) -> None:
-    """Close what is open, clear a pause, and bring the code back for its cleanup."""
-    state = change.state
-    change.clear_pause()
-    change.close_open_requests()
-    deadline = None if state.owner is None else cleanup_deadline(change)
-    told = None if deadline is None else to_iso(deadline)
-    number = change.emit("run.cancelling", {"by": by, "reason": reason, "deadline": told})
-    change.set(
+def begin_cancel(transition: Transition, by: str, reason: str | None) -> None:
+    """Close the open requests, clear any pause, and wake the code for its cleanup."""
+    state = transition.state
+    transition.clear_pause()
+    transition.close_open_requests()
+    deadline = None if state.owner is None else cleanup_deadline(transition)
+    deadline_text = None if deadline is None else to_iso(deadline)
+    number = transition.emit("run.cancelling", {"by": by, "reason": reason, "deadline": deadline_text})
+    transition.set(
         cancel="cancelling",
-        cancel_at=change.now,
+        cancel_at=transition.now,
         cancel_by=by,
         cancel_reason=reason,
         cancel_deadline=deadline,
         wake_at=None,
     )
-    change.wake(number)
+    transition.wake(number)
     if state.children_moving or state.children_waiting:
         why = f"the parent run was cancelled: {reason}" if reason else "the parent run was cancelled"
-        change.follow("children", Cancel(f"run:{state.id}", why, None, following=True))
+        transition.follow("children", Cancel(f"run:{state.id}", why, None, following=True))
 
 
-def judge_cancel(change: Change, command: JudgeCancel) -> None:
-    change.fence(command.epoch)
-    state = change.state
+def judge_cancel(transition: Transition, command: JudgeCancel) -> None:
+    transition.fence(command.epoch)
+    state = transition.state
     if state.cancel != "asked":
         return
     if command.veto:
-        change.emit("run.cancel-vetoed", {"by": state.cancel_by, "reason": state.cancel_reason})
-        change.set(cancel="none", cancel_at=None, cancel_by=None, cancel_reason=None)
+        transition.emit("run.cancel-vetoed", {"by": state.cancel_by, "reason": state.cancel_reason})
+        transition.set(cancel="none", cancel_at=None, cancel_by=None, cancel_reason=None)
     else:
-        begin_cancel(change, state.cancel_by or "", state.cancel_reason)
+        begin_cancel(transition, state.cancel_by or "", state.cancel_reason)
 
 
-def end_cancelled(change: Change, reason: str | None, by: str | None) -> None:
-    """The run is `cancelled`; the reason and actor of the cancel win over what the code gives."""
-    state = change.state
+def end_cancelled(transition: Transition, reason: str | None, by: str | None) -> None:
+    """End the run as `cancelled`. The reason and actor of a requested cancel override those from the code."""
+    state = transition.state
     reason = state.cancel_reason if state.cancel_by is not None else reason
     by = state.cancel_by if state.cancel_by is not None else by
-    change.set(cancel_by=by, cancel_reason=reason, cancel_at=state.cancel_at or change.now)
-    change.end(RunStatus.CANCELLED, "run.cancelled", {"by": by, "reason": reason})
+    transition.set(cancel_by=by, cancel_reason=reason, cancel_at=state.cancel_at or transition.now)
+    transition.end(RunStatus.CANCELLED, "run.cancelled", {"by": by, "reason": reason})
 
 
-def end_cancelled_by_code(change: Change, command: EndCancelled) -> None:
-    change.fence(command.epoch)
-    end_cancelled(change, command.reason, command.by)
+def end_cancelled_by_code(transition: Transition, command: EndCancelled) -> None:
+    transition.fence(command.epoch)
+    end_cancelled(transition, command.reason, command.by)
 
 
-def continue_as(change: Change, command: Continue) -> None:
-    """Name the run that is made from this one; of two people who press retry at once, one is told of the other's."""
-    state = change.state
+def record_successor(transition: Transition, command: Continue) -> None:
+    """Record a retry or fork as the run's successor. Of two concurrent retries, the second fails naming the first."""
+    state = transition.state
     if command.kind == "retry":
         if state.status not in (RunStatus.FAILED, RunStatus.CANCELLED):
-            raise change.refuse("retry")
+            raise transition.rejection("retry")
         if state.successor and not command.again:
             raise AlreadyRetriedError(state.id, state.successor)
-    change.set(successor=command.successor)
-    change.emit("run.retried" if command.kind == "retry" else "run.forked", {"runId": command.successor})
+    transition.set(successor=command.successor)
+    transition.emit("run.retried" if command.kind == "retry" else "run.forked", {"runId": command.successor})

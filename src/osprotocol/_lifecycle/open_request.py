@@ -1,4 +1,4 @@
-"""Opening a request: from then on people are asked, or a message is waited for."""
+"""Open a request: a question to people, or a wait for a message."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from osprotocol._lifecycle.commands import OpenRequest
 from osprotocol._lifecycle.eligibility import check_quorum, identity
 from osprotocol._lifecycle.rules import Rules, text_of
 from osprotocol._lifecycle.state import RequestState
-from osprotocol._lifecycle.transition import Change
+from osprotocol._lifecycle.transition import Transition
 from osprotocol._values.json import encode
 from osprotocol.errors import LimitExceededError
 
@@ -18,28 +18,28 @@ _US_PER_MS = 1_000
 
 
 def check_one_more(run_id: str, count: int) -> None:
-    """Whether a run with so many open requests may ask once more.
+    """Check that a run with `count` open requests may open another.
 
     Raises:
-        LimitExceededError: it may not.
+        LimitExceededError: the run is at the limit.
     """
     limit = _limits.OPEN_REQUESTS_PER_RUN
     if count >= limit:
         raise LimitExceededError(f"open requests of run {run_id}", count + 1, "OPEN_REQUESTS_PER_RUN", limit)
 
 
-def open_request(change: Change, command: OpenRequest) -> None:
-    state = change.state
+def open_request(transition: Transition, command: OpenRequest) -> None:
+    state = transition.state
     if command.epoch is not None:
-        change.fence(command.epoch)
+        transition.fence(command.epoch)
     if state.is_final or state.cancel == "cancelling":
-        raise change.refuse(f"ask for {command.kind}", "it is ending")
-    rules = _rules(change, command)
+        raise transition.rejection(f"ask for {command.kind}", "it is ending")
+    rules = _rules(transition, command)
     check_quorum((*command.approvers, *rules.escalate_to), command.required, rules.excluded)
     if command.kind != "attention":
         check_one_more(state.id, state.open_requests)
-    number = state.event + len(change.events) + 1
-    expires_at = None if command.timeout_ms is None else change.now + command.timeout_ms * _US_PER_MS
+    number = state.event + len(transition.events) + 1
+    expires_at = None if command.timeout_ms is None else transition.now + command.timeout_ms * _US_PER_MS
     request = RequestState(
         key=command.key,
         id=f"{state.id}-{number}",
@@ -57,7 +57,7 @@ def open_request(change: Change, command: OpenRequest) -> None:
         threshold=command.threshold,
         auto_approve=command.auto_approve,
         on_reject=command.on_reject,
-        opened_at=change.now,
+        opened_at=transition.now,
         expires_at=expires_at,
         closed_at=None,
         responses="[]",
@@ -68,16 +68,16 @@ def open_request(change: Change, command: OpenRequest) -> None:
         rules=text_of(rules),
         at_sign="either" if state.is_from_first_release else "group",
     )
-    change.put(request)
-    change.emit("request.opened", facts_of(request), position=command.position, name=command.kind)
-    change.events[-1] = change.events[-1]._replace(digest=command.ask_digest or None)
+    transition.put(request)
+    transition.emit("request.opened", request_event_data(request), position=command.position, name=command.kind)
+    transition.events[-1] = transition.events[-1]._replace(digest=command.ask_digest or None)
     if command.release:
-        change.set(owner=None, executing=False, wake=0)
-    change.reply = request
+        transition.set(owner=None, executing=False, wake=0)
+    transition.reply = request
 
 
-def facts_of(request: RequestState) -> dict[str, Any]:
-    """What the event tells with which a request is asked."""
+def request_event_data(request: RequestState) -> dict[str, Any]:
+    """Return the data of the event that opens or reuses a request."""
     return {
         "requestId": request.id,
         "kind": request.kind,
@@ -88,16 +88,16 @@ def facts_of(request: RequestState) -> dict[str, Any]:
     }
 
 
-def _rules(change: Change, command: OpenRequest) -> Rules:
+def _rules(transition: Transition, command: OpenRequest) -> Rules:
     if command.topic is not None:
-        return Rules()  # no person is asked
-    known = {identity(name) for name in command.approvers}
-    others = tuple(name for name in command.escalate_to if identity(name) not in known)
+        return Rules()  # a message wait has no approvers
+    approvers = {identity(name) for name in command.approvers}
+    escalate_to = tuple(name for name in command.escalate_to if identity(name) not in approvers)
     return Rules(
         not_by=command.not_by,
         four_eyes=command.four_eyes,
-        starters=change.policy.starters,
+        starters=transition.policy.starters,
         remind_ms=command.remind_ms,
-        escalate_to=others,
-        escalate_at=None if not others else change.now + (command.escalate_ms or 0) * _US_PER_MS,
+        escalate_to=escalate_to,
+        escalate_at=None if not escalate_to else transition.now + (command.escalate_ms or 0) * _US_PER_MS,
     )

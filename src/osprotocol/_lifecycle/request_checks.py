@@ -1,4 +1,4 @@
-"""Questions to people: what is checked before one is asked, how it is asked, and what its answer means."""
+"""Validate requests to people, build the commands that open them, and convert a closed approval to its result."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ from osprotocol.protocol.request import Approval, Request
 
 
 def check_config(config: ApprovalConfig, starters: Sequence[str] = ()) -> None:
-    """Refuse an approval that could never be given, and an escalation that could never happen.
+    """Reject an approval that could never be granted, or an escalation that could never happen.
 
     Args:
-        config: says who decides, and until when.
-        starters: who started the run, as far as that is known.
+        config: who decides, and by when.
+        starters: the people known to have started the run.
 
     Raises:
-        InvalidOptionError: it needs more approvals than there are approvers, or its escalation makes no sense.
+        InvalidOptionError: it needs more approvals than there are approvers, or its escalation is inconsistent.
     """
     for option in ("approvers", "escalate_to"):
         if not {"", GROUP}.isdisjoint(map(identity, getattr(config, option))):
@@ -52,7 +52,7 @@ def check_config(config: ApprovalConfig, starters: Sequence[str] = ()) -> None:
 
 
 def payload_text(payload: Any, what: str, *, is_read: bool = False) -> str | None:
-    """JSON of what is shown to people; with its annex if code will read it back.
+    """Return the JSON of a payload shown to people; with its annex if code will read it back (`is_read`).
 
     Raises:
         InvalidValueError: it has no JSON form. LimitExceededError: it is too large.
@@ -61,7 +61,7 @@ def payload_text(payload: Any, what: str, *, is_read: bool = False) -> str | Non
 
 
 def approval_text(payload: Any, what: str, *, is_read: bool) -> str | None:
-    """As `payload_text`, for an approval: the contents of its files are beside the JSON, not in it."""
+    """Like `payload_text`, for an approval: file contents are carried beside the JSON, not in it."""
     if payload is None:
         return None
     contents: dict[str, bytes] = {}
@@ -71,10 +71,10 @@ def approval_text(payload: Any, what: str, *, is_read: bool) -> str | None:
 
 
 def check_prompt(prompt: str, what: str) -> str:
-    """A question that can be shown.
+    """Validate a prompt and return it.
 
     Raises:
-        InvalidOptionError: it is not text or empty. LimitExceededError: it is too long.
+        InvalidOptionError: it is empty or not text. LimitExceededError: it is too long.
     """
     if not str(prompt).strip() or find_problem(prompt) is not None:
         raise InvalidOptionError(what, "must be readable text and not empty")
@@ -93,7 +93,7 @@ def approval_request(
     on_reject: str = "return",
     editable: Editable | None = None,
 ) -> c.OpenRequest:
-    """The command that asks for an approval."""
+    """Return the command that opens an approval request."""
     return c.OpenRequest(
         epoch=epoch,
         key=key,
@@ -114,21 +114,21 @@ def approval_request(
 
 
 def who_may(config: ApprovalConfig) -> dict[str, Any]:
-    """The fields of `OpenRequest` that say who may answer, from when on, and how often they are asked."""
+    """Return the `OpenRequest` fields for who may answer, from when, and how often they are reminded."""
     names = ("approvers", "four_eyes", "not_by", "escalate_ms", "escalate_to", "remind_ms")
     return {name: getattr(config, name) for name in names}
 
 
 def rules_of(config: ApprovalConfig) -> tuple[dict[str, Any], ...]:
-    """Who may answer, besides the approvers, as the journal compares it; empty without such rules."""
-    told = {name: value for name, value in who_may(config).items() if name not in ("approvers", "remind_ms") and value}
-    return (told,) if told else ()
+    """Return the eligibility rules other than the approvers, as replay compares them; empty if there are none."""
+    rules = {name: value for name, value in who_may(config).items() if name not in ("approvers", "remind_ms") and value}
+    return (rules,) if rules else ()
 
 
 def input_request(
     key: int, epoch: int | None, position: str | None, prompt: str, answer: Codec[Any], timeout_ms: int | None
 ) -> c.OpenRequest:
-    """The command that asks for an input."""
+    """Return the command that opens an input request."""
     schema = answer.schema()
     return c.OpenRequest(
         epoch=epoch,
@@ -144,7 +144,7 @@ def input_request(
 
 
 def topic_of(name: str, key: str) -> str:
-    """What a message and those who wait for it have in common."""
+    """Return the topic that matches a message with the requests that wait for it."""
     return encode([name, key])
 
 
@@ -157,13 +157,13 @@ def message_request(
     answer: Codec[Any],
     timeout_ms: int | None,
 ) -> c.OpenRequest:
-    """The command that waits for a message."""
-    asked = input_request(key, epoch, position, name, answer, timeout_ms)
-    return asked._replace(kind="message", topic=topic)
+    """Return the command that opens a wait for a message."""
+    command = input_request(key, epoch, position, name, answer, timeout_ms)
+    return command._replace(kind="message", topic=topic)
 
 
 def approval_of(request: Request) -> Approval:
-    """What came of an approval request that is closed."""
+    """Return the result of a closed approval request."""
     expired = request.status == "expired"
     last = request.responses[-1] if request.responses and not expired else None
     approved = request.status == "approved" or (expired and request.auto_approve_on_timeout)

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 from osprotocol._lifecycle.commands import ChildSpent, Resume
 from osprotocol._lifecycle.policy import parse_policy, text_of, with_starters
 from osprotocol._lifecycle.state import Event, Followup, RequestState, RunState
-from osprotocol._lifecycle.transition import Change
+from osprotocol._lifecycle.transition import Transition
 from osprotocol._values.json import decode, reads_stored
 from osprotocol.protocol.budget import PARTS, spent_text
 
@@ -101,11 +101,11 @@ def count(state: RunState, events: Sequence[Event]) -> Sequence[Followup]:
     return _add(state, [decode(event.value) for event in events if event.type == SPENT])
 
 
-def count_child(change: Change, command: ChildSpent) -> None:
+def count_child(transition: Transition, command: ChildSpent) -> None:
     """What a child run spends counts for its parent too, and for those above."""
-    if not change.state.is_final:
-        change.emit(CHILD_SPENT, {"runId": command.child_id, **command.spent}, name=command.position)
-        change.followups = [*change.followups, *_add(change.state, [command.spent])]
+    if not transition.state.is_final:
+        transition.emit(CHILD_SPENT, {"runId": command.child_id, **command.spent}, name=command.position)
+        transition.followups = [*transition.followups, *_add(transition.state, [command.spent])]
 
 
 def _add(state: RunState, spent: Sequence[dict[str, Any]]) -> Sequence[Followup]:
@@ -125,18 +125,18 @@ def is_for_budget(request: RequestState) -> bool:
     return bool(decode(request.payload)["reason"] == REASON)
 
 
-def raise_budget(change: Change, request: RequestState, answer: float) -> None:
+def raise_budget(transition: Transition, request: RequestState, answer: float) -> None:
     """Let the run spend that much more. With 0 its budget is final, and its next step gets an error."""
-    policy, state = change.policy, change.state
+    policy, state = transition.policy, transition.state
     if not answer:
         policy = policy._replace(is_budget_final=True)
     elif decode(request.payload)["unit"] == "usd":
         policy = policy._replace(added_usd=policy.added_usd + round(answer * PARTS))
     else:
         policy = policy._replace(added_tokens=policy.added_tokens + int(answer))
-    change.set(policy=text_of(policy))
+    transition.set(policy=text_of(policy))
     if state.pause_at is None and (state.children_moving or state.children_waiting):
-        change.follow("children", Resume(f"run:{state.id}", following=True))
+        transition.follow("children", Resume(f"run:{state.id}", following=True))
 
 
 def below(policy: str, parent: str) -> str:

@@ -1,4 +1,4 @@
-"""The change that a command makes: fields and events are collected, then everything derived is settled in one place."""
+"""The state transition of one command: collects field changes and events, then derives the rest in one step."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from osprotocol.protocol.run import RunStatus
 _US_PER_MS = 1_000
 
 
-def category(state: RunState | None) -> str:
-    """How a child counts for its parent: ``moving``, ``waiting``, ``ended``, or "" before it exists."""
+def child_category(state: RunState | None) -> str:
+    """Return how a child counts for its parent: ``moving``, ``waiting``, ``ended``, or "" before it exists."""
     if state is None:
         return ""
     if state.is_final:
@@ -24,8 +24,8 @@ def category(state: RunState | None) -> str:
     return "waiting" if state.status is RunStatus.AWAITING else "moving"
 
 
-class Change:
-    """One command's changes to one run, under construction."""
+class Transition:
+    """Builds one command's changes to one run."""
 
     __slots__ = ("before", "error", "events", "followups", "now", "reply", "requests", "state")
 
@@ -58,7 +58,7 @@ class Change:
         status: RunStatus | None = None,
         text: str | None = None,
     ) -> int:
-        """Add an event and give its number. `value` is plain data, `text` is JSON already."""
+        """Append an event and return its number. `value` is plain data; `text` is already JSON."""
         number = self.state.event + len(self.events) + 1
         if value is not None:
             text = encode(value)
@@ -66,60 +66,60 @@ class Change:
         return number
 
     def follow(self, target: str, command: Any) -> None:
-        """Have a command decided for the parent or the children too."""
+        """Queue a follow-up command for the parent or the children."""
         self.followups = [*self.followups, Followup(target, command)]
 
     def put(self, request: RequestState) -> None:
-        """Store a request as it now is. One that closes stays at hand until another changes, for who waits for it."""
+        """Store a request's new state. A closed one stays loaded for its waiter until another request changes."""
         self.requests = [known for known in self.requests if known.key != request.key] + [request]
         others = [known for known in self.state.requests if known.is_open and known.key != request.key]
         self.set(requests=(*others, request), open_requests=len(others) + request.is_open)
 
     def close_open_requests(self, position: str | None = None) -> None:
-        """Nobody is asked any more; with a position, only what was asked there closes."""
+        """Cancel all open requests, or only those at `position`."""
         for request in self.state.requests:
             if request.is_open and position in (None, request.position):
                 self.put(request._replace(status="cancelled", closed_at=self.now))
-                told = {"requestId": request.id, "outcome": "cancelled"}
-                self.emit("request.closed", told, request.position, request.kind)
+                data = {"requestId": request.id, "outcome": "cancelled"}
+                self.emit("request.closed", data, request.position, request.kind)
 
     def wake(self, number: int) -> None:
-        """The event gives the code something to do."""
+        """Mark the run as runnable because of the event with this number."""
         self.state.wake = number
 
-    def refuse(self, command: str, advice: str = "") -> InvalidTransitionError:
-        """The error for a command that the status does not allow."""
+    def rejection(self, command: str, advice: str = "") -> InvalidTransitionError:
+        """Return the error for a command that the run's status does not allow."""
         status = "cancelling" if self.state.cancel == "cancelling" else self.state.status.value
         return InvalidTransitionError(self.state.id, command, status, advice)
 
     def fence(self, epoch: int) -> None:
-        """Refuse what an attempt writes that no longer owns the run.
+        """Reject a write from an attempt that no longer owns the run.
 
         Raises:
-            FencedError: the run has another epoch, no owner (given back, taken away, final).
+            FencedError: the run has another epoch, or no owner (it was released, was taken away or is final).
         """
         if not self.state.is_owned(epoch):
             raise FencedError(self.state.id)
 
     def clear_pause(self) -> None:
-        """End a pause; sleeps and retry delays are prolonged by the time that stood still."""
+        """End a pause, and extend sleeps and retry delays by its duration."""
         state = self.state
-        stood = max(0, self.now - state.pause_settled_at) if state.pause_settled_at is not None else 0
+        paused_us = max(0, self.now - state.pause_settled_at) if state.pause_settled_at is not None else 0
         self.set(
             pause_at=None,
             pause_settled_at=None,
             pause_by=None,
             pause_reason=None,
-            paused_us=state.paused_us + stood,
-            # When a run is to begin is an instant, which no pause moves.
-            wake_at=state.wake_at if state.wake_at is None or not state.attempt else state.wake_at + stood,
-            retry_at=None if state.retry_at is None else state.retry_at + stood,
+            paused_us=state.paused_us + paused_us,
+            # A scheduled start is a fixed instant, which a pause does not move.
+            wake_at=state.wake_at if state.wake_at is None or not state.attempt else state.wake_at + paused_us,
+            retry_at=None if state.retry_at is None else state.retry_at + paused_us,
         )
 
     def end(
         self, status: RunStatus, type: str, value: Any, *, text: str | None = None, error: str | None = None
     ) -> None:
-        """Make the run final: every open request closes, every living child is told."""
+        """Make the run final: close its open requests and cancel its unfinished children."""
         state = self.state
         if state.open_requests:
             self.close_open_requests()
@@ -134,7 +134,7 @@ class Change:
         state.status = status
         state.ended_at = self.now
         state.owner = state.retry_at = None
-        if state.attempt:  # else it is when the run was to begin, which its retry keeps
+        if state.attempt:  # otherwise it is the scheduled start, which a retry keeps
             state.wake_at = None
         state.executing = False
         state.requests = ()
@@ -144,7 +144,7 @@ class Change:
         state.error = error
 
     def decision(self) -> Decision:
-        """Settle what is derived and give the decision."""
+        """Compute the derived fields and return the decision."""
         if not self.events and self.before is not None and self.before.is_final:
             return Decision(self.before, [], [], [], self.reply, self.error)
         state = self.state
@@ -155,17 +155,17 @@ class Change:
             and state.ended_at is None
         ):
             state.pause_settled_at = self.now
-            # An event of its own, unless the pause settles where it was asked for: one event tells both.
+            # If the pause settles in the decision that requested it, `run.paused` records both.
             if not self.events or self.events[-1].type != "run.paused":
                 self.emit("run.pause-settled")
         held = state.is_held
         if state.owner is not None and state.wake and not held and not state.executing:
-            # The attempt that holds the run in memory goes on with it, without a word of its own.
+            # The attempt that holds the run in memory continues it without sending a command.
             state.executing = True
         status = state.status if state.ended_at is not None else _status(state, held)
         if status is not state.status:
-            self._tell_status(status)
-        _settle_clock(state, status, self.now)
+            self._record_status(status)
+        _update_active_clock(state, status, self.now)
         state.status = status
         state.event += len(self.events)
         if state.ended_at is not None or state.owner is not None or not _is_ready(state, held):
@@ -175,23 +175,23 @@ class Change:
         state.updated_at = self.now
         state.due_at = None if state.ended_at is not None else _due_at(state, held)
         if state.parent is not None:
-            self._tell_parent(state)
+            self._notify_parent(state)
         return made_of(Decision, (state, self.events, self.requests, self.followups, self.reply, self.error))
 
-    def _tell_status(self, status: RunStatus) -> None:
-        """A change of status is always seen in an event: the last one of this decision, or one of its own."""
+    def _record_status(self, status: RunStatus) -> None:
+        """Record a status change on the decision's last event, or on an event of its own."""
         if not self.events or self.events[-1].status is not None:
             self.emit("run.status")
         last = self.events[-1]
         self.events[-1] = made_of(Event, (last.number, last.at, last.type, status, *last[4:]))
 
-    def _tell_parent(self, state: RunState) -> None:
-        was, now_is = category(self.before), category(state)
-        if was != now_is:
+    def _notify_parent(self, state: RunState) -> None:
+        before, after = child_category(self.before), child_category(state)
+        if before != after:
             from osprotocol._lifecycle.commands import ChildChanged
 
-            change = ChildChanged(state.id, state.position or "", was, now_is)
-            self.follow("parent", change)
+            command = ChildChanged(state.id, state.position or "", before, after)
+            self.follow("parent", command)
 
 
 def _status(state: RunState, held: bool) -> RunStatus:
@@ -204,8 +204,8 @@ def _status(state: RunState, held: bool) -> RunStatus:
     return RunStatus.IN_PROGRESS
 
 
-def _settle_clock(state: RunState, status: RunStatus, now: int) -> None:
-    """Start or stop the active clock, which counts the attempt's time."""
+def _update_active_clock(state: RunState, status: RunStatus, now: int) -> None:
+    """Start or stop the active clock, which measures the attempt's running time."""
     counting = (
         status is RunStatus.IN_PROGRESS
         and state.attempt_at is not None
@@ -221,7 +221,7 @@ def _settle_clock(state: RunState, status: RunStatus, now: int) -> None:
 
 
 def _is_ready(state: RunState, held: bool) -> bool:
-    """Whether a worker may claim a run that has not ended and has no owner."""
+    """Return whether a worker may claim a run that has not ended and has no owner."""
     if state.cancel == "cancelling" or (state.cancel == "asked" and state.retry_at is None):
         return True
     if state.attempt == 0:
@@ -231,7 +231,7 @@ def _is_ready(state: RunState, held: bool) -> bool:
 
 
 def timeout_at(state: RunState) -> int | None:
-    """When the attempt's timeout passes, as things stand."""
+    """Return when the attempt times out, if its state does not change."""
     if state.policy == "{}":
         return None
     policy = parse_policy(state.policy)
@@ -245,7 +245,7 @@ def timeout_at(state: RunState) -> int | None:
 
 
 def timeout_left(state: RunState) -> int | None:
-    """What is left of the attempt's timeout, in microseconds, while its clock stands still; None while it runs."""
+    """Return the attempt's remaining timeout in microseconds while its clock is stopped; None while it runs."""
     policy = parse_policy(state.policy)
     if policy.timeout_ms is None or state.timed_out or state.attempt_at is None or state.is_final:
         return None
@@ -255,7 +255,7 @@ def timeout_left(state: RunState) -> int | None:
 
 
 def _due_at(state: RunState, held: bool) -> int | None:
-    """When the next timer of a run that has not ended is due."""
+    """Return when the next timer of an unfinished run is due."""
     timeout = None
     if not (state.owner is None and (state.wake or held)):
         timeout = timeout_at(state)

@@ -1,4 +1,4 @@
-"""Requests: asking, voting, answering, handing on, expiring. One vote a person; the first commit decides."""
+"""Votes, answers, delegation and expiry of requests. Each person has one vote; the first commit decides."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ from osprotocol._lifecycle.eligibility import (
     Standing,
     is_group,
     name_key,
-    owner_of,
     required_of,
     seat_of,
     seat_to_reassign,
+    slot_owner,
     verdict_of,
 )
 from osprotocol._lifecycle.eligibility import identity as identity
@@ -36,7 +36,7 @@ from osprotocol._lifecycle.policy import with_starters
 from osprotocol._lifecycle.rules import Handed, escalates_at, parse_rules, text_of
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState
-from osprotocol._lifecycle.transition import Change
+from osprotocol._lifecycle.transition import Transition
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import is_large, stand_in
 from osprotocol.errors import (
@@ -58,7 +58,7 @@ _DECIDED_BY_PEOPLE = ("approved", "rejected", "answered")
 
 
 def check_person(by: str) -> str:
-    """The identity of who acts.
+    """Validate the name of the acting person, and return its `identity`.
 
     Raises:
         InvalidNameError: the name is empty, too long or not printable.
@@ -79,30 +79,30 @@ def check_not_group(name: str) -> None:
         raise InvalidNameError("name of the person", name[:40], "it is the name of a group")
 
 
-def closer_of(status: str, answered: Sequence[str]) -> str | None:
-    """Who decided a request, of those who answered; nobody if its time was over or it was cancelled."""
+def decided_by(status: str, answered: Sequence[str]) -> str | None:
+    """Return who decided a request, given who answered it; None if it expired or was cancelled."""
     return answered[-1] if answered and status in _DECIDED_BY_PEOPLE else None
 
 
 def check_winner(run_id: str, is_final: bool, request_id: str, status: str, answered: Sequence[str]) -> None:
-    """An answer came to a run of which nothing of that kind is open; the last such request tells who was quicker.
+    """Report who decided first, when an answer finds no open request of its kind. Takes the latest such request.
 
     Raises:
-        RequestClosedError: it was decided. Where the end of the run closed it, that is what to tell.
+        RequestClosedError: it is closed, unless the end of the run closed it: the caller reports that instead.
     """
     if status != "open" and not (is_final and status == "cancelled"):
-        raise RequestClosedError(run_id, request_id, status, closer_of(status, answered))
+        raise RequestClosedError(run_id, request_id, status, decided_by(status, answered))
 
 
-def _find(change: Change, request_id: str | None, kinds: tuple[str, ...]) -> RequestState:
-    state, kind = change.state, kinds[0]
+def _find_request(transition: Transition, request_id: str | None, kinds: tuple[str, ...]) -> RequestState:
+    state, kind = transition.state, kinds[0]
     if request_id is None:
         candidates = [request for request in state.requests if request.is_open and request.kind in kinds]
         if len(candidates) > 1:
             raise AmbiguousRequestError(state.id, "", kind, tuple(request.id for request in candidates))
         if not candidates:
             if state.is_final:
-                raise change.refuse(f"answer its {kind}")
+                raise transition.rejection(f"answer its {kind}")
             raise RequestNotFoundError(state.id, "", kind)
         return candidates[0]
     for request in state.requests:
@@ -114,199 +114,208 @@ def _find(change: Change, request_id: str | None, kinds: tuple[str, ...]) -> Req
 
 
 def _ready_to_answer(
-    change: Change, request_id: str | None, kinds: tuple[str, ...], by: str, seen: str | None, standing: Standing
+    transition: Transition,
+    request_id: str | None,
+    kinds: tuple[str, ...],
+    by: str,
+    seen: str | None,
+    eligibility: Standing,
 ) -> tuple[RequestState, str] | None:
-    """The request and the person's key; None when the answer comes too late and `change.error` says so."""
+    """Return the request and the person's key; None if the answer is too late, which sets `transition.error`."""
     check_person(by)
-    person = standing.key(by)
-    request = _find(change, request_id, kinds)
-    state = change.state
+    person = eligibility.key(by)
+    request = _find_request(transition, request_id, kinds)
+    state = transition.state
     if not request.is_open:
         responses = decode(request.responses)
-        closer = closer_of(request.status, [response["by"] for response in responses])
-        if any(standing.key(response["by"]) == person for response in responses) and request.kind == "approval":
+        decider = decided_by(request.status, [response["by"] for response in responses])
+        if any(eligibility.key(response["by"]) == person for response in responses) and request.kind == "approval":
             return request, person
-        raise RequestClosedError(state.id, request.id, request.status, closer)
-    if request.expires_at is not None and change.now >= request.expires_at:
-        expire(change, request)
-        change.error = RequestClosedError(state.id, request.id, "expired")
+        raise RequestClosedError(state.id, request.id, request.status, decider)
+    if request.expires_at is not None and transition.now >= request.expires_at:
+        expire(transition, request)
+        transition.error = RequestClosedError(state.id, request.id, "expired")
         return None
     if seen is not None and seen not in (f"{request.revision}:{request.digest}", request.digest):
         raise StaleRequestError(state.id, request.id, seen[:90], f"{request.revision}:{request.digest}")
     return request, person
 
 
-def _as_of_now(change: Change, request: RequestState) -> RequestState:
-    """The request with everybody who may answer by now, also if no worker has seen to its timer."""
+def _escalate_if_due(transition: Transition, request: RequestState) -> RequestState:
+    """Return the request, escalated if that is due, even if no worker has fired its timer yet."""
     escalation = escalates_at(request.rules) if request.is_open else None
-    return request if escalation is None or change.now < escalation else escalate(change, request)
+    return request if escalation is None or transition.now < escalation else escalate(transition, request)
 
 
-def _seat(change: Change, request: RequestState, command: Vote | Respond | Delegate) -> Seat:
-    """From which somebody answers.
+def _voter_slot(transition: Transition, request: RequestState, command: Vote | Respond | Delegate) -> Seat:
+    """Return the voter slot that the command's author answers from.
 
     Raises:
-        NotAnApproverError: they have none.
+        NotAnApproverError: they have no slot.
         InvalidNameError: the name is that of a group.
     """
     if request.at_sign == "group" and not command.standing.is_at_user:
         check_not_group(command.by)
-    seat = seat_of(request, command.by, command.standing)
-    if isinstance(seat, Bar):
-        why = "" if seat is Bar.NOT_NAMED else seat.value
-        raise NotAnApproverError(change.state.id, request.id, command.by, tuple(decode(request.approvers)), why)
-    return seat
+    slot = seat_of(request, command.by, command.standing)
+    if isinstance(slot, Bar):
+        why = "" if slot is Bar.NOT_NAMED else slot.value
+        raise NotAnApproverError(transition.state.id, request.id, command.by, tuple(decode(request.approvers)), why)
+    return slot
 
 
-def _given(change: Change, seat: Seat, by: str, approved: bool | None, reason: str | None) -> dict[str, Any]:
-    """An answer as it is kept."""
-    told = {"by": by, "approved": approved, "reason": reason, "at": to_iso(change.now)}
-    told |= {} if identity(seat.name) == identity(by) else {"onBehalfOf": seat.name}
-    return told if seat.group is None else {**told, "group": seat.group}
+def _response_record(
+    transition: Transition, slot: Seat, by: str, approved: bool | None, reason: str | None
+) -> dict[str, Any]:
+    """Return an answer in its stored form."""
+    record = {"by": by, "approved": approved, "reason": reason, "at": to_iso(transition.now)}
+    record |= {} if identity(slot.name) == identity(by) else {"onBehalfOf": slot.name}
+    return record if slot.group is None else {**record, "group": slot.group}
 
 
-def vote(change: Change, command: Vote) -> None:
-    found = _find(change, command.request_id, ("approval",))
+def vote(transition: Transition, command: Vote) -> None:
+    found = _find_request(transition, command.request_id, ("approval",))
     command = edits.with_current_fields(found, command)
-    meant = edits.version_meant(found, command)
-    ready = _ready_to_answer(change, command.request_id, ("approval",), command.by, meant, command.standing)
+    version = edits.version_meant(found, command)
+    ready = _ready_to_answer(transition, command.request_id, ("approval",), command.by, version, command.standing)
     if ready is None:
         return
     request, person = ready
     if command.channel is not None and command.channel not in decode(request.channels):
-        raise ChannelNotAllowedError(change.state.id, request.id, command.channel)
+        raise ChannelNotAllowedError(transition.state.id, request.id, command.channel)
     value = None if command.value is None or edits.is_shown(request, command.value) else command.value
-    if value is None and _has_voted(change, request, person, command):
-        change.reply = request
+    if value is None and _has_voted(transition, request, person, command):
+        transition.reply = request
         return
-    request = _as_of_now(change, request)
-    # Votes for what was there before a change do not count, nor do they take a seat.
-    seat = _seat(change, request if value is None else request._replace(responses="[]"), command)
+    request = _escalate_if_due(transition, request)
+    # Votes on the payload before an edit do not count, and do not occupy a slot.
+    slot = _voter_slot(transition, request if value is None else request._replace(responses="[]"), command)
     if value is not None:
-        request = _change_to(change, request, command, value)
-    response = _given(change, seat, command.by, command.approved, command.reason)
+        request = _edit_payload(transition, request, command, value)
+    response = _response_record(transition, slot, command.by, command.approved, command.reason)
     responses = [*decode(request.responses), response if value is None else {**response, "changed": True}]
-    rules, word = parse_rules(request.rules), "approved" if command.approved else "rejected"
-    asked = decode(request.approvers)
-    asked = [*asked, *rules.escalate_to] if asked else []
-    verdict = verdict_of(responses, asked, required_of(request), request.threshold, rules.excluded, request.at_sign)
+    rules, vote_status = parse_rules(request.rules), "approved" if command.approved else "rejected"
+    approvers = decode(request.approvers)
+    approvers = [*approvers, *rules.escalate_to] if approvers else []
+    verdict = verdict_of(responses, approvers, required_of(request), request.threshold, rules.excluded, request.at_sign)
     request = request._replace(responses=encode(responses))
-    told = {"requestId": request.id, "by": command.by, "vote": word, "reason": command.reason}
+    data = {"requestId": request.id, "by": command.by, "vote": vote_status, "reason": command.reason}
     if verdict is not None:
-        close(change, request, verdict, told)
+        close(transition, request, verdict, data)
     else:
-        change.put(request)
-        change.emit("request.voted", told, request.position, request.kind)
-        change.reply = request
+        transition.put(request)
+        transition.emit("request.voted", data, request.position, request.kind)
+        transition.reply = request
 
 
-def _has_voted(change: Change, request: RequestState, person: str, command: Vote) -> bool:
-    """Whether somebody says again what they have said.
+def _has_voted(transition: Transition, request: RequestState, person: str, command: Vote) -> bool:
+    """Return whether the person has already cast this same vote.
 
     Raises:
-        VoteConflictError: they say something else now.
+        VoteConflictError: they cast the opposite vote.
     """
     key = command.standing.key
-    given = next((one["approved"] for one in decode(request.responses) if key(one["by"]) == person), None)
-    if given is not None and given is not command.approved:
-        raise VoteConflictError(change.state.id, request.id, command.by, "approved" if given else "rejected")
-    return given is not None
+    previous = next((one["approved"] for one in decode(request.responses) if key(one["by"]) == person), None)
+    if previous is not None and previous is not command.approved:
+        raise VoteConflictError(transition.state.id, request.id, command.by, "approved" if previous else "rejected")
+    return previous is not None
 
 
-def _change_to(change: Change, request: RequestState, command: Vote, value: str) -> RequestState:
-    """Something else is to be approved: everybody votes on that from here on."""
+def _edit_payload(transition: Transition, request: RequestState, command: Vote, value: str) -> RequestState:
+    """Replace the payload under approval; all further votes are on the new one."""
     if not request.is_open:
         voters = [response["by"] for response in decode(request.responses)]
-        raise RequestClosedError(change.state.id, request.id, request.status, closer_of(request.status, voters))
+        raise RequestClosedError(transition.state.id, request.id, request.status, decided_by(request.status, voters))
     request = edits.change_to(request, value)
     if command.standing.is_alone and edits.is_changed(request):
         problem = (
             "with four_eyes another person must approve a change, and nobody else can; approve or reject it as it is"
         )
-        raise InvalidAnswerError(change.state.id, request.id, (("$", problem),))
-    told = {"requestId": request.id, "by": command.by, "revision": request.revision, "digest": request.digest}
-    change.emit("request.changed", {**told, "payload": decode(value)}, request.position, request.kind)
+        raise InvalidAnswerError(transition.state.id, request.id, (("$", problem),))
+    data = {"requestId": request.id, "by": command.by, "revision": request.revision, "digest": request.digest}
+    transition.emit("request.changed", {**data, "payload": decode(value)}, request.position, request.kind)
     return request
 
 
-def respond(change: Change, command: Respond) -> None:
+def respond(transition: Transition, command: Respond) -> None:
     ready = _ready_to_answer(
-        change, command.request_id, ("input", "attention"), command.by, command.seen, command.standing
+        transition, command.request_id, ("input", "attention"), command.by, command.seen, command.standing
     )
     if ready is None:
         return
-    request = _as_of_now(change, ready[0])
-    seat = _seat(change, request, command)
+    request = _escalate_if_due(transition, ready[0])
+    slot = _voter_slot(transition, request, command)
     if request.kind == "attention":
         if len(command.answer) > _limits.PAYLOAD_BYTES:
             size = len(command.answer)
             raise LimitExceededError("answer to an attention request", size, "PAYLOAD_BYTES", _limits.PAYLOAD_BYTES)
-        _check_attention(change, request, decode(command.answer))
+        _check_attention_answer(transition, request, decode(command.answer))
     elif request.schema is not None:
-        # Workflow code always has a type, even if a release stored its schema without saying so.
+        # Workflow code always has a type, even if an earlier release stored its schema without marking that.
         strictness = Strictness.WHOLE if request.position is None else Strictness.TYPE
         problems = problems_in(decode(command.answer), decode(request.schema), strictness)
         if problems:
-            raise InvalidAnswerError(change.state.id, request.id, problems)
-    _answer(change, request, _given(change, seat, command.by, None, None), command.answer, {})
+            raise InvalidAnswerError(transition.state.id, request.id, problems)
+    _close_with_answer(
+        transition, request, _response_record(transition, slot, command.by, None, None), command.answer, {}
+    )
     if spending.is_for_budget(request):
-        spending.raise_budget(change, request, decode(command.answer))
+        spending.raise_budget(transition, request, decode(command.answer))
     if request.kind == "attention" and _action(decode(command.answer)) == "accept":
         payload = decode(request.payload)
-        change.emit("record.accepted", {"by": command.by}, payload["key"], payload["accept"]["name"])
-        change.events[-1] = change.events[-1]._replace(digest=payload["accept"]["digest"])
+        transition.emit("record.accepted", {"by": command.by}, payload["key"], payload["accept"]["name"])
+        transition.events[-1] = transition.events[-1]._replace(digest=payload["accept"]["digest"])
 
 
-def deliver(change: Change, command: Deliver) -> None:
-    """The code gets a message that it waits for; nothing happens if its time is over."""
-    ready = _ready_to_answer(change, command.request_id, ("message",), command.by, None, Standing())
+def deliver(transition: Transition, command: Deliver) -> None:
+    """Deliver a message to the request that waits for it, unless that request has expired."""
+    ready = _ready_to_answer(transition, command.request_id, ("message",), command.by, None, Standing())
     if ready is not None:
-        response = _given(change, Seat(command.by), command.by, None, None)
+        response = _response_record(transition, Seat(command.by), command.by, None, None)
         sent = {} if command.sent is None else {"sent": {"at": command.sent[0], "afterEvent": command.sent[1]}}
-        _answer(change, ready[0], response, command.value, {"message": command.number, **sent})
+        _close_with_answer(transition, ready[0], response, command.value, {"message": command.number, **sent})
 
 
-def delegate(change: Change, command: Delegate) -> None:
-    """Let another person answer in somebody's place."""
-    ready = _ready_to_answer(change, command.request_id, ("approval", "input"), command.by, None, command.standing)
+def delegate(transition: Transition, command: Delegate) -> None:
+    """Let another person answer on an approver's behalf."""
+    ready = _ready_to_answer(transition, command.request_id, ("approval", "input"), command.by, None, command.standing)
     if ready is None:
         return
     request, person = ready
     check_person(command.to)
-    run_id, key = change.state.id, command.standing.key
+    run_id, key = transition.state.id, command.standing.key
     to = key(command.to)
     if request.at_sign != "person":
         check_not_group(command.to)
     if not request.is_open:
         raise RequestClosedError(run_id, request.id, request.status)
-    request = _as_of_now(change, request)
-    approvers, seat = tuple(decode(request.approvers)), _seat(change, request, command)
+    request = _escalate_if_due(transition, request)
+    approvers, slot = tuple(decode(request.approvers)), _voter_slot(transition, request, command)
     if not approvers:
         raise InvalidOptionError("to", f"request {request.id} names no approvers, so anyone may answer it already")
     if person in command.standing.disabled:
         why = "does not have the role approver, so a delegate's answer would not count"
         raise NotAnApproverError(run_id, request.id, command.by, approvers, why)
-    if not seat.is_own(command.by):
-        why = f"answers for {seat.name}, and cannot hand that on"
+    if not slot.is_own(command.by):
+        why = f"answers for {slot.name}, and cannot hand that on"
         raise NotAnApproverError(run_id, request.id, command.by, approvers, why)
     rules = parse_rules(request.rules)
     others = tuple(one for one in rules.handed if one.reassigned or key(one.by) != person)
-    known = request._replace(rules=text_of(rules._replace(handed=others)))
-    theirs = seat_of(known, command.to, command.standing._replace(covers=frozenset()))
-    if theirs is not Bar.NOT_NAMED or to == person:
-        why = theirs.value if isinstance(theirs, Bar) else "may answer this already"
+    without_delegation = request._replace(rules=text_of(rules._replace(handed=others)))
+    target_slot = seat_of(without_delegation, command.to, command.standing._replace(covers=frozenset()))
+    if target_slot is not Bar.NOT_NAMED or to == person:
+        why = target_slot.value if isinstance(target_slot, Bar) else "may answer this already"
         raise InvalidOptionError("to", "must be another person" if to == person else f"{command.to} {why}")
-    handed = (*others, Handed(command.by, command.to, command.reason))
-    request = request._replace(rules=text_of(rules._replace(handed=handed)))
-    change.put(request)
-    told = {"requestId": request.id, "by": command.by, "to": command.to, "reason": command.reason}
-    change.emit("request.delegated", told, request.position, request.kind)
-    change.reply = request
+    delegations = (*others, Handed(command.by, command.to, command.reason))
+    request = request._replace(rules=text_of(rules._replace(handed=delegations)))
+    transition.put(request)
+    data = {"requestId": request.id, "by": command.by, "to": command.to, "reason": command.reason}
+    transition.emit("request.delegated", data, request.position, request.kind)
+    transition.reply = request
 
 
-def reassign(change: Change, command: Reassign) -> None:
-    """Give somebody's answer to another person. It is stored as a delegation, so the code's approvers still fit."""
-    ready = _ready_to_answer(change, command.request_id, ("approval", "input"), command.by, None, command.standing)
+def reassign(transition: Transition, command: Reassign) -> None:
+    """Move an approver's slot to another person. Stored as a delegation, so the approvers still match the code."""
+    ready = _ready_to_answer(transition, command.request_id, ("approval", "input"), command.by, None, command.standing)
     if ready is None:
         return
     request, key = ready[0], command.standing.key
@@ -314,69 +323,77 @@ def reassign(change: Change, command: Reassign) -> None:
         check_person(name)
     check_not_group(command.to)
     if not request.is_open:
-        raise RequestClosedError(change.state.id, request.id, request.status)
+        raise RequestClosedError(transition.state.id, request.id, request.status)
     if key(command.old) == key(command.to):
         raise InvalidOptionError("to", "must be another person")
     if request.approvers == "[]":
         raise InvalidOptionError("to", f"request {request.id} names no approvers, so anyone may answer it already")
-    request = _as_of_now(change, request)
+    request = _escalate_if_due(transition, request)
     rules = parse_rules(request.rules)
     if any(
         one.reassigned and (key(one.by), key(one.to)) == (key(command.old), key(command.to)) for one in rules.handed
     ):
-        change.reply = request
+        transition.reply = request
         return
-    seat = seat_to_reassign(request, command.old, command.standing)
-    if isinstance(seat, Bar):
-        why = "" if seat is Bar.NOT_NAMED else seat.value
-        raise NotAnApproverError(change.state.id, request.id, command.old, tuple(decode(request.approvers)), why)
+    slot = seat_to_reassign(request, command.old, command.standing)
+    if isinstance(slot, Bar):
+        why = "" if slot is Bar.NOT_NAMED else slot.value
+        raise NotAnApproverError(transition.state.id, request.id, command.old, tuple(decode(request.approvers)), why)
 
     def is_replaced(one: Handed) -> bool:
-        return identity(one.by) == identity(seat.name) if one.reassigned else key(one.by) == key(seat.name)
+        return identity(one.by) == identity(slot.name) if one.reassigned else key(one.by) == key(slot.name)
 
-    handed = tuple(one for one in rules.handed if not is_replaced(one))
-    if key(seat.name) != key(command.to):  # else it goes back to the person whom the request names
-        own = request._replace(rules=text_of(rules._replace(handed=handed)))
-        theirs = seat_of(own, command.to, command.standing._replace(covers=frozenset()))
-        if theirs not in (Bar.NOT_NAMED, Bar.REASSIGNED):
-            why = theirs.value if isinstance(theirs, Bar) else "may answer this already, and has only one answer"
+    delegations = tuple(one for one in rules.handed if not is_replaced(one))
+    if key(slot.name) != key(command.to):  # otherwise the slot returns to the approver whom the request names
+        without_delegation = request._replace(rules=text_of(rules._replace(handed=delegations)))
+        target_slot = seat_of(without_delegation, command.to, command.standing._replace(covers=frozenset()))
+        if target_slot not in (Bar.NOT_NAMED, Bar.REASSIGNED):
+            why = (
+                target_slot.value
+                if isinstance(target_slot, Bar)
+                else "may answer this already, and has only one answer"
+            )
             raise InvalidOptionError("to", f"{command.to} {why}")
-        handed = (*handed, Handed(seat.name, command.to, command.reason, reassigned=True))
-    request = request._replace(rules=text_of(rules._replace(handed=handed)))
-    change.put(request)
-    told = {"requestId": request.id, "by": command.old, "to": command.to, "reason": command.reason}
-    change.emit("request.delegated", {**told, "reassignedBy": command.by}, request.position, request.kind)
-    change.reply = request
+        delegations = (*delegations, Handed(slot.name, command.to, command.reason, reassigned=True))
+    request = request._replace(rules=text_of(rules._replace(handed=delegations)))
+    transition.put(request)
+    data = {"requestId": request.id, "by": command.old, "to": command.to, "reason": command.reason}
+    transition.emit("request.delegated", {**data, "reassignedBy": command.by}, request.position, request.kind)
+    transition.reply = request
 
 
-def add_starters(change: Change, command: AddStarters) -> None:
-    """Exclude further people from what the run and its children ask, also from what is open."""
-    state = change.state
-    new = tuple(name for name in command.names if name not in change.policy.starters)
+def add_starters(transition: Transition, command: AddStarters) -> None:
+    """Add starters to the run and its children. Four-eyes requests exclude them, including those already open."""
+    state = transition.state
+    new = tuple(name for name in command.names if name not in transition.policy.starters)
     if not new or state.is_final:
         return
-    change.set(policy=with_starters(state.policy, (*change.policy.starters, *new)))
-    change.emit("run.joined", {"by": list(new)})
+    transition.set(policy=with_starters(state.policy, (*transition.policy.starters, *new)))
+    transition.emit("run.joined", {"by": list(new)})
     for request in state.requests:
         if request.is_open and request.topic is None:
-            rules = parse_rules(request.rules)._replace(starters=change.policy.starters)
-            gone = set(map(name_key, new if rules.four_eyes else ()))
+            rules = parse_rules(request.rules)._replace(starters=transition.policy.starters)
+            excluded = set(map(name_key, new if rules.four_eyes else ()))
             votes = [
-                one for one in decode(request.responses) if gone.isdisjoint(map(name_key, (one["by"], owner_of(one))))
+                one
+                for one in decode(request.responses)
+                if excluded.isdisjoint(map(name_key, (one["by"], slot_owner(one))))
             ]
-            change.put(request._replace(rules=text_of(rules), responses=encode(votes)))
+            transition.put(request._replace(rules=text_of(rules), responses=encode(votes)))
     if state.children_moving or state.children_waiting:
-        change.follow("children", command)
+        transition.follow("children", command)
 
 
-def _answer(change: Change, request: RequestState, response: dict[str, Any], answer: str, told: dict[str, Any]) -> None:
+def _close_with_answer(
+    transition: Transition, request: RequestState, response: dict[str, Any], answer: str, data: dict[str, Any]
+) -> None:
     if request.kind != "attention" and is_large(answer):
         answer = stand_in(answer.encode())
     request = request._replace(answer=answer, responses=encode([*decode(request.responses), response]))
-    close(change, request, "answered", {"requestId": request.id, "by": response["by"], **told})
+    close(transition, request, "answered", {"requestId": request.id, "by": response["by"], **data})
 
 
-def _check_attention(change: Change, request: RequestState, answer: Any) -> None:
+def _check_attention_answer(transition: Transition, request: RequestState, answer: Any) -> None:
     allowed = ["retry"]
     if request.position is not None:
         allowed.append("skip")
@@ -385,66 +402,66 @@ def _check_attention(change: Change, request: RequestState, answer: Any) -> None
     action = _action(answer)
     if action not in allowed or (action == "skip" and (not isinstance(answer, dict) or "value" not in answer)):
         choices = " or ".join({"skip": '{"action": "skip", "value": ...}'}.get(one, f'"{one}"') for one in allowed)
-        raise InvalidAnswerError(change.state.id, request.id, (("$", f"must be {choices}"),))
+        raise InvalidAnswerError(transition.state.id, request.id, (("$", f"must be {choices}"),))
 
 
 def _action(answer: Any) -> Any:
     return answer.get("action") if isinstance(answer, dict) else answer
 
 
-def reconsider(change: Change, command: Reconsider) -> None:
-    """Withdraw the question what to do with a run that no code fitted: there is code now that has not tried."""
-    for request in change.state.requests:
+def reconsider(transition: Transition, command: Reconsider) -> None:
+    """Cancel the attention request about a code mismatch, once there is a code version that has not been tried."""
+    for request in transition.state.requests:
         tried = (decode(request.payload) or {}).get("tried") if request.holds and request.kind == "attention" else None
         if tried is not None and command.code not in tried:
-            close(change, request, "cancelled", {"requestId": request.id, "code": command.code})
+            close(transition, request, "cancelled", {"requestId": request.id, "code": command.code})
 
 
-def close(change: Change, request: RequestState, status: str, told: dict[str, Any]) -> None:
-    """Decide a request; its run has something to do then."""
-    request = request._replace(status=status, closed_at=change.now)
-    change.put(request)
-    number = change.emit("request.closed", {**told, "outcome": status}, request.position, request.kind)
-    change.reply = request
+def close(transition: Transition, request: RequestState, status: str, data: dict[str, Any]) -> None:
+    """Close a request, then wake its run or apply the gate's `on_reject`."""
+    request = request._replace(status=status, closed_at=transition.now)
+    transition.put(request)
+    number = transition.emit("request.closed", {**data, "outcome": status}, request.position, request.kind)
+    transition.reply = request
     if request.position is not None:
-        change.wake(number)
+        transition.wake(number)
     elif request.kind == "attention":
-        change.set(deaths=0)
-        change.wake(number)
+        transition.set(deaths=0)
+        transition.wake(number)
     elif request.on_reject == "cancel" and (status == "rejected" or (status == "expired" and not request.auto_approve)):
         from osprotocol._lifecycle import completion
 
-        reason = told.get("reason") or f"a gate was {status}"
-        completion.cancel(change, Cancel(told.get("by") or "expiry", reason, following=True))
-        change.reply = request
+        reason = data.get("reason") or f"a gate was {status}"
+        completion.cancel(transition, Cancel(data.get("by") or "expiry", reason, following=True))
+        transition.reply = request
 
 
-def expire(change: Change, request: RequestState) -> None:
-    """Nobody decided it in time."""
-    close(change, request, "expired", {"requestId": request.id})
+def expire(transition: Transition, request: RequestState) -> None:
+    """Close a request that was not decided in time."""
+    close(transition, request, "expired", {"requestId": request.id})
 
 
-def escalate(change: Change, request: RequestState) -> RequestState:
-    """Nobody decided it so far: further people may from now on."""
+def escalate(transition: Transition, request: RequestState) -> RequestState:
+    """Add the escalation approvers to a request that is still open."""
     rules = parse_rules(request.rules)
     request = request._replace(
         approvers=encode([*decode(request.approvers), *rules.escalate_to]),
         rules=text_of(rules._replace(escalated=True)),
     )
-    change.put(request)
-    told = {"requestId": request.id, "to": list(rules.escalate_to)}
-    change.emit("request.escalated", told, request.position, request.kind)
+    transition.put(request)
+    data = {"requestId": request.id, "to": list(rules.escalate_to)}
+    transition.emit("request.escalated", data, request.position, request.kind)
     return request
 
 
-def refuse_answer(change: Change, command: RefuseAnswer) -> None:
-    change.fence(command.epoch)
-    state = change.state
+def reject_answer(transition: Transition, command: RefuseAnswer) -> None:
+    transition.fence(command.epoch)
+    state = transition.state
     request = next((known for known in state.requests if known.id == command.request_id), None)
     if request is None:
         raise RequestNotFoundError(state.id, command.request_id, "input")
     if request.status not in ("answered", "approved") or state.cancel == "cancelling":
-        return  # it was decided otherwise meanwhile, and a run that ends asks nobody
+        return  # it was closed otherwise in the meantime, or the run is cancelling and asks nobody
     request = edits.unchanged(request)._replace(
         status="open",
         closed_at=None,
@@ -452,8 +469,8 @@ def refuse_answer(change: Change, command: RefuseAnswer) -> None:
         revision=request.revision + 1,
         message=command.message[: _limits.TEXT_CHARACTERS],
     )
-    change.put(request)
-    change.emit(
+    transition.put(request)
+    transition.emit(
         "request.reopened",
         {"requestId": request.id, "revision": request.revision, "message": request.message},
         request.position,

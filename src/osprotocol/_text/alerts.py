@@ -1,4 +1,4 @@
-"""What whoever runs workers or awaits a run is told at once: one line each on the standard logger ``osprotocol``."""
+"""Immediate one-line alerts on the standard logger ``osprotocol``, for people who run workers or await a run."""
 
 from __future__ import annotations
 
@@ -11,45 +11,45 @@ from typing import Any
 
 from osprotocol._invisible import escape_invisible
 
-_FIRST = 3
+_LOGGED_INDIVIDUALLY = 3
 _GRACE_S = 0.1
-"""Whoever awaits a run that fails has learned of it by then, from the error."""
+"""Failure alerts wait this long, so that a caller who awaits the run has received its error by then."""
 _PAUSE_S = 2.0
-_LONGEST_PAUSE_S = 60.0
-_REMEMBERED = 10_000
-_CHARACTERS = 300
+_MAX_PAUSE_S = 60.0
+_MAX_REMEMBERED = 10_000
+_MAX_CHARACTERS = 300
 
 _log = logging.getLogger("osprotocol")
 
 
 @dataclass(slots=True)
 class _Series:
-    """Notices that say the same of different runs.
+    """Alerts of one kind about different runs.
 
     Attributes:
-        level: of its lines.
-        more: how many were not written since the last line.
-        sum_up: the line that counts them.
-        pause_s: until then.
+        level: the log level.
+        suppressed: how many alerts were not logged since the last line.
+        summarize: builds the line that reports their count.
+        pause_s: the delay before that line.
     """
 
     level: int
     written: int = 0
-    more: int = 0
-    sum_up: Callable[[int], str] = str
+    suppressed: int = 0
+    summarize: Callable[[int], str] = str
     pause_s: float = _PAUSE_S
     timer: asyncio.TimerHandle | None = None
 
 
 class Notices:
-    """Writes notices about runs: the first ones of a kind as they come, then how many more there were.
+    """Logs alerts about runs: the first few of each kind individually, then periodic counts of the rest.
 
     A record has the run's id as its attribute ``run_id``.
 
     Attributes:
-        command: how `osp` is called for these runs.
-        is_silent: nothing is written.
-        on_wait: for tests: gets each run that is awaited without a timeout, and the future that ends the wait.
+        command: how to invoke `osp` for these runs.
+        is_silent: suppresses all alerts.
+        on_wait: for tests: called with each run that is awaited without a timeout, and the future that ends the wait.
     """
 
     def __init__(self, command: str = "osp") -> None:
@@ -57,36 +57,36 @@ class Notices:
         self.is_silent = False
         self.on_wait: Callable[[Any, asyncio.Future[None]], None] | None = None
         self._series: dict[tuple[str, ...], _Series] = {}
-        self._told: dict[str, None] = {}
+        self._logged: dict[str, None] = {}
         self._awaited: dict[str, None] = {}
         self._failures: list[tuple[str, str, str, str]] = []
 
     def await_result(self, run_id: str) -> None:
-        """Somebody in this process awaits the result of a run, and so hears of its failure anyway."""
+        """Record that a caller in this process awaits a run's result, and so will see its failure."""
         self._awaited[run_id] = None
-        _bound(self._awaited)
+        _evict_oldest(self._awaited)
 
     def give_up_result(self, run_id: str) -> None:
-        """Nobody does any more."""
+        """Record that the run's result is no longer awaited."""
         self._awaited.pop(run_id, None)
 
     def failed(self, run_id: str, workflow: str, error_type: str, message: str) -> None:
-        """A run ended `failed`. Told on the level INFO if somebody here awaits its result, else ERROR."""
+        """Log that a run ended `failed`: at INFO if this process awaits its result, otherwise at ERROR."""
         if not self._failures:
-            asyncio.get_running_loop().call_later(_GRACE_S, self._tell_failures)
+            asyncio.get_running_loop().call_later(_GRACE_S, self._log_failures)
         self._failures.append((run_id, workflow, error_type, message))
 
-    def _tell_failures(self) -> None:
+    def _log_failures(self) -> None:
         failures, self._failures = self._failures, []
         for failure in failures:
-            self._tell_failure(*failure)
+            self._log_failure(*failure)
 
-    def _tell_failure(self, run_id: str, workflow: str, error_type: str, message: str) -> None:
+    def _log_failure(self, run_id: str, workflow: str, error_type: str, message: str) -> None:
         level = logging.INFO if run_id in self._awaited else logging.ERROR
-        why = _short(f"{error_type}: {message}".replace(f" (run {run_id})", ""))
+        why = _one_line(f"{error_type}: {message}".replace(f" (run {run_id})", ""))
         line = f"run {run_id} of workflow {workflow!r} failed: {why}; see: {self.command} logs {run_id}"
         listing = f"{self.command} list --status failed --workflow {shlex.quote(workflow)}"
-        self._tell(
+        self._log_or_count(
             (logging.getLevelName(level), workflow, error_type),
             level,
             run_id,
@@ -95,32 +95,32 @@ class Notices:
         )
 
     def needs_attention(self, run_id: str, request_id: str, prompt: str) -> None:
-        """A run stopped, and only a person can tell how it goes on. Told once."""
-        if request_id in self._told:
+        """Log, once per request, that a run has stopped until a person decides how it continues."""
+        if request_id in self._logged:
             return
-        self._told[request_id] = None
-        _bound(self._told)
-        self._tell(
+        self._logged[request_id] = None
+        _evict_oldest(self._logged)
+        self._log_or_count(
             ("attention",),
             logging.WARNING,
             run_id,
-            f"run {run_id} awaits attention: {_short(prompt)} See: {self.command} show {request_id}; "
+            f"run {run_id} awaits attention: {_one_line(prompt)} See: {self.command} show {request_id}; "
             f"answer with: {self.command} respond {request_id} ANSWER",
             lambda more: f"{more:,} more runs await attention; see: {self.command} inbox",
         )
 
     def cannot_hold(self, run_id: str, request_id: str, workflow: str, kind: str, problem: str) -> None:
-        """A request has a guard without effect, or too few people. Told once for each workflow and kind."""
-        if self.is_silent or f"{workflow} {kind}" in self._told:
+        """Log, once per workflow and kind, that a request has an ineffective safeguard or too few approvers."""
+        if self.is_silent or f"{workflow} {kind}" in self._logged:
             return
-        self._told[f"{workflow} {kind}"] = None
-        _bound(self._told)
+        self._logged[f"{workflow} {kind}"] = None
+        _evict_oldest(self._logged)
         line = f"request {request_id} of workflow {workflow!r}: {escape_invisible(problem)}"
         _log.warning("%s; for all such requests, see: %s doctor", line, self.command, extra={"run_id": run_id})
 
     def near_limit(self, run_id: str, workflow: str, events: int, limit: int) -> None:
-        """A run has nearly as many events as it may have."""
-        self._tell(
+        """Log that a run is close to its limit of events."""
+        self._log_or_count(
             ("near limit", workflow),
             logging.WARNING,
             run_id,
@@ -130,55 +130,57 @@ class Notices:
         )
 
     def unknown(self, workflow: str, count: int, oldest: str) -> None:
-        """Runs wait, and no living worker knows their workflow."""
+        """Log that runs are waiting for a workflow that no live worker has."""
         runs = f"run {oldest} is waiting" if count == 1 else f"{count:,} runs are waiting, the oldest is {oldest}"
         _log.warning(
             "no running worker has workflow %r: %s; start one with: %s worker TARGET", workflow, runs, self.command
         )
 
-    def _tell(self, kind: tuple[str, ...], level: int, run_id: str, line: str, sum_up: Callable[[int], str]) -> None:
+    def _log_or_count(
+        self, kind: tuple[str, ...], level: int, run_id: str, line: str, summarize: Callable[[int], str]
+    ) -> None:
         if self.is_silent:
             return
         series = self._series.setdefault(kind, _Series(level))
-        if series.written < _FIRST:
+        if series.written < _LOGGED_INDIVIDUALLY:
             series.written += 1
             _log.log(level, "%s", line, extra={"run_id": run_id})
         else:
-            series.more, series.sum_up = series.more + 1, sum_up
+            series.suppressed, series.summarize = series.suppressed + 1, summarize
         if series.timer is None:
-            series.timer = asyncio.get_running_loop().call_later(series.pause_s, self._pause_over, kind)
+            series.timer = asyncio.get_running_loop().call_later(series.pause_s, self._on_timer, kind)
 
-    def _pause_over(self, kind: tuple[str, ...]) -> None:
+    def _on_timer(self, kind: tuple[str, ...]) -> None:
         series = self._series[kind]
         series.timer = None
-        if not series.more:
+        if not series.suppressed:
             del self._series[kind]
             return
-        self._sum_up(series)
-        series.pause_s = min(2 * series.pause_s, _LONGEST_PAUSE_S)
-        series.timer = asyncio.get_running_loop().call_later(series.pause_s, self._pause_over, kind)
+        self._log_summary(series)
+        series.pause_s = min(2 * series.pause_s, _MAX_PAUSE_S)
+        series.timer = asyncio.get_running_loop().call_later(series.pause_s, self._on_timer, kind)
 
-    def _sum_up(self, series: _Series) -> None:
-        _log.log(series.level, "%s", series.sum_up(series.more))
-        series.more = 0
+    def _log_summary(self, series: _Series) -> None:
+        _log.log(series.level, "%s", series.summarize(series.suppressed))
+        series.suppressed = 0
 
     def close(self) -> None:
-        """Say what was not said so far."""
-        self._tell_failures()
+        """Log all pending alerts and counts."""
+        self._log_failures()
         for series in self._series.values():
             if series.timer is not None:
                 series.timer.cancel()
-            if series.more:
-                self._sum_up(series)
+            if series.suppressed:
+                self._log_summary(series)
         self._series.clear()
 
 
-def _bound(known: dict[str, None]) -> None:
-    """Forget the oldest beyond a number."""
-    if len(known) > _REMEMBERED:
+def _evict_oldest(known: dict[str, None]) -> None:
+    """Evict the oldest entry if there are too many."""
+    if len(known) > _MAX_REMEMBERED:
         del known[next(iter(known))]
 
 
-def _short(text: str) -> str:
+def _one_line(text: str) -> str:
     line = escape_invisible(" ".join(text.split()))
-    return line if len(line) <= _CHARACTERS else f"{line[: _CHARACTERS - 1]}…"
+    return line if len(line) <= _MAX_CHARACTERS else f"{line[: _MAX_CHARACTERS - 1]}…"

@@ -25,23 +25,23 @@ _BYTE_ORDER_MARK: Final = "\ufeff"
 """Without it, Excel does not read the file as UTF-8."""
 _CELL_UNITS: Final = 32_000
 """A cell of Excel holds 32,767 UTF-16 units."""
-_CUT: Final = " … [cut; the NDJSON export has all of it]"
-_SIGNS: Final = "=+\\-@\uff1d\uff0b\uff0d\uff20\ufe66\ufe62\ufe63\ufe6b\u2212"
-"""What begins a formula, also in its full-width and small forms."""
+_TRUNCATION_NOTE: Final = " … [cut; the NDJSON export has all of it]"
+_FORMULA_SIGNS: Final = "=+\\-@\uff1d\uff0b\uff0d\uff20\ufe66\ufe62\ufe63\ufe6b\u2212"
+"""The characters that begin a formula, including their full-width and small forms."""
 _JSON_STRING: Final = re.compile(r'"(?:[^"\\]|\\.)*+"')
 
 
 def read_bound(text: str, option: str, zone: tzinfo | None, *, is_end: bool = False) -> datetime:
-    """The instant at which a period begins, or before which it ends. A date as the end includes all of that day.
+    """Parse the inclusive start or exclusive end of a period. A date as the end includes that whole day.
 
     Args:
         text: an ISO 8601 date or time.
-        option: what an error calls it.
-        zone: of a text that names none; None is that of this machine.
-        is_end: whether the period ends there.
+        option: the option's name, for errors.
+        zone: the default time zone; None for the local one.
+        is_end: whether this is the end of the period.
 
     Raises:
-        InvalidOptionError: the text is neither.
+        InvalidOptionError: the text is neither a date nor a time.
     """
     try:
         moment = datetime.fromisoformat(text.strip())
@@ -56,13 +56,13 @@ def read_bound(text: str, option: str, zone: tzinfo | None, *, is_end: bool = Fa
 
 
 async def as_ndjson(decisions: AsyncIterable[Decision]) -> AsyncIterator[bytes]:
-    """A line for each request."""
+    """Yield a line for each request."""
     async for decision in decisions:
         yield f"{_json(decision.to_wire())}\n".encode()
 
 
 async def as_csv(decisions: AsyncIterable[Decision], delimiter: str, zone: tzinfo | None) -> AsyncIterator[bytes]:
-    """A row for each vote, and for each request without votes. Times are in `zone`; None is that of this machine."""
+    """Yield a row for each vote, and for each request without votes. Times are in `zone`; None is the local one."""
     writer = _CsvWriter(delimiter, zone)
     yield (_BYTE_ORDER_MARK + writer.line(COLUMNS)).encode()
     async for decision in decisions:
@@ -70,17 +70,17 @@ async def as_csv(decisions: AsyncIterable[Decision], delimiter: str, zone: tzinf
 
 
 class _CsvWriter:
-    """Writes cells that a spreadsheet never takes for formulas.
+    """Writes cells that a spreadsheet never interprets as formulas.
 
     A spreadsheet that expects another delimiter ignores the quotes: for it, a cell also begins after that delimiter,
-    and after each line break and tab in a text. Those places are guarded too.
+    and after each line break and tab in a text. Those positions are escaped too.
     """
 
     def __init__(self, delimiter: str, zone: tzinfo | None) -> None:
         self._delimiter, self._zone = delimiter, zone
         others = "".join(one for one in DELIMITERS if one != delimiter)
-        self._in_text = re.compile(rf'(?:\A|[{others}\n\t])(?=(?:[^\S\n\t]|")*+[{_SIGNS}])')
-        self._in_json = re.compile(rf"([{others}]\s*+)([{_SIGNS}])")
+        self._in_text = re.compile(rf'(?:\A|[{others}\n\t])(?=(?:[^\S\n\t]|")*+[{_FORMULA_SIGNS}])')
+        self._in_json = re.compile(rf"([{others}]\s*+)([{_FORMULA_SIGNS}])")
 
     def line(self, cells: Iterable[str]) -> str:
         text = io.StringIO()
@@ -113,17 +113,17 @@ class _CsvWriter:
         )
 
     def _text(self, value: object) -> str:
-        """An apostrophe goes before what could begin a formula."""
+        """Return a text cell, with an apostrophe before anything that could begin a formula."""
         if isinstance(value, datetime):
             return value.astimezone(self._zone).isoformat(" ", "seconds")
         if value is None or isinstance(value, bool):
             return {None: "", True: "yes", False: "no"}[value]
         text = mark_invisible(str(value).replace("\r\n", "\n"))
         guarded = self._in_text.sub(r"\g<0>'", text)
-        return _fitting(f"'{guarded}" if guarded.startswith(("\t", "\n")) else guarded)
+        return _truncate(f"'{guarded}" if guarded.startswith(("\t", "\n")) else guarded)
 
     def _value(self, value: Any) -> str:
-        """JSON. In its strings an escape replaces what could begin a formula, so the value stays the same."""
+        """Return a JSON cell. Formula characters in its strings become JSON escapes, so the value stays the same."""
         if value is None:
             return ""
 
@@ -131,13 +131,17 @@ class _CsvWriter:
             return self._in_json.sub(lambda found: f"{found[1]}\\u{ord(found[2]):04x}", string[0])
 
         text = _JSON_STRING.sub(guarded, _json(value))
-        return _fitting(f"'{text}" if text.startswith("-") else text)
+        return _truncate(f"'{text}" if text.startswith("-") else text)
 
 
 def _json(value: Any) -> str:
     return replace_invisible(json.dumps(value, ensure_ascii=False), lambda character: json.dumps(character)[1:-1])
 
 
-def _fitting(text: str) -> str:
+def _truncate(text: str) -> str:
     units = text.encode("utf-16-le")
-    return text if len(units) <= 2 * _CELL_UNITS else units[: 2 * _CELL_UNITS].decode("utf-16-le", "ignore") + _CUT
+    return (
+        text
+        if len(units) <= 2 * _CELL_UNITS
+        else units[: 2 * _CELL_UNITS].decode("utf-16-le", "ignore") + _TRUNCATION_NOTE
+    )

@@ -1,4 +1,4 @@
-"""What an approver changed in a payload: each field with its old and new value, for headings, messages and logs."""
+"""An approver's edits to a payload: each field with its old and new value, for headings, messages and logs."""
 
 from __future__ import annotations
 
@@ -38,23 +38,26 @@ class FieldChange(NamedTuple):
 
 
 def changes_of(request: Request) -> list[FieldChange]:
-    """How the payload of a request differs from what the run asked about."""
+    """Return how a request's payload differs from the original that the run submitted."""
     return [] if request.original is None else changes_between(request.original, request.payload, request.schema_)
 
 
 def changes_between(before: Any, after: Any, schema: Mapping[str, Any] | None) -> list[FieldChange]:
-    """The fields in which two JSON values differ; amounts come first. A secret that changed is named, not shown."""
+    """Return the fields in which two JSON values differ, amounts first. A changed secret is named, not shown."""
     old, new = (redact(value, fully=True, schema=schema) for value in (before, after))
     found = []
-    for was, now in _differences(before, after, (), ()):
+    for old_path, new_path in _differences(before, after, (), ()):
         found.append(
-            FieldChange(_name(now or was or ()), *_cut(_text_at(old, was, schema), _text_at(new, now, schema)))
+            FieldChange(
+                _name(new_path or old_path or ()),
+                *_truncate(_text_at(old, old_path, schema), _text_at(new, new_path, schema)),
+            )
         )
     return sorted(found, key=lambda change: not is_amount(change.field))
 
 
 def conversions_between(approved: Any, read: Any, schema: Mapping[str, Any]) -> list[FieldChange]:
-    """What a type made different of an approved value, apart from notation and from what people were told."""
+    """Return how loading into its type changed an approved value, except in notation or as approvers were warned."""
 
     def is_expected(change: FieldChange) -> bool:
         for parse in (Decimal, datetime.fromisoformat):
@@ -67,7 +70,7 @@ def conversions_between(approved: Any, read: Any, schema: Mapping[str, Any]) -> 
 
 
 def _normalized(value: Any, schema: Mapping[str, Any], path: Path) -> Any:
-    """A value with its sets in order, and each field under the name that the schema has for it."""
+    """Return a value with its sets sorted and each field under its name in the schema."""
     if not isinstance(value, dict | list):
         return value
     branches = schemas_at(schema, path)
@@ -79,24 +82,26 @@ def _normalized(value: Any, schema: Mapping[str, Any], path: Path) -> Any:
 
 
 def summary(changes: Sequence[FieldChange], most: int = 3) -> str:
-    """Changes in one line: ``Amount: 500 → 95000; Payee: Acme → Apex``."""
+    """Return changes in one line: ``Amount: 500 → 95000; Payee: Acme → Apex``."""
     more = [f"and {len(changes) - most} more"] if len(changes) > most else []
     return "; ".join([*map(str, changes[:most]), *more])
 
 
-def _differences(before: Any, after: Any, was: Path, now: Path) -> Iterator[tuple[Path | None, Path | None]]:
-    """The path of each difference in the old and in the new value; None on the side that lacks the part."""
+def _differences(before: Any, after: Any, old_path: Path, new_path: Path) -> Iterator[tuple[Path | None, Path | None]]:
+    """Yield the path of each difference in the old and in the new value; None on the side that lacks the part."""
     if before is _ABSENT or after is _ABSENT:
-        yield None if before is _ABSENT else was, None if after is _ABSENT else now
+        yield None if before is _ABSENT else old_path, None if after is _ABSENT else new_path
     elif isinstance(before, dict) and isinstance(after, dict) and not (attachment_of(before) or attachment_of(after)):
         for key in dict.fromkeys((*before, *after)):
-            yield from _differences(before.get(key, _ABSENT), after.get(key, _ABSENT), (*was, key), (*now, key))
+            yield from _differences(
+                before.get(key, _ABSENT), after.get(key, _ABSENT), (*old_path, key), (*new_path, key)
+            )
     elif isinstance(before, list) and isinstance(after, list):
         for old, new in paired_items(before, after):
             first, second = _ABSENT if old is None else before[old], _ABSENT if new is None else after[new]
-            yield from _differences(first, second, (*was, old or 0), (*now, new or 0))
+            yield from _differences(first, second, (*old_path, old or 0), (*new_path, new or 0))
     elif canonical(before) != canonical(after):
-        yield was, now
+        yield old_path, new_path
 
 
 def _name(path: Path) -> str:
@@ -110,7 +115,7 @@ def _name(path: Path) -> str:
 
 
 def _text_at(value: Any, path: Path | None, schema: Mapping[str, Any] | None) -> str:
-    """A part of a redacted value as text."""
+    """Return a part of a redacted value as text."""
     if path is None:
         return "(not set)"
     holder = None
@@ -132,8 +137,8 @@ def _text_at(value: Any, path: Path | None, schema: Mapping[str, Any] | None) ->
     return value if is_plain else encode(value)
 
 
-def _cut(old: str, new: str) -> tuple[str, str]:
-    """Two texts, shortened so that the first difference stays in sight."""
+def _truncate(old: str, new: str) -> tuple[str, str]:
+    """Truncate two texts so that their first difference stays visible."""
     start = 0
     if max(len(old), len(new)) > _VALUE_CHARACTERS:
         differing = (at for at, pair in enumerate(zip(old, new, strict=False)) if pair[0] != pair[1])

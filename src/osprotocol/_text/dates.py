@@ -1,4 +1,4 @@
-"""Reads dates, times and time zones as people type them, and returns them in ISO 8601. Pure."""
+"""Parse dates, times and time zones as people type them, and return them in ISO 8601. Pure."""
 
 from __future__ import annotations
 
@@ -29,27 +29,27 @@ _MOMENT: Final = re.compile(
 
 
 def read_date(text: str, mark: Mark) -> str:
-    """A typed date. Readers with a decimal comma put the day first in ``3.4.2030``; all others are asked.
+    """Parse a typed date. With a decimal comma, ``3.4.2030`` has the day first; otherwise it is ambiguous.
 
     Raises:
         AmbiguousError: day and month could be either way round.
         ValueError: it is not a date.
     """
     text = plain_digits(text).lower()
-    readings: list[tuple[int, int, int]] = []
+    candidates: list[tuple[int, int, int]] = []
     if found := _YEAR_FIRST.fullmatch(text):
-        readings = [(int(found[1]), int(found[3]), int(found[4]))]
+        candidates = [(int(found[1]), int(found[3]), int(found[4]))]
     elif found := _YEAR_LAST.fullmatch(text):
         first, second, year = int(found[1]), int(found[3]), int(found[4])
         is_day_first = found[2] == "." and mark == ","
-        readings = [(year, second, first)] if is_day_first else [(year, second, first), (year, first, second)]
+        candidates = [(year, second, first)] if is_day_first else [(year, second, first), (year, first, second)]
     elif found := _NAMED.fullmatch(text):
         months = (number for number, name in enumerate(_MONTHS, 1) if name.startswith(found[2] or found[3]))
-        readings = [(int(found[5]), month, int(found[1] or found[4])) for month in months]
+        candidates = [(int(found[5]), month, int(found[1] or found[4])) for month in months]
     days: list[date] = []
-    for reading in dict.fromkeys(readings):
+    for candidate in dict.fromkeys(candidates):
         with suppress(ValueError):
-            days.append(date(*reading))
+            days.append(date(*candidate))
     if len(days) > 1:
         choices = " or ".join(f"{day} for {day.day} {_MONTHS[day.month - 1].title()}" for day in days)
         raise AmbiguousError(f"{text} can be read in two ways; type {choices}")
@@ -59,7 +59,7 @@ def read_date(text: str, mark: Mark) -> str:
 
 
 def read_time(text: str) -> str:
-    """A typed time of day, such as ``18:30``, ``18.30`` or ``6:30 pm``, with its offset if it has one.
+    """Parse a typed time of day, such as ``18:30``, ``18.30`` or ``6:30 pm``, keeping its offset if it has one.
 
     Raises:
         ValueError: it is not a time.
@@ -76,12 +76,12 @@ def read_time(text: str) -> str:
 
 
 def read_moment(text: str, mark: Mark, zone: str = "") -> str:
-    """A typed date and time.
+    """Parse a typed date and time.
 
     Args:
-        text: the date, the time, and perhaps a time zone.
-        mark: of the person who typed it.
-        zone: for a text that has none: ``UTC``, an offset, or a name such as ``Europe/Berlin``. Empty for none.
+        text: the date, the time, and optionally a time zone.
+        mark: the decimal mark of the person who typed it.
+        zone: the default time zone: ``UTC``, an offset, or a name such as ``Europe/Berlin``. Empty for none.
 
     Raises:
         AmbiguousError: the date has two meanings, or the time occurs twice in the zone.

@@ -1,4 +1,4 @@
-"""Facts: what a JSON value says, in words for people: names of fields, money, and what decides in one line. Pure."""
+"""Describe a JSON value for people: field names, money, and the key facts in one line. Pure."""
 
 from __future__ import annotations
 
@@ -13,25 +13,25 @@ from osprotocol._values.attachments import describe
 from osprotocol._values.json import encode
 from osprotocol._values.redaction import hides, redact_text
 
-MOST_FACTS: Final = 4
+MAX_FACTS: Final = 4
 _FACT_CHARACTERS: Final = 60
-_LISTED: Final = 3
-_LOOKED_AT: Final = 8_192
-"""Characters of a text in which tokens are found, before it is cut."""
+_MAX_LIST_ITEMS: Final = 3
+_SCANNED_CHARACTERS: Final = 8_192
+"""How many characters of a text are scanned for tokens before it is truncated."""
 _CAMEL: Final = re.compile(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])")
 _CURRENCIES: Final = ("currency", "currency code")
 _CURRENCY: Final = re.compile(r"[A-Z]{3}")
-"""Services that count in cents write ``eur``; what stands beside that is left as it is."""
+"""Upper case only: services that count in cents write ``eur``, and their amounts are left unformatted."""
 _AMOUNTS: Final = ("amount", "price")
 _DECIMALS: Final = (*_AMOUNTS, "balance", "cost", "fee", "quantity", "rate", "subtotal", "sum", "tax", "total")
-"""Last words of names under which a text of digits is a Decimal, and not a version or an id."""
+"""If a field's name ends in one of these, a string of digits in it is a Decimal, not a version or an id."""
 _NUMBER: Final = re.compile(r"(-?)(0|[1-9][0-9]{0,29})(?:\.([0-9]+))?")
 _ANY_NUMBER: Final = re.compile(r"-?[0-9]{1,30}(\.[0-9]+)?([eE][+-]?[0-9]{1,2})?")
 _THOUSANDS: Final = re.compile(r"(?<=[0-9])(?=(?:[0-9]{3})+\Z)")
 
 
 def humanized(name: str) -> str:
-    """``release_date`` and ``releaseDate`` as people write them."""
+    """Convert a name such as ``release_date`` or ``releaseDate`` to ``Release date``."""
     words = name.replace("_", " ").strip()
     if name.isidentifier() and _CAMEL.search(name):
         parts = _CAMEL.sub(" ", words).split()
@@ -40,12 +40,12 @@ def humanized(name: str) -> str:
 
 
 def is_amount(name: str) -> bool:
-    """Whether the name of a field says that it holds money."""
+    """Return whether a field's name indicates money."""
     return humanized(name).lower().rpartition(" ")[2] in _AMOUNTS
 
 
 def number_text(name: str, value: Any, mark: Mark) -> str:
-    """A number, or the text of a Decimal with a telling name, for a reader with this decimal mark; or ""."""
+    """Format a number, or a string whose name marks it as a Decimal, for this decimal mark; otherwise return ""."""
     if isinstance(value, str):
         is_decimal = _NUMBER.fullmatch(value) and humanized(name).lower().rpartition(" ")[2] in _DECIMALS
         return shown_to(mark, value) if is_decimal else ""
@@ -53,9 +53,9 @@ def number_text(name: str, value: Any, mark: Mark) -> str:
 
 
 def amounts_in(value: Mapping[str, Any], mark: Mark = ".") -> dict[str, str]:
-    """The amounts of an object that has their currency beside them, such as ``1,249.00 EUR``, by their keys.
+    """Return, by key, the amounts of an object that also has their currency, formatted like ``1,249.00 EUR``.
 
-    The key of the currency is there too, with "", because each amount says it. `mark` is the reader's.
+    The currency's key maps to "", because each amount includes it. `mark` is the reader's decimal mark.
     """
     named = {key: humanized(key).lower() for key in value}
     currencies = [key for key, name in named.items() if name in _CURRENCIES]
@@ -68,7 +68,7 @@ def amounts_in(value: Mapping[str, Any], mark: Mark = ".") -> dict[str, str]:
 
 
 def _grouped(value: Any) -> str:
-    """An exact number with separators, and at least two decimals if it has any; "" for anything else."""
+    """Format a number exactly, with separators and at least two decimals if it has any; "" for anything else."""
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         return ""
     found = _NUMBER.fullmatch(value if isinstance(value, str) else encode(value))
@@ -79,7 +79,7 @@ def _grouped(value: Any) -> str:
 
 
 def totals_of(values: Sequence[Any], mark: Mark) -> list[tuple[str, int]]:
-    """The exact sums of the field ``amount``, one for each currency, with the number of values that each covers."""
+    """Return the exact sum of the field ``amount`` for each currency, with the number of values in each sum."""
     amounts: dict[str, list[Decimal]] = {}
     for value in values:
         fields = {humanized(key).lower(): part for key, part in value.items()} if isinstance(value, dict) else {}
@@ -93,15 +93,15 @@ def totals_of(values: Sequence[Any], mark: Mark) -> list[tuple[str, int]]:
 
 
 def facts_in(value: Any, said: str = "", mark: Mark = ".") -> list[tuple[str, str]]:
-    """The first facts of a value, each with its name, for a line in a list.
+    """Return the first facts of a value as (name, text) pairs, for one line in a list.
 
     Args:
         value: a JSON value.
-        said: the text beside it. What that says is left out, and so are secrets and what is too large for a line.
+        said: the text shown beside the facts. Facts that it contains are omitted, as are secrets and large values.
         mark: the reader's decimal mark.
     """
-    told = ((humanized(name), text) for name, text in _leaves(value, mark) if text and not _is_in(text, said))
-    return list(islice(told, MOST_FACTS))
+    facts = ((humanized(name), text) for name, text in _leaves(value, mark) if text and not _is_in(text, said))
+    return list(islice(facts, MAX_FACTS))
 
 
 def _is_in(text: str, said: str) -> bool:
@@ -109,7 +109,7 @@ def _is_in(text: str, said: str) -> bool:
 
 
 def _leaves(value: Any, mark: Mark, name: str = "") -> Iterator[tuple[str, str]]:
-    """Each part that fits into a line, with its name; "" for what says nothing there."""
+    """Yield each part that fits in a line, with its name; the text is "" if there is nothing to show."""
     if (line := describe(value)) is not None:
         yield name, _text(line, "", mark)
     elif isinstance(value, Mapping):
@@ -121,8 +121,8 @@ def _leaves(value: Any, mark: Mark, name: str = "") -> Iterator[tuple[str, str]]
                 yield from _leaves(child, mark, key)
     elif isinstance(value, list):
         if not any(isinstance(one, dict | list) for one in value):
-            more = f" and {len(value) - _LISTED} more" if len(value) > _LISTED else ""
-            yield name, ", ".join(_text(one, name, mark) for one in value[:_LISTED]) + more
+            more = f" and {len(value) - _MAX_LIST_ITEMS} more" if len(value) > _MAX_LIST_ITEMS else ""
+            yield name, ", ".join(_text(one, name, mark) for one in value[:_MAX_LIST_ITEMS]) + more
     else:
         yield name, _text(value, name, mark)
 
@@ -131,7 +131,7 @@ def _text(value: Any, name: str, mark: Mark) -> str:
     if number := number_text(name, value, mark):
         return number[:_FACT_CHARACTERS]
     if isinstance(value, str):
-        line = " ".join(redact_text(value[:_LOOKED_AT]).split())
+        line = " ".join(redact_text(value[:_SCANNED_CHARACTERS]).split())
         return line if len(line) <= _FACT_CHARACTERS else f"{line[: _FACT_CHARACTERS - 1]}…"
     if value is None or isinstance(value, bool):
         return "Yes" if value else ""

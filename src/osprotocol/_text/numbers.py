@@ -1,6 +1,6 @@
-"""Reads numbers as people type them, and writes them so that no reader takes a decimal mark for grouping. Pure.
+"""Parse numbers as people type them, and format them so that no reader mistakes a decimal mark for grouping. Pure.
 
-Only one shape has two meanings: up to three digits, a point or a comma, and exactly three digits, as in ``1.250``.
+Only one form is ambiguous: up to three digits, a point or a comma, and exactly three digits, as in ``1.250``.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ _COMMA_LANGUAGES: Final = re.compile(
 )
 _POINT_LANGUAGES: Final = re.compile("bn|cy|en|fil|ga|gu|he|hi|ja|kn|ko|ml|mr|ms|mt|pa|sw|ta|te|th|ur|zh")
 _POINT_REGIONS: Final = re.compile("au|bd|ca|cn|gb|hk|ie|il|in|jp|ke|kr|mt|my|ng|nz|ph|pk|sg|th|tw|us")
-"""Elsewhere, as with ``en-DE`` or ``en-ZA``, the language does not tell."""
+"""In other regions, as with ``en-DE`` or ``en-ZA``, the language does not determine the mark."""
 _MIXED_REGIONS: Final = re.compile("419|ch|cu|do|gt|hn|li|mx|ni|pa|pe|pr|sv|us")
-"""Where a language that has the comma elsewhere is written with a point, or with both."""
+"""Regions that write a decimal-comma language with a point, or with both."""
 _SIGNS: Final = str.maketrans(
     {
         **dict.fromkeys("\u2010\u2011\u2012\u2013\u2212\ufe63\uff0d", "-"),
@@ -34,7 +34,7 @@ _ARABIC_MARK: Final = "\u066b"
 _PARTS: Final = re.compile(r"(?:([+-]) ?)?([0-9., \u066b]+)([eE][+-]?[0-9]{1,3})?")
 _AMBIGUOUS: Final = re.compile(r"([+-]?[1-9][0-9]{0,2})([.,])([0-9]{3})")
 _GROUPED: Final = re.compile(r"[0-9]*|[1-9][0-9]{0,2}(?:_[0-9]{3})+|[1-9][0-9]?(?:_[0-9]{2})+_[0-9]{3}")
-"""Not at all, in thousands, or in lakhs and crores."""
+"""No grouping, thousands, or lakhs and crores."""
 _DECIMALS: Final = re.compile(r"[0-9]*|(?:[0-9]{3} )+[0-9]{1,3}")
 
 
@@ -43,7 +43,7 @@ class AmbiguousError(ValueError):
 
 
 def decimal_mark(language: str) -> Mark:
-    """The decimal mark of a language tag, a POSIX locale, or the first language of an ``Accept-Language`` header."""
+    """Return the decimal mark of a language tag, a POSIX locale, or the first language in ``Accept-Language``."""
     name, *subtags = re.split("[-_]", re.split("[,;.@]", language.strip().lower())[0])
     region = next((tag for tag in subtags if len(tag) in (2, 3)), "")
     if _COMMA_LANGUAGES.fullmatch(name):
@@ -54,18 +54,18 @@ def decimal_mark(language: str) -> Mark:
 
 
 def plain_digits(text: str) -> str:
-    """A text with ASCII digits and single spaces, and without the direction marks that come with pasted text."""
+    """Return a text with ASCII digits and single spaces, and without the direction marks of pasted text."""
     kept = (one for one in text if unicodedata.category(one) != "Cf")
     return " ".join("".join(str(unicodedata.decimal(one, one)) for one in kept).split())
 
 
 def read_number(text: str, mark: Mark, *, whole: bool = False) -> str:
-    """A typed number in JSON's notation, with every digit: ``1.234,50`` becomes ``1234.50``.
+    """Convert a typed number to JSON notation, keeping every digit: ``1.234,50`` becomes ``1234.50``.
 
     Args:
         text: what was typed.
-        mark: of the person who typed it.
-        whole: only an integer will do.
+        mark: the decimal mark of the person who typed it.
+        whole: accept only an integer.
 
     Raises:
         AmbiguousError: it has two meanings for this person.
@@ -77,10 +77,10 @@ def read_number(text: str, mark: Mark, *, whole: bool = False) -> str:
         raise ValueError(f"must be {wanted}")
     sign, body, exponent = "-" if parts[1] == "-" else "", parts[2], parts[3] or ""
     point = _decimal_mark_in(body)
-    if (both := _AMBIGUOUS.fullmatch(body)) and both[2] != mark and not exponent:
+    if (ambiguous := _AMBIGUOUS.fullmatch(body)) and ambiguous[2] != mark and not exponent:
         if not whole or mark is None:
-            large, small = f"{sign}{both[1]}{both[3]}", f"{sign}{both[1]}.{both[3]}"
-            other = sign + both[1] if both[3] == "000" else unambiguous(small).replace(".", mark or ".")
+            large, small = f"{sign}{ambiguous[1]}{ambiguous[3]}", f"{sign}{ambiguous[1]}.{ambiguous[3]}"
+            other = sign + ambiguous[1] if ambiguous[3] == "000" else unambiguous(small).replace(".", mark or ".")
             if whole:
                 raise AmbiguousError(f"must be a whole number; if {sign}{body} means {large}, type that")
             raise AmbiguousError(f"{sign}{body} can be read in two ways; type {large} or {other}")
@@ -93,27 +93,27 @@ def read_number(text: str, mark: Mark, *, whole: bool = False) -> str:
     integer, decimals = re.sub("[^0-9]", "", integer).lstrip("0") or "0", decimals.replace(" ", "")
     if not whole:
         return f"{sign}{integer}{'.' if decimals else ''}{decimals}{exponent}"
-    if exponent or decimals.strip("0") or (both and point):  # "1.000" is more likely a thousand than a one
+    if exponent or decimals.strip("0") or (ambiguous and point):  # "1.000" more likely means a thousand than one
         raise ValueError(f"must be {wanted}")
     return sign + integer
 
 
 def _decimal_mark_in(body: str) -> str | None:
-    """The last point or comma, unless it is repeated and so must be grouping."""
+    """Return the last point or comma, unless it is repeated and so must be grouping."""
     marks: list[str] = re.findall(f"[.,{_ARABIC_MARK}]", body)
     return marks[-1] if marks and marks.count(marks[-1]) == 1 else None
 
 
 def unambiguous(number: str) -> str:
-    """A number in English notation that all readers take alike: ``1,250`` becomes ``1250``, ``1.250`` ``1.25``."""
-    both = _AMBIGUOUS.fullmatch(number)
-    if both is None:
+    """Rewrite a number in English notation to read alike everywhere: ``1,250`` to ``1250``, ``1.250`` to ``1.25``."""
+    ambiguous = _AMBIGUOUS.fullmatch(number)
+    if ambiguous is None:
         return number
-    if both[2] == ",":
-        return both[1] + both[3]
+    if ambiguous[2] == ",":
+        return ambiguous[1] + ambiguous[3]
     return number[:-1] if number.endswith("0") else f"{number}0"
 
 
 def shown_to(mark: Mark, number: str) -> str:
-    """A number in English notation, for a reader with this decimal mark."""
+    """Format a number in English notation for a reader with this decimal mark."""
     return number if mark == "." else unambiguous(number)

@@ -1,6 +1,6 @@
-"""Titles: one line that says what a run or a step is about, made from its arguments.
+"""Titles: a one-line description of a run or a step, built from its arguments.
 
-A template names parts of the arguments as JSON has them. To fill it in executes nobody's code, and cannot fail.
+A template names parts of the arguments in their JSON form. Rendering it runs no user code and cannot fail.
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ _FIELD = re.compile(r"[^\W\d]\w*(?:\.\w+|\[[^\[\]]+\])*")
 _PARTS = re.compile(r"\[([^\[\]]+)\]|(\w+)")
 _INDEX = re.compile(r"[0-9]{1,9}")
 _MISSING = object()
-_LOOKED_AT = 8_192
-"""Characters of a value in which tokens are found, before the title is cut."""
-_SAYING = ("type", "properties", "enum", "const", "anyOf", "oneOf", "allOf")
+_SCANNED_CHARACTERS = 8_192
+"""How many characters of a value are scanned for tokens before the title is truncated."""
+_CONSTRAINING_KEYWORDS = ("type", "properties", "enum", "const", "anyOf", "oneOf", "allOf")
 """A schema without any of these allows everything."""
 
 
 class _Field(NamedTuple):
-    """A part of the arguments; `is_secret` if its type says so."""
+    """A reference to a part of the arguments; `is_secret` if its type marks it as secret."""
 
     text: str
     path: tuple[str, ...]
@@ -41,24 +41,24 @@ class Title:
     """A template such as ``Refund {order.amount} EUR``.
 
     Args:
-        option: what it was given as, for errors: ``workflow.title`` or ``step.title``.
+        option: the option's name, for errors: ``workflow.title`` or ``step.title``.
         text: the template.
-        parameters: what it may name.
-        types: of the parameters, by name.
+        parameters: the parameters that it may name.
+        types: the parameters' types, by name.
 
     Attributes:
-        names: the arguments that it needs.
-        defaults: of those that may be left out.
+        names: the arguments that it uses.
+        defaults: the defaults of those arguments.
 
     Raises:
-        InvalidOptionError: it is no template, or names what the arguments do not have.
+        InvalidOptionError: it is not a valid template, or names something that the arguments do not have.
     """
 
     __slots__ = ("_pieces", "defaults", "names")
 
     def __init__(self, option: str, text: Any, parameters: Sequence[Parameter], types: Mapping[str, Any]) -> None:
         self._pieces = [
-            (literal, None if field is None else _find(option, field, parameters, types))
+            (literal, None if field is None else _resolve_field(option, field, parameters, types))
             for literal, field in _parse(option, text)
         ]
         self.names = {field.path[0] for _, field in self._pieces if field is not None}
@@ -67,20 +67,20 @@ class Title:
         }
 
     def of(self, arguments: Mapping[str, Any]) -> str:
-        """The title for some arguments, as JSON has them. It has no tokens and at most TITLE_CHARACTERS."""
+        """Render the title for arguments in JSON form, with tokens redacted and at most TITLE_CHARACTERS long."""
         text = "".join(
             literal if field is None else literal + _value_text(field, arguments) for literal, field in self._pieces
         )
         line = " ".join(redact_text(text).replace("\x00", "␀").split()).encode("utf-8", "replace").decode()
-        most = _limits.TITLE_CHARACTERS
-        return line if len(line) <= most else f"{line[: most - 1]}…"
+        limit = _limits.TITLE_CHARACTERS
+        return line if len(line) <= limit else f"{line[: limit - 1]}…"
 
 
 def _parse(option: str, text: Any) -> list[tuple[str, str | None]]:
-    """The texts of a template, each with the field behind it.
+    """Split a template into its literal texts, each with the field that follows it.
 
     Raises:
-        InvalidOptionError: it is no template.
+        InvalidOptionError: it is not a valid template.
     """
     if not isinstance(text, str) or not text.strip():
         raise InvalidOptionError(option, f"must be a text, not {text!r:.60}")
@@ -96,11 +96,11 @@ def _parse(option: str, text: Any) -> list[tuple[str, str | None]]:
     return found
 
 
-def _find(option: str, text: str, parameters: Sequence[Parameter], types: Mapping[str, Any]) -> _Field:
-    """What a field names, as far as that can be known before there are arguments.
+def _resolve_field(option: str, text: str, parameters: Sequence[Parameter], types: Mapping[str, Any]) -> _Field:
+    """Resolve a field against the parameters' types, as far as is possible without arguments.
 
     Raises:
-        InvalidOptionError: it names nothing, or what does not fit into a line.
+        InvalidOptionError: it names nothing, or an object or a list.
     """
     first, *rest = path = tuple(inner or name for inner, name in _PARTS.findall(text))
     named = [one.name for one in parameters if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)]
@@ -114,7 +114,7 @@ def _find(option: str, text: str, parameters: Sequence[Parameter], types: Mappin
         found: list[Mapping[str, Any]] = [root]
         is_secret = is_declared(root, root)
         for part in rest:
-            found = [inner for one in found for inner in _inside(one, part, root)]
+            found = [inner for one in found for inner in _child_schemas(one, part, root)]
             is_secret = is_secret or any(is_declared(one, root) for one in found)
         kinds = {one.get("type", "null") for schema in found for one in branches(schema, root)} - {"null"}
         if kinds and kinds <= {"object", "array"}:
@@ -126,27 +126,27 @@ def _find(option: str, text: str, parameters: Sequence[Parameter], types: Mappin
     return _Field(text, path)
 
 
-class _Quiet(GenerateJsonSchema):
-    """Does not warn of defaults without a JSON form: nobody looks at them here."""
+class _QuietSchemaGenerator(GenerateJsonSchema):
+    """Suppresses warnings about defaults without a JSON form, which titles do not use."""
 
     def emit_warning(self, kind: Any, detail: str) -> None:
         pass
 
 
 def _schemas_of(kind: Any) -> list[dict[str, Any]]:
-    """JSON Schemas of a type, by the names and by the aliases of its fields; none if it has none, or not yet."""
+    """Return a type's JSON Schemas by field name and by alias; empty if it has no schema, or none yet."""
     try:
         adapter: TypeAdapter[Any] = TypeAdapter(kind)
         return [
-            adapter.json_schema(by_alias=by_alias, schema_generator=_Quiet, mode="serialization")
+            adapter.json_schema(by_alias=by_alias, schema_generator=_QuietSchemaGenerator, mode="serialization")
             for by_alias in (False, True)
         ]
     except (PydanticUserError, NameError):
         return []
 
 
-def _inside(schema: Mapping[str, Any], part: str, root: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """What a schema says of a field or an item, by each of its branches that allow one."""
+def _child_schemas(schema: Mapping[str, Any], part: str, root: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """Return the schema of a field or an item in each branch of a schema that allows it."""
     found: list[Any] = []
     for one in branches(schema, root):
         if one.get("type") == "array":
@@ -158,13 +158,13 @@ def _inside(schema: Mapping[str, Any], part: str, root: Mapping[str, Any]) -> li
             others = one.get("additionalProperties", "properties" not in one)
             if part in named or others is not False:
                 found.append(named.get(part, others))
-        elif not any(word in one for word in _SAYING):
+        elif not any(word in one for word in _CONSTRAINING_KEYWORDS):
             found.append(one)
     return [one if isinstance(one, Mapping) else {} for one in found]
 
 
 def _value_text(field: _Field, arguments: Mapping[str, Any]) -> str:
-    """A part of the arguments as text; the field as it is written if there is no such text."""
+    """Return a part of the arguments as text, or the field as written if that part has no text form."""
     value: Any = arguments
     for part in field.path:
         if isinstance(value, Mapping):
@@ -176,7 +176,7 @@ def _value_text(field: _Field, arguments: Mapping[str, Any]) -> str:
         if value is not _MISSING and (field.is_secret or hides(part, value)):
             return MASK
     if isinstance(value, str):
-        return value[:_LOOKED_AT]
+        return value[:_SCANNED_CHARACTERS]
     if isinstance(value, int | float):
-        return encode(value)[:_LOOKED_AT]
+        return encode(value)[:_SCANNED_CHARACTERS]
     return "–" if value is None else f"{{{field.text}}}"

@@ -1,6 +1,6 @@
-"""The annotations and parameters of a function. Each annotation is resolved by itself, when it is needed.
+"""The annotations and parameters of a function. Each annotation is resolved separately, on demand.
 
-So one that only a type checker can resolve does not affect the others.
+An annotation that only a type checker can resolve therefore does not affect the others.
 """
 
 from __future__ import annotations
@@ -28,18 +28,18 @@ if sys.version_info >= (3, 14):
 
     _signature = partial(inspect.signature, annotation_format=Format.STRING)
 
-    def _written(function: Any) -> dict[str, Any]:
+    def _raw_annotations(function: Any) -> dict[str, Any]:
         try:
             return get_annotations(function)
         except NameError:
             return get_annotations(function, format=Format.STRING)
 
 else:
-    _signature, _written = inspect.signature, inspect.get_annotations
+    _signature, _raw_annotations = inspect.signature, inspect.get_annotations
 
 
 def parameters_of(function: Callable[..., Any]) -> list[inspect.Parameter]:
-    """The parameters of a function; none if it has no signature, as some of Python's own."""
+    """Return the parameters of a function; none if it has no signature, like some built-ins."""
     try:
         return list(_signature(function).parameters.values())
     except (TypeError, ValueError):
@@ -47,7 +47,7 @@ def parameters_of(function: Callable[..., Any]) -> list[inspect.Parameter]:
 
 
 def code_of(function: Any) -> Any:
-    """The function whose code a call executes, below decorators, partials, methods and callable objects."""
+    """Return the function whose code a call executes, unwrapping decorators, partials, methods and callable objects."""
     while True:
         function = inspect.unwrap(function)
         if isinstance(function, partial):
@@ -71,18 +71,18 @@ class Annotations:
     def __init__(self, function: Callable[..., Any]) -> None:
         function = code_of(function)
         is_function = isinstance(function, FunctionType)
-        self._written: dict[str, Any] = _written(function) if is_function else {}
+        self._raw: dict[str, Any] = _raw_annotations(function) if is_function else {}
         self._globals: dict[str, Any] = function.__globals__ if is_function else {}
         self._owner: str = (
             function.__qualname__.rpartition(".")[0].rpartition("<locals>")[2].lstrip(".") if is_function else ""
         )
         self._locals: dict[str, Any] = {one.__name__: one for one in getattr(function, "__type_params__", ())}
         if isinstance(function, FunctionType) and "<locals>" in function.__code__.co_qualname:
-            self._locals |= self._locals_around(function)
+            self._locals |= self._enclosing_locals(function)
 
-    def _locals_around(self, function: FunctionType) -> dict[str, Any]:
-        """The local names that the annotations use, from the closure and from the functions that define this one."""
-        words = _words_in(self._written.values())
+    def _enclosing_locals(self, function: FunctionType) -> dict[str, Any]:
+        """Return the local names that the annotations use, from the closure and the enclosing functions."""
+        words = _words_in(self._raw.values())
         found: dict[str, Any] = {}
         for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
             with suppress(ValueError):  # not assigned yet
@@ -94,7 +94,7 @@ class Annotations:
         return {name: value for name, value in found.items() if name in words and _can_be_in_a_type(value)}
 
     def at_hand(self, *names: str) -> dict[str, Any]:
-        """Those of the named annotations that resolve without an import. What has none is `Any`."""
+        """Return those of the named annotations that resolve without an import. A missing annotation is `Any`."""
         found = {}
         for name in names:
             with suppress(NameError, AttributeError, TypeError, SyntaxError):
@@ -102,7 +102,7 @@ class Annotations:
         return found
 
     def resolve(self, name: str, what: str) -> Any:
-        """One annotation, with whatever the module imports for it under ``if TYPE_CHECKING``.
+        """Resolve one annotation, importing what the module imports for it under ``if TYPE_CHECKING``.
 
         Raises:
             WorkflowDefinitionError: it names something that does not exist.
@@ -115,12 +115,10 @@ class Annotations:
                     problem = f"its annotation names {error.name!r}, which is not defined; import it in the module"
                     raise WorkflowDefinitionError(what, problem) from None
             except (AttributeError, TypeError, SyntaxError) as error:
-                raise WorkflowDefinitionError(
-                    what, f"its annotation {self._written[name]!r} is invalid: {error}"
-                ) from None
+                raise WorkflowDefinitionError(what, f"its annotation {self._raw[name]!r} is invalid: {error}") from None
 
     def _evaluate(self, name: str) -> Any:
-        holder: Any = SimpleNamespace(__annotations__={name: self._written.get(name, Any)})
+        holder: Any = SimpleNamespace(__annotations__={name: self._raw.get(name, Any)})
         found = get_type_hints(holder, self._globals, self._locals, include_extras=True)[name]
         if found is Self and self._owner:
             holder.__annotations__[name] = self._owner
@@ -137,7 +135,7 @@ class Annotations:
 
 
 def names_in_fields(annotation: Any) -> dict[str, Any]:
-    """What the fields of the classes in a type name, and their modules import only for type checkers."""
+    """Return the names that the fields of a type's classes use and their modules import only for type checkers."""
     found: dict[str, Any] = {}
     pending, seen = [annotation], set()
     while pending:
@@ -145,14 +143,14 @@ def names_in_fields(annotation: Any) -> dict[str, Any]:
         pending += [*get_args(part), *filter(None, [get_origin(part)])]
         for cls in part.__mro__ if isinstance(part, type) else ():
             namespace = getattr(sys.modules.get(cls.__module__), "__dict__", {})
-            written = () if cls in seen or cls.__module__.startswith("pydantic.") else _written(cls).values()
+            raw = () if cls in seen or cls.__module__.startswith("pydantic.") else _raw_annotations(cls).values()
             seen.add(cls)
-            for name in _words_in(written):
+            for name in _words_in(raw):
                 if name not in namespace and name not in found and not hasattr(builtins, name):
-                    with suppress(ImportError):  # whoever needs it says that it is not defined
+                    with suppress(ImportError):  # code that needs the name reports it as undefined
                         found |= _for_type_checkers(namespace, name)
                 pending.append(namespace.get(name, found.get(name)))
-            pending += written
+            pending += raw
     return found
 
 
@@ -161,7 +159,7 @@ def _words_in(annotations: Iterable[Any]) -> set[str]:
 
 
 def _for_type_checkers(namespace: dict[str, Any], name: str) -> dict[str, Any]:
-    """A name as the module with these globals defines it under ``if TYPE_CHECKING``; nothing if it does not."""
+    """Return the binding of a name under ``if TYPE_CHECKING`` in the module with these globals; empty if none."""
     source = "".join(linecache.getlines(namespace.get("__file__") or "", namespace))
     for statement in _guarded_statements(source):
         if found := _defined_by(statement, name, namespace.get("__package__")):
@@ -210,7 +208,7 @@ class _Deferred:
 
 
 def deferred(make: Callable[[], T]) -> T:
-    """Stands for an object that needs an annotation which is not at hand. It is made when it is first used."""
+    """Return a proxy that calls `make` on first use, for an object whose annotation cannot be resolved yet."""
     return cast(T, _Deferred(make))
 
 

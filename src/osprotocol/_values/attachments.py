@@ -1,4 +1,4 @@
-"""Files and links in the JSON of a payload. The content of a file is not in it: that is kept as a large value."""
+"""Files and links in a payload's JSON. A file's content is not in that JSON: it is stored as a large value."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _FILE_FIELDS: Final = {FILE: str, "type": str, "size": int, "sha256": str}
 
 
 class Attachment(NamedTuple):
-    """What a payload says of a file."""
+    """The metadata of a file in a payload."""
 
     name: str
     type: str
@@ -26,7 +26,7 @@ class Attachment(NamedTuple):
 
     @property
     def size_in_words(self) -> str:
-        """Such as ``1.2 MB``."""
+        """The size for display, such as ``1.2 MB``."""
         if self.size < 1_000:
             return f"{self.size} byte{'s' * (self.size != 1)}"
         return f"{self.size / 1e3:.0f} kB" if self.size < 999_500 else f"{self.size / 1e6:.1f} MB"
@@ -38,29 +38,29 @@ class Attachment(NamedTuple):
 
 
 class WithFiles(str):
-    """The JSON of a payload, with the contents of its files by digest. None stands for one that the store has."""
+    """The JSON of a payload, with the contents of its files by digest. None means that the store has the content."""
 
     __slots__ = ("contents",)
     contents: Mapping[str, bytes | None]
 
 
 def with_files(text: str, contents: Mapping[str, bytes | None]) -> str:
-    """The JSON of a payload that brings these contents along."""
+    """Return a payload's JSON with these file contents attached."""
     if not contents:
         return text
-    made = WithFiles(text)
-    made.contents = contents
-    return made
+    payload = WithFiles(text)
+    payload.contents = contents
+    return payload
 
 
 def contents_of(text: str | None) -> dict[str, bytes]:
-    """The contents that are at hand."""
+    """Return the file contents attached to a payload's JSON."""
     found = text.contents if isinstance(text, WithFiles) else {}
     return {digest: data for digest, data in found.items() if data is not None}
 
 
 def attachment_of(value: Any) -> Attachment | None:
-    """The file that a JSON value stands for. An object with any other field is data, and all of it is shown."""
+    """Return the file that a JSON value represents. An object with any other field is plain data, and shown in full."""
     if not isinstance(value, dict) or FILE not in value:
         return None
     if {name: type(field) for name, field in value.items()} != _FILE_FIELDS:
@@ -70,7 +70,7 @@ def attachment_of(value: Any) -> Attachment | None:
 
 
 def link_of(value: Any) -> Link | None:
-    """The link that a JSON value stands for."""
+    """Return the link that a JSON value represents, or None."""
     try:
         return Link.validate(value) if isinstance(value, dict) and LINK in value else None
     except ValueError:
@@ -78,30 +78,30 @@ def link_of(value: Any) -> Link | None:
 
 
 def replaced(value: Any, replace: Callable[[dict[str, Any]], Any]) -> Any:
-    """A copy of JSON data with what `replace` makes of each object that may be a document; None keeps it."""
+    """Copy JSON data with `replace` applied to each possible file or link. A None result keeps the object."""
     if type(value) is list:
         return [replaced(item, replace) for item in value]
     if type(value) is not dict:
         return value
-    if (FILE in value or LINK in value) and (made := replace(value)) is not None:
-        return made
+    if (FILE in value or LINK in value) and (replacement := replace(value)) is not None:
+        return replacement
     return {name: replaced(field, replace) for name, field in value.items()}
 
 
 def attachments_in(value: Any) -> list[Attachment]:
-    """The files in JSON data, each once."""
+    """Return the distinct files in JSON data."""
     found: dict[Attachment | None, None] = {}
     replaced(value, lambda part: found.setdefault(attachment_of(part)))
     return [attachment for attachment in found if attachment is not None]
 
 
 def digests_in(text: str | None) -> set[str]:
-    """The digests of the files in the JSON of a payload."""
+    """Return the digests of the files in a payload's JSON."""
     return {one.sha256 for one in attachments_in(decode(text))} if text and FILE in text else set()
 
 
 def has_other_files(changed: Any, asked: Any) -> bool:
-    """Whether a changed payload has a file, with or without its content, that the run did not ask about."""
+    """Return whether an edited payload has a file, with or without content, that the original payload lacks."""
 
     def files_in(value: Any) -> list[dict[str, Any]]:
         found: list[dict[str, Any]] = []
@@ -113,12 +113,12 @@ def has_other_files(changed: Any, asked: Any) -> bool:
 
 
 def described(value: Any) -> Any:
-    """JSON data with one line in place of each file and link."""
+    """Return JSON data with each file and link replaced by a one-line description."""
     return replaced(value, describe)
 
 
 def describe(value: Any) -> str | None:
-    """A file or a link in one line; None for any other JSON value."""
+    """Describe a file or a link in one line; return None for any other JSON value."""
     if (file := attachment_of(value)) is not None:
         return f"{file.name} ({file.type}, {file.size_in_words})"
     if (link := link_of(value)) is not None:
@@ -127,13 +127,13 @@ def describe(value: Any) -> str | None:
 
 
 def file_of(value: Any, contents: Mapping[str, bytes]) -> File | None:
-    """The file that a JSON value stands for, if its content is at hand."""
+    """Return the file that a JSON value represents, if its content is in `contents`."""
     file = attachment_of(value)
     return File(contents[file.sha256], file.name, file.type) if file and file.sha256 in contents else None
 
 
 def inline(text: str) -> Any:
-    """The data of a payload with the contents of its files in it, for a server."""
+    """Return a payload's data with its file contents embedded, to send to a server."""
     contents = contents_of(text)
 
     def with_content(part: dict[str, Any]) -> dict[str, Any] | None:
@@ -144,7 +144,7 @@ def inline(text: str) -> Any:
 
 
 def detach(value: Any, contents: dict[str, bytes]) -> Any:
-    """The reverse of `inline`: JSON data from outside without the contents of its files, which go to `contents`.
+    """Reverse `inline`: move the file contents of incoming JSON data to `contents`, and return the rest.
 
     Raises:
         InvalidValueError: a file is not valid.

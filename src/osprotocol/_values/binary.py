@@ -1,4 +1,4 @@
-"""`bytes` as JSON: a text if they are one, else a data URL, ``data:;base64,iVBORw0…``."""
+"""`bytes` as JSON: a plain string if they are UTF-8, otherwise a data URL, ``data:;base64,iVBORw0…``."""
 
 from __future__ import annotations
 
@@ -8,20 +8,20 @@ from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 from pydantic import BeforeValidator, PlainSerializer
 
-_URL = "data:;base64,"
+_DATA_URL_PREFIX = "data:;base64,"
 
 
 def _to_text(value: bytes) -> str:
     try:
         text = value.decode()
     except UnicodeDecodeError:
-        text = _URL
-    return _URL + b64encode(value).decode() if text.startswith(_URL) else text
+        text = _DATA_URL_PREFIX
+    return _DATA_URL_PREFIX + b64encode(value).decode() if text.startswith(_DATA_URL_PREFIX) else text
 
 
 def _from_text(value: Any) -> Any:
-    if isinstance(value, str) and value.startswith(_URL):
-        return b64decode(value[len(_URL) :], validate=True)
+    if isinstance(value, str) and value.startswith(_DATA_URL_PREFIX):
+        return b64decode(value[len(_DATA_URL_PREFIX) :], validate=True)
     return value
 
 
@@ -29,7 +29,7 @@ _Bytes = Annotated[bytes, BeforeValidator(_from_text), PlainSerializer(_to_text,
 
 
 def with_any_bytes(annotation: Any) -> Any:
-    """The same type, whose `bytes` may be anything. The fields of models keep what their own configuration says."""
+    """Return the type with its `bytes` accepting any binary data. Fields of models keep their own configuration."""
     if annotation is bytes:
         return _Bytes
     origin, parts = get_origin(annotation), get_args(annotation)
@@ -38,7 +38,7 @@ def with_any_bytes(annotation: Any) -> Any:
     if origin is Annotated:
         inner = with_any_bytes(parts[0])
         return annotation if inner is parts[0] else Annotated[(inner, *parts[1:])]
-    made = tuple(map(with_any_bytes, parts))
-    if all(new is old for new, old in zip(made, parts, strict=True)):
+    converted = tuple(map(with_any_bytes, parts))
+    if all(new is old for new, old in zip(converted, parts, strict=True)):
         return annotation
-    return Union[made] if origin in (Union, UnionType) else origin[made]  # noqa: UP007 - made while it runs
+    return Union[converted] if origin in (Union, UnionType) else origin[converted]  # noqa: UP007 - built at run time

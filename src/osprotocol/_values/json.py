@@ -1,4 +1,4 @@
-"""The JSON of our own records, and digests."""
+"""JSON encoding of osprotocol's own records, and digests."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ P = ParamSpec("P")
 
 
 def digest(data: bytes) -> str:
-    """SHA-256, hexadecimal."""
+    """Return the SHA-256 digest in hexadecimal."""
     return hashlib.sha256(data).hexdigest()
 
 
 def decode_or(data: str | None, kind: type[T], otherwise: T) -> T:
-    """What `encode` wrote, for people to look at; something else where that is damaged."""
+    """Decode a record for display; return `otherwise` if it is corrupt or not of type `kind`."""
     try:
         found = decode(data)
     except CorruptDatabaseError:
@@ -33,10 +33,10 @@ def decode_or(data: str | None, kind: type[T], otherwise: T) -> T:
 
 
 def reads_stored(function: Callable[P, T]) -> Callable[P, T]:
-    """A function that makes something of stored records, which were checked when they were written.
+    """Decorate a function that parses stored records. They were validated on write, so a failure means corruption.
 
     Raises:
-        CorruptDatabaseError: nobody wrote them like that.
+        CorruptDatabaseError: from the decorated function, if a record has an unexpected shape.
     """
 
     @wraps(function)
@@ -53,15 +53,15 @@ def reads_stored(function: Callable[P, T]) -> Callable[P, T]:
 
 
 def encode(value: Any) -> str:
-    """JSON text of our own records, which are known to be plain."""
+    """Return the JSON text of an internal record, which is known to be plain data."""
     return to_json(value).decode()
 
 
 def decode(data: str | bytes | None) -> Any:
-    """What `encode` wrote; None for None.
+    """Decode what `encode` wrote; return None for None.
 
     Raises:
-        CorruptDatabaseError: it is something else.
+        CorruptDatabaseError: the data is not JSON.
     """
     try:
         return None if data is None else from_json(data)

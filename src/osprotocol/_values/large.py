@@ -1,10 +1,10 @@
-"""Large values in records: the text that stands for one, whose JSON is kept elsewhere by the digest of its bytes.
+"""Large values: a record holds a placeholder, and the value's JSON is stored separately under its digest.
 
-That text is JSON too: the digest, the size and a preview, so that SQL can read it. It begins with a space, and so does
-the object in it. JSON that we write never has a space before a value, and nothing that a user gives can make one:
-a value that looks like the text of a large one is stored without the space.
+The placeholder is JSON too (digest, size and preview), so that SQL can read it. It begins with a space, and so does
+a record that contains it. No other JSON that we write has a space before a value, and user data cannot produce one:
+a value that looks like a placeholder is stored without the space.
 
-Some records hold more than the value, for example how a child run ended. Then the value is their last field.
+Some records hold more than the value, for example how a child run ended. The value is then their last field.
 """
 
 from __future__ import annotations
@@ -18,71 +18,71 @@ from osprotocol._values.annex import annex_of
 from osprotocol._values.json import decode, digest, encode
 
 LARGE_BYTES: Final = 65_536
-"""JSON that is longer is kept once, however many records hold it."""
+"""Longer JSON is stored once, however many records refer to it."""
 WHOLE_BYTES: Final = 1_048_576
-"""Up to this size, programs get a large value whole in runs, steps, events and requests; above it, a preview."""
+"""Up to this size, runs, steps, events and requests show programs a large value in full; above it, a preview."""
 _PREVIEW_BYTES = 512
-_MARK = ' {"digest":"'
-_FOUND = re.compile(r' \{"digest":"([0-9a-f]{64})","size":([0-9]+),"preview":')
-_CUT_NUMBER = re.compile(r"(?<![-+.0-9eE])[-+.0-9eE]{1,40}\Z")
+_PLACEHOLDER_PREFIX = ' {"digest":"'
+_PLACEHOLDER = re.compile(r' \{"digest":"([0-9a-f]{64})","size":([0-9]+),"preview":')
+_TRUNCATED_NUMBER = re.compile(r"(?<![-+.0-9eE])[-+.0-9eE]{1,40}\Z")
 
 
 class Large(str):
-    """The text of a record, with its large value still at hand: nobody has to read it."""
+    """The text of a record with its large value loaded, so that no read is needed."""
 
     __slots__ = ("data",)
     data: bytes
 
 
 def at_hand(text: str, data: bytes) -> Large:
-    """The text of a record with the JSON of its large value."""
-    made = Large(text)
-    made.data = data
-    return made
+    """Return the text of a record with the JSON of its large value attached."""
+    record = Large(text)
+    record.data = data
+    return record
 
 
 def stand_in(data: bytes) -> Large:
-    """The text that stands for a value, from its JSON."""
+    """Return the placeholder for a value's JSON, with that JSON attached."""
     return at_hand(text_of(digest(data), len(data), preview_of(data)), data)
 
 
 def is_large(text: str) -> bool:
-    """Whether a value, as JSON, is kept apart from its records."""
+    """Return whether a value's JSON is large enough to be stored separately."""
     return 4 * len(text) > LARGE_BYTES and len(text.encode()) > LARGE_BYTES
 
 
 def text_of(value_digest: str, size: int, preview: Any) -> str:
-    """The text that stands for a value, from what is known of it."""
-    return f'{_MARK}{value_digest}","size":{size},"preview":{encode(preview)}}}'
+    """Return the placeholder for a value with this digest, size and preview."""
+    return f'{_PLACEHOLDER_PREFIX}{value_digest}","size":{size},"preview":{encode(preview)}}}'
 
 
 def preview_of(data: bytes) -> Any:
-    """The beginning of a value, as far as it fits; a text that is cut stays a text."""
-    begun = data[:_PREVIEW_BYTES].decode("utf-8", "ignore")
+    """Return as much of the start of a value as fits in a preview. A truncated string stays a string."""
+    prefix = data[:_PREVIEW_BYTES].decode("utf-8", "ignore")
     try:
-        return from_json(_CUT_NUMBER.sub("", begun), allow_partial="trailing-strings")
+        return from_json(_TRUNCATED_NUMBER.sub("", prefix), allow_partial="trailing-strings")
     except ValueError:
         return None
 
 
 def is_away(text: str | None) -> bool:
-    """Whether a record has a large value that would have to be read."""
+    """Return whether a record refers to a large value that is not loaded."""
     return text is not None and text[:1] == " " and type(text) is not Large
 
 
 def found_in(text: str) -> tuple[str, int] | None:
-    """Digest and size of the large value in a record; None if it has none."""
-    found = _FOUND.search(text) if text[:1] == " " else None
+    """Return the digest and size of the large value in a record; None if it has none."""
+    found = _PLACEHOLDER.search(text) if text[:1] == " " else None
     return None if found is None else (found[1], int(found[2]))
 
 
 def is_all_of(text: str) -> bool:
-    """Whether a record with a large value holds nothing else."""
-    return text.startswith(_MARK)
+    """Return whether a record is only a placeholder."""
+    return text.startswith(_PLACEHOLDER_PREFIX)
 
 
 def with_last(head: str, value: str) -> str:
-    """An object whose last field is a value that may be large; `head` ends where the value begins."""
+    """Complete a JSON object with a last field whose value may be large. `head` ends where the value begins."""
     text = f"{head}{value}}}"
     if value[:1] != " ":
         return text
@@ -90,19 +90,19 @@ def with_last(head: str, value: str) -> str:
 
 
 def last_of(text: str) -> str:
-    """The text that stands for the large value in a record that `with_last` made."""
-    return text[text.index(_MARK) : -1]
+    """Return the placeholder in a record that `with_last` built."""
+    return text[text.index(_PLACEHOLDER_PREFIX) : -1]
 
 
 def value_in(text: str, name: str) -> str | bytes:
-    """JSON of the value in a record that `with_last` made, with its annex; a large one has to be at hand."""
+    """Return the value's JSON, with its annex, from a record that `with_last` built. A large value must be loaded."""
     return text.data if isinstance(text, Large) else encode(decode(text)[name]) + annex_of(text[:-1])
 
 
 def opened(text: str) -> str | bytes:
-    """JSON of a record with everything in it; a large value has to be at hand."""
+    """Return a record's JSON with its large value in place of the placeholder. That value must be loaded."""
     if not isinstance(text, Large):
         return text
     if is_all_of(text):
         return text.data
-    return b"%b%b}" % (text[1 : text.index(_MARK)].encode(), text.data)
+    return b"%b%b}" % (text[1 : text.index(_PLACEHOLDER_PREFIX)].encode(), text.data)

@@ -1,12 +1,12 @@
-"""Blacking out secrets in what people see: values with telling names for viewers, known token shapes for everybody.
+"""Redact secrets in what people see: known token formats for everyone, and values with secret names for viewers.
 
 Who sees what:
 
-* `redact_text` and ``redact(value, fully=False)``: token shapes. For everybody, in log lines, the views of steps and
-  events, error texts and the audit log.
-* ``redact(value, fully=True)``: also values whose name or schema says that they are secret. For those whom
-  `sees_redacted` names, in inputs, results, payloads, answers and logs too.
-* An approval's payload is shown exactly to whoever may vote on it, and a result to whoever may do more than look.
+* `redact_text` and ``redact(value, fully=False)`` hide token formats. They apply to everyone, in log lines, the views
+  of steps and events, error texts and the audit log.
+* ``redact(value, fully=True)`` also hides values whose name or schema marks them as secret. It applies to those for
+  whom `sees_redacted` holds, and also covers inputs, results, payloads, answers and logs.
+* An approval's payload is shown unredacted to anyone who may vote on it, and a result to anyone above a viewer.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ from urllib.parse import unquote
 from pydantic_core import from_json, to_json
 
 OTHER_NAMES = "x-otherNames"
-"""In the JSON Schema of an object: further keys that are read as a property, each with the name of that property."""
+"""A key in an object's JSON Schema: maps alternative keys to the name of the property that they are read as."""
 MASK = "[redacted]"
 
-# Texts come from anybody and are long: a pattern that repeats begins at one place of a word only, so that trying it
-# everywhere takes time in proportion to the text.
-_SHAPES = re.compile(
+# Texts are untrusted and can be long. A repeating pattern can start at only one position in a word, so a search
+# takes linear time.
+_TOKEN = re.compile(
     r"""
       \bosp_[0-9a-z]{8,}_[0-9a-z]{32,}                                         # our own
     | \bsk-[A-Za-z0-9_-]{16,} | \b[sr]k_(?:live|test)_[A-Za-z0-9]{10,}         # model providers, Stripe
@@ -40,78 +40,78 @@ _SHAPES = re.compile(
     """,
     re.VERBOSE,
 )
-_PARTS = (
+_TOKEN_HINTS = (
     "osp_", "sk-", "k_live_", "k_test_", "ghp_", "gho_", "ghu_", "ghs_", "ghr_", "github_", "glpat-", "AKIA", "ASIA",
     "AIza", "xox", "eyJ", "-----", "://", "code=",
 )  # fmt: skip
-"""One of them, or "bearer ", is in every token shape: most texts have none and need no closer look."""
+"""Every token format contains one of these or "bearer ". Most texts have none and skip the regular expression."""
 _WORDS = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+|[0-9]+")
-_TELLING = frozenset(
+_SECRET_WORDS = frozenset(
     ("password", "passwd", "passphrase", "pwd", "secret", "secrets", "authorization", "apikey", "credential",
      "credentials", "cookie")
 )  # fmt: skip
-_TELLING_PAIRS = frozenset((("api", "key"), ("private", "key"), ("access", "key"), ("signing", "key")))
-_NAMING = (
+_SECRET_WORD_PAIRS = frozenset((("api", "key"), ("private", "key"), ("access", "key"), ("signing", "key")))
+_SECRET_LABEL = (
     r"(?i)(?<![a-z0-9_-])((?:[a-z0-9]*[_-])*(?:password|passwd|passphrase|pwd|secret|token|api[_-]?key|authorization)"
     r"[\"']?\s*[=:]\s*)"
 )
-_NAMED_IN_TEXT = re.compile(_NAMING + r"(?:(?:bearer|basic)\s+)?(\"[^\"]*\"|'[^']*'|[^\s,;&\"']+)")
-_NAMES = ("passw", "passphrase", "pwd", "secret", "token", "api", "authorization")
-"""One of them is in every text that names a secret; to look for them takes a tenth of the time."""
-_DEPTH = 200
+_LABELLED_SECRET = re.compile(_SECRET_LABEL + r"(?:(?:bearer|basic)\s+)?(\"[^\"]*\"|'[^']*'|[^\s,;&\"']+)")
+_LABEL_HINTS = ("passw", "passphrase", "pwd", "secret", "token", "api", "authorization")
+"""Every text that names a secret contains one of these; searching for them takes a tenth of the time."""
+_MAX_DEPTH = 200
 
 
 def has_token(text: str) -> bool:
-    """Whether there is something in a text that has the shape of a token."""
-    return _may_have_token(text) and _SHAPES.search(text) is not None
+    """Return whether a text contains something in a known token format."""
+    return _may_have_token(text) and _TOKEN.search(text) is not None
 
 
 def redact_text(text: str, *, fully: bool = False) -> str:
-    """Text without what has the shape of a token; fully: also without what follows ``password=`` and the like."""
+    """Redact tokens in a text; with `fully`, also the values after ``password=`` and the like."""
     if _may_have_token(text):
-        text = _SHAPES.sub(MASK, text)
-    return _NAMED_IN_TEXT.sub(lambda found: found[1] + MASK, text) if fully and _may_name_secret(text) else text
+        text = _TOKEN.sub(MASK, text)
+    return _LABELLED_SECRET.sub(lambda found: found[1] + MASK, text) if fully and _may_name_secret(text) else text
 
 
 def _may_name_secret(text: str) -> bool:
-    folded = text.casefold()  # as the pattern sees it: some letters have more than two forms
-    return any(name in folded for name in _NAMES)
+    folded = text.casefold()  # match as the pattern does: some letters have more than two case forms
+    return any(name in folded for name in _LABEL_HINTS)
 
 
 def _may_have_token(text: str) -> bool:
-    return any(part in text for part in _PARTS) or "bearer " in text.lower()
+    return any(part in text for part in _TOKEN_HINTS) or "bearer " in text.lower()
 
 
 def redact(value: Any, *, fully: bool, schema: Mapping[str, Any] | None = None) -> Any:
-    """A JSON value without secrets; the same object when there is nothing to black out.
+    """Return a JSON value with its secrets redacted; the same object if there are none.
 
     Args:
         value: text, numbers, lists and mappings.
-        fully: also what a name or the schema calls secret.
-        schema: JSON Schema of the value, with its ``format: password`` and ``writeOnly``.
+        fully: also redact what a name or the schema marks as secret.
+        schema: the value's JSON Schema, for its ``format: password`` and ``writeOnly``.
     """
     return _redact(value, fully, schema if fully else None, schema or {}, 0)
 
 
 def redact_json(data: bytes, *, fully: bool, schema: Mapping[str, Any] | None = None) -> bytes:
-    """As `redact`, for JSON text; the same bytes when there is nothing to black out."""
-    if not fully and _SHAPES.search(data.decode("utf-8", "replace")) is None:
+    """Like `redact`, for JSON text; return the same bytes if there are no secrets."""
+    if not fully and _TOKEN.search(data.decode("utf-8", "replace")) is None:
         return data
     value = from_json(data)
     clean = redact(value, fully=fully, schema=schema)
     return data if clean is value else to_json(clean)
 
 
-def is_telling(name: str) -> str | None:
-    """Whether a field's name says that it is secret: ``all`` for every value, ``text`` when numbers are counts."""
+def secrecy_of_name(name: str) -> str | None:
+    """Return which values a field's name marks as secret: ``all``, ``text`` (numbers are counts), or None."""
     words = [word.lower() for word in _WORDS.findall(name)]
-    if any(word in _TELLING for word in words) or any(pair in _TELLING_PAIRS for pair in pairwise(words)):
+    if any(word in _SECRET_WORDS for word in words) or any(pair in _SECRET_WORD_PAIRS for pair in pairwise(words)):
         return "all"
     return "text" if "token" in words else None
 
 
 def _redact(value: Any, fully: bool, schema: Any, root: Mapping[str, Any], depth: int) -> Any:
-    if depth > _DEPTH:
+    if depth > _MAX_DEPTH:
         return MASK
     if schema is not None:
         schema = _resolved(schema, root)
@@ -120,33 +120,36 @@ def _redact(value: Any, fully: bool, schema: Any, root: Mapping[str, Any], depth
     if isinstance(value, str):
         return redact_text(value, fully=fully)
     if isinstance(value, Mapping):
-        made = {
-            # A name can be a token too: a mapping by token, for example.
+        redacted = {
+            # A key can be a token too, as in a mapping by token.
             redact_text(str(name)): MASK
             if fully and hides(name, child)
-            else _redact(child, fully, _inside(schema, name, root), root, depth + 1)
+            else _redact(child, fully, _child_schema(schema, name, root), root, depth + 1)
             for name, child in value.items()
         }
-        same = len(made) == len(value) and all(made.get(name, made) is child for name, child in value.items())
-        return value if same else made
+        same = len(redacted) == len(value) and all(
+            redacted.get(name, redacted) is child for name, child in value.items()
+        )
+        return value if same else redacted
     if isinstance(value, list | tuple):
         items = [
-            _redact(child, fully, _inside(schema, index, root), root, depth + 1) for index, child in enumerate(value)
+            _redact(child, fully, _child_schema(schema, index, root), root, depth + 1)
+            for index, child in enumerate(value)
         ]
         return value if all(new is old for new, old in zip(items, value, strict=True)) else items
     return value
 
 
 def hides(name: object, child: Any) -> bool:
-    """Whether a value is secret because of its name."""
-    kind = is_telling(str(name))
+    """Return whether a value is secret because of its name."""
+    kind = secrecy_of_name(str(name))
     if kind is None or child is None or isinstance(child, bool):
         return False
     return kind == "all" or not isinstance(child, int | float)
 
 
 def resolve(reference: Any, root: Mapping[str, Any]) -> Any:
-    """The part of a schema that a ``$ref`` such as ``#/$defs/Item`` points to; None if there is none."""
+    """Return the part of a schema that a ``$ref`` such as ``#/$defs/Item`` points to; None if there is none."""
     if not isinstance(reference, str) or reference.partition("/")[0] != "#":
         return None
     target: Any = root
@@ -167,46 +170,46 @@ def _resolved(schema: Any, root: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def branches(schema: Mapping[str, Any], root: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """The schema and what it is made of."""
-    found, waiting = list[Mapping[str, Any]](), [schema]
-    while waiting and len(found) < 50:
-        one = _resolved(waiting.pop(), root)
+    """Return the schema and its ``anyOf``, ``oneOf`` and ``allOf`` members, recursively, resolving references."""
+    found, pending = list[Mapping[str, Any]](), [schema]
+    while pending and len(found) < 50:
+        one = _resolved(pending.pop(), root)
         found.append(one)
         for word in ("anyOf", "oneOf", "allOf"):
             inner = one.get(word)
-            waiting += [part for part in inner if isinstance(part, Mapping)] if isinstance(inner, list) else []
+            pending += [part for part in inner if isinstance(part, Mapping)] if isinstance(inner, list) else []
     return found
 
 
 def is_declared(schema: Mapping[str, Any], root: Mapping[str, Any]) -> bool:
-    """Whether a schema says that a value is secret."""
+    """Return whether a schema marks a value as secret."""
     return any(one.get("format") == "password" or one.get("writeOnly") is True for one in branches(schema, root))
 
 
 def property_of(schema: Mapping[str, Any], key: Any) -> Any:
-    """The property that a key of an object stands for: itself, unless it is one of its `OTHER_NAMES`."""
+    """Return the property that an object's key denotes: the key itself, unless `OTHER_NAMES` maps it."""
     others = schema.get(OTHER_NAMES)
     name = others.get(key) if isinstance(others, Mapping) else None
     return name if isinstance(name, str) else key
 
 
 def schemas_at(schema: Mapping[str, Any], path: Sequence[object]) -> list[Mapping[str, Any]]:
-    """The `branches` that describe one part of a value, given by its keys and indexes."""
+    """Return the `branches` that describe the part of a value at a path of keys and indexes."""
     inner: Any = schema
-    for place in path:
-        inner = _inside(inner, place, schema)
+    for step in path:
+        inner = _child_schema(inner, step, schema)
     return branches(inner or {}, schema)
 
 
-def _inside(schema: Any, place: object, root: Mapping[str, Any]) -> Any:
-    """What a schema says of a property, by its name, or of an item, by its index; None when that is nothing."""
+def _child_schema(schema: Any, step: object, root: Mapping[str, Any]) -> Any:
+    """Return the schema of a property, by name, or of an item, by index; None if there is none."""
     found = []
     for one in branches(schema, root) if schema else ():
         named, others = one.get("properties"), one.get("additionalProperties")
-        if isinstance(place, int):
+        if isinstance(step, int):
             first, others = one.get("prefixItems"), one.get("items")
             named = dict(enumerate(first)) if isinstance(first, list) else None
-        name = property_of(one, place)
+        name = property_of(one, step)
         inner = named[name] if isinstance(named, Mapping) and name in named else others
         if isinstance(inner, Mapping):
             found.append(inner)
@@ -214,10 +217,10 @@ def _inside(schema: Any, place: object, root: Mapping[str, Any]) -> Any:
 
 
 class RedactingFilter(logging.Filter):
-    """Blacks out token shapes in log records. Add it to a server's log handlers."""
+    """Redacts tokens in log records. Add it to a server's log handlers."""
 
     def filter(self, record: logging.LogRecord) -> bool:
-        """Change the record's text; never drops one."""
+        """Redact the record's text. Never drops a record."""
         text = record.getMessage()
         clean = redact_text(text)
         if clean != text:
@@ -227,7 +230,7 @@ class RedactingFilter(logging.Filter):
         return True
 
 
-_BEGUN = re.compile(
+_PARTIAL_TOKEN = re.compile(
     r"""
       \b(?:osp_|sk-|[sr]k_(?:live|test)_|gh[pousr]_|github_|glpat-|AKIA|ASIA|AIza|xox[abeoprs]-|eyJ)[\w.-]*\Z
     | \bcode=[0-9a-z]*\Z
@@ -237,16 +240,16 @@ _BEGUN = re.compile(
     """,
     re.VERBOSE,
 )
-"""The beginning of what may become one of `_SHAPES`, at the end of a text."""
-_QUOTE_BEGUN = re.compile(_NAMING + r"(?:\"[^\"]*|'[^']*)\Z")
-_CONTEXT = 150
-"""Characters that were shown and are looked at again, with what follows them."""
-_LONGEST = 8_192
-"""What has not become a secret by then is none."""
+"""Matches the start of a possible `_TOKEN` at the end of a text."""
+_PARTIAL_QUOTED_SECRET = re.compile(_SECRET_LABEL + r"(?:\"[^\"]*|'[^']*)\Z")
+_CONTEXT_CHARACTERS = 150
+"""How many emitted characters are scanned again together with the next piece."""
+_MAX_SECRET_CHARACTERS = 8_192
+"""A partial match that grows longer than this is not a secret."""
 
 
 class PieceRedactor:
-    """`redact_text` for text that comes in pieces: what may become a secret is held back until that is known.
+    """`redact_text` for streamed text: holds back what may be the start of a secret until that is known.
 
     Args:
         fully: as for `redact_text`.
@@ -258,18 +261,18 @@ class PieceRedactor:
         self._shown = 0
 
     def add(self, piece: str) -> str:
-        """What can be shown now that another piece came."""
+        """Add a piece and return the text that is now safe to show."""
         text, at = self._text + piece, self._shown
         has_token = _may_have_token(text)
-        secrets = [found.span() for found in _SHAPES.finditer(text)] if has_token else []
+        secrets = [found.span() for found in _TOKEN.finditer(text)] if has_token else []
         if self._fully:
-            secrets += [(found.end(1), found.end()) for found in _NAMED_IN_TEXT.finditer(text)]
+            secrets += [(found.end(1), found.end()) for found in _LABELLED_SECRET.finditer(text)]
         unfinished = [start for start, end in secrets if end == len(text)]
         is_secret = bool(unfinished)
-        for pattern in [_BEGUN] * has_token + [_QUOTE_BEGUN] * self._fully:
-            begun = pattern.search(text)
-            if begun is not None and len(text) - begun.start() <= _LONGEST:
-                unfinished.append(begun.start())
+        for pattern in [_PARTIAL_TOKEN] * has_token + [_PARTIAL_QUOTED_SECRET] * self._fully:
+            partial = pattern.search(text)
+            if partial is not None and len(text) - partial.start() <= _MAX_SECRET_CHARACTERS:
+                unfinished.append(partial.start())
         until, shown = min(unfinished, default=len(text)), ""
         for start, end in sorted(secrets):
             if start < until and end > at:
@@ -277,8 +280,8 @@ class PieceRedactor:
                 at = end
         shown += text[at:until]
         at = max(at, until)
-        begins = max(0, until - _CONTEXT)
+        begins = max(0, until - _CONTEXT_CHARACTERS)
         self._text, self._shown = text[begins:], at - begins
-        if is_secret and len(self._text) > _LONGEST:  # both of its ends tell what it is
-            self._text = self._text[: 2 * _CONTEXT] + self._text[-_CONTEXT:]
+        if is_secret and len(self._text) > _MAX_SECRET_CHARACTERS:  # its two ends are enough to recognize it
+            self._text = self._text[: 2 * _CONTEXT_CHARACTERS] + self._text[-_CONTEXT_CHARACTERS:]
         return shown
