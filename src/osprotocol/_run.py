@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+from copy import copy
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from osprotocol import _compat
-from osprotocol._client.current import current_client
+from osprotocol._client.current import current_engine
 from osprotocol.protocol.run import RunStatus
 from osprotocol.workflow import Workflow
 
@@ -68,11 +69,17 @@ class Run(Generic[R_co]):
             if self._starting.done() and self._execution is None:
                 self._starting = None
 
+    def _copy_for(self, engine: Engine) -> Run[R_co]:
+        """Return a copy of this unstarted run that starts on another engine."""
+        run = copy(self)
+        run._engine = engine
+        return run
+
     async def start_alone(self) -> Execution[R_co]:
         """As `start`, for a caller that nobody shares this `Run` with."""
         from osprotocol.execution import Execution
 
-        engine = self._engine or current_client()._engine
+        engine = self._engine or current_engine()
         execution: Execution[R_co] = Execution(engine, self.workflow)
         update = await engine.start(self.workflow, self._data, self.options, execution._on_update)
         execution._begin(update)

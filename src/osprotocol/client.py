@@ -63,7 +63,7 @@ class Client:
         if self._opened is None:
             current.prepare(self)
             self._opened = await self._open_engine()
-            current.enter(self)
+            current.enter(self, self._opened)
         return self
 
     async def close(self) -> None:

@@ -1,4 +1,4 @@
-"""`Run`: configured, not yet started. `Execution`: the handle to a started run."""
+"""`Execution`: the handle to a started run."""
 
 from __future__ import annotations
 
@@ -510,7 +510,8 @@ class Execution(Generic[R_co]):
             RunNotFoundError: the run was deleted.
         """
         with self._listening() as updates:
-            return await Attending(self, ask, updates).to_end()
+            attending = Attending(self._engine, ask, updates, latest=lambda: self._update, on_answer=self._on_update)
+            return await attending.until(self.wait)
 
     # --------------------------------------------------------------------- gates
 

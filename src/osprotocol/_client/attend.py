@@ -1,12 +1,12 @@
-"""`attend`: a run's questions, put to a function of the program as they come."""
+"""`Execution.attend`: passes each open request of a run to a function of the program."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from typing import TYPE_CHECKING, Any
 
-from osprotocol._client.responder import Asked, Responder, being_asked
+from osprotocol._client.responder import Prompt, Responder, current_prompt
 from osprotocol._tasks import cancel_all
 from osprotocol.errors import RequestClosedError, RequestNotFoundError, StaleRequestError
 from osprotocol.protocol.request import Request
@@ -14,46 +14,62 @@ from osprotocol.protocol.run import RunStatus
 
 if TYPE_CHECKING:
     from osprotocol.engine import Engine, Update
-    from osprotocol.execution import Execution
 
 Ask = Callable[[Request], Awaitable[object]]
 
 
 class Attending:
-    """Asks one question after the other until the run is final, each once. See `Execution.attend`."""
+    """Calls `ask` once for each revision of each open request, one at a time. See `Execution.attend`.
 
-    def __init__(self, execution: Execution[Any], ask: Ask, updates: asyncio.Queue[Update]) -> None:
-        self._execution = execution
-        self._engine = execution._engine
+    Args:
+        engine: has the run.
+        ask: the program's function.
+        updates: receives each update of the run.
+        latest: returns the newest update of the run.
+        on_answer: called with the update that follows an answer to a request of the run itself, not of a child.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        ask: Ask,
+        updates: asyncio.Queue[Update],
+        *,
+        latest: Callable[[], Update],
+        on_answer: Callable[[Update], None],
+    ) -> None:
+        self._engine = engine
         self._ask = ask
         self._updates = updates
+        self._latest = latest
+        self._on_answer = on_answer
         self._asked: set[tuple[str, int]] = set()
 
-    async def to_end(self) -> RunStatus:
-        """Ask until the run is final; gives the status then."""
-        ended = asyncio.create_task(self._execution.wait())
+    async def until(self, wait_for_end: Callable[[], Coroutine[Any, Any, RunStatus]]) -> RunStatus:
+        """Ask until `wait_for_end` returns the final status of the run, and return that status."""
+        ended = asyncio.create_task(wait_for_end())
         try:
             while not ended.done():
-                request = next((one for one in await self._open() if _version(one) not in self._asked), None)
+                request = next((one for one in await self._open_requests() if _version(one) not in self._asked), None)
                 if request is None:
-                    await self._news(ended)
+                    await self._wait_for_update(ended)
                 else:
                     self._asked.add(_version(request))
-                    await self._put(request, ended)
+                    await self._ask_while_open(request, ended)
             return await ended
         finally:
             await cancel_all(ended)
 
-    async def _open(self) -> list[Request]:
-        execution = self._execution
-        found = await open_requests(self._engine, execution._update)
+    async def _open_requests(self) -> list[Request]:
+        update = self._latest()
+        own = Responder(self._engine, update.run_id, self._on_answer)
         return [
-            (execution._responder if one.run_id == execution.id else Responder(self._engine, one.run_id)).bind(one)
-            for one in found
+            (own if one.run_id == update.run_id else Responder(self._engine, one.run_id)).bind(one)
+            for one in await open_requests(self._engine, update)
         ]
 
-    async def _news(self, *tasks: asyncio.Task[Any]) -> None:
-        """Wait until something happened to the run, or a task has ended."""
+    async def _wait_for_update(self, *tasks: asyncio.Task[Any]) -> None:
+        """Wait until the run changes or one of the tasks ends."""
         update = asyncio.create_task(self._updates.get())
         try:
             await asyncio.wait((update, *tasks), return_when=asyncio.FIRST_COMPLETED)
@@ -62,32 +78,32 @@ class Attending:
         while not self._updates.empty():
             self._updates.get_nowait()
 
-    async def _put(self, request: Request, ended: asyncio.Task[RunStatus]) -> None:
-        """Ask one question; it is withdrawn when somebody else answers it, or its time is over."""
-        asked, withdrawn = Asked(), False
-        asking = asyncio.create_task(self._call(request, asked))
+    async def _ask_while_open(self, request: Request, ended: asyncio.Task[RunStatus]) -> None:
+        """Call `ask` for one request, and cancel the call if another person answers or the request expires."""
+        prompt, is_withdrawn = Prompt(), False
+        asking = asyncio.create_task(self._call(request, prompt))
         try:
-            while not asking.done() and not withdrawn:
-                await self._news(*({asking} if ended.done() else {asking, ended}))
-                is_open = not ended.done() and _version(request) in map(_version, await self._open())
-                withdrawn = not is_open and not asked.is_answered
+            while not asking.done() and not is_withdrawn:
+                await self._wait_for_update(*({asking} if ended.done() else {asking, ended}))
+                is_open = not ended.done() and _version(request) in map(_version, await self._open_requests())
+                is_withdrawn = not is_open and not prompt.is_answered
         finally:
             await cancel_all(asking)
-        if not withdrawn or not asking.cancelled():
+        if not is_withdrawn or not asking.cancelled():
             asking.result()
 
-    async def _call(self, request: Request, asked: Asked) -> None:
-        being_asked.set(asked)
+    async def _call(self, request: Request, prompt: Prompt) -> None:
+        current_prompt.set(prompt)
         try:
             await self._ask(request)
         except (RequestClosedError, StaleRequestError) as error:
             if error.request_id != request.id:
                 raise
-            # Somebody else was quicker, by less than it takes to hear of it.
+            # Another person answered first, and the update had not arrived yet.
 
 
 async def open_requests(engine: Engine, update: Update) -> list[Request]:
-    """What people are asked by a run, and by its children that it waits for, oldest first."""
+    """Return the open requests of a run and of the child runs that it waits for, oldest first."""
     found = update.requests()
     for wait in update.read().waiting_on:
         if wait.run_id is not None and wait.request_id is not None and wait.kind != "message":

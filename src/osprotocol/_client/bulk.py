@@ -1,6 +1,6 @@
 """The order of a bulk retry or resume: oldest first, so that runs keep their order under a limit.
 
-A bulk cancel or pause goes newest first, so that no queued run takes the place that an older one has just freed.
+A bulk cancel or pause goes newest first, so that no queued run takes the slot that an older one has just freed.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ ORDERED = ("retry", "resume")
 
 
 async def oldest_first(runs: AsyncIterator[RunSnapshot]) -> list[str]:
-    """The ids of a list of runs, which is newest first, in the order of `families_in_order`."""
+    """Return the ids of runs that are listed newest first, in the order of `families_in_order`."""
     return families_in_order(reversed([(run.id, run.parent_id) async for run in runs]))
 
 
 def families_in_order(runs: Iterable[tuple[str, str | None]]) -> list[str]:
-    """Ids in the given order, but children right before their parent, whose resume would leave them nothing to do.
+    """Return the ids in the given order, but children right before their parent, whose resume would resume them too.
 
     Args:
         runs: the id of each run and that of its parent, oldest first.
@@ -40,7 +40,7 @@ def families_in_order(runs: Iterable[tuple[str, str | None]]) -> list[str]:
 
 
 async def named_oldest_first(engine: Engine, run_ids: Sequence[str]) -> list[str]:
-    """Run ids that somebody named, oldest first. Those that cannot be read come first; acting on them says why."""
+    """Sort run ids, oldest first. Runs that cannot be read come first; the action on them reports the error."""
 
     async def age(run_id: str) -> int:
         try:

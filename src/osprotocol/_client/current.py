@@ -1,4 +1,4 @@
-"""The clients that are connected: where a workflow starts when nobody says where."""
+"""The engines of the connected clients: where a workflow starts if the caller names no client."""
 
 from __future__ import annotations
 
@@ -9,41 +9,45 @@ from typing import TYPE_CHECKING
 from osprotocol.errors import NoClientError
 
 if TYPE_CHECKING:
-    from osprotocol.client import Client
+    from osprotocol.engine import Engine
 
-_open: list[Client] = []
-"""Those of the whole process, the newest last."""
-_opened_here: ContextVar[tuple[Client, ...]] = ContextVar("osprotocol_clients", default=())
-"""Those that this task or thread has opened, or the code that began it; some may be closed by now."""
+_engine_by_client: dict[object, Engine] = {}
+"""The connected clients of the whole process, the newest last. A client is only a key here."""
+_opened_here: ContextVar[tuple[object, ...]] = ContextVar("osprotocol_clients", default=())
+"""The clients that this task or thread has opened, or inherited from the code that started it. Some may be closed."""
 before_connect: Callable[[], None] | None = None
 """Set while a step process imports a module, which must not start the program's runs again."""
 
 
-def prepare(client: Client) -> None:
-    """A client is about to connect: it is the one of the code around it, and of the runs that it executes."""
+def prepare(client: object) -> None:
+    """Make a client that is about to connect the current one, for the calling code and the runs that it executes."""
     if before_connect is not None:
         before_connect()
-    _opened_here.set((*(known for known in _opened_here.get() if known in _open), client))
+    _opened_here.set((*(known for known in _opened_here.get() if known in _engine_by_client), client))
 
 
-def enter(client: Client) -> None:
-    """It is connected."""
-    _open.append(client)
+def enter(client: object, engine: Engine) -> None:
+    """Register a client that has connected."""
+    _engine_by_client[client] = engine
 
 
-def leave(client: Client) -> None:
-    """It is no longer, or never was."""
-    if client in _open:
-        _open.remove(client)
+def leave(client: object) -> None:
+    """Unregister a client, if it is registered."""
+    _engine_by_client.pop(client, None)
 
 
-def current_client() -> Client:
-    """The open client whose ``async with`` stands around the code; else the one that was connected last.
+def current_client() -> object:
+    """Return the open client whose ``async with`` encloses the calling code, else the one that connected last.
 
     Raises:
-        NoClientError: there is none.
+        NoClientError: no client is connected.
     """
-    here = [client for client in _opened_here.get() if client in _open]
-    if not here and not _open:
+    clients = [client for client in _opened_here.get() if client in _engine_by_client] or list(_engine_by_client)
+    if not clients:
         raise NoClientError()
-    return (here or _open)[-1]
+    return clients[-1]
+
+
+def current_engine() -> Engine:
+    """Return the engine of `current_client`."""
+    return _engine_by_client[current_client()]

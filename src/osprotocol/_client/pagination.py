@@ -17,7 +17,7 @@ class Listing(Generic[T]):
     """A list with pages. Await it for one `Page`, or use ``async for`` for all items.
 
     Args:
-        read: gives the page of at most so many items at a cursor.
+        read: takes a limit and a cursor, and returns that page.
         limit: of an awaited page.
         cursor: where an awaited page begins.
     """

@@ -1,4 +1,4 @@
-"""`Responder`: takes what people say to the run that asked them."""
+"""`Responder`: sends votes and answers to the run that requested them."""
 
 from __future__ import annotations
 
@@ -29,22 +29,22 @@ from osprotocol.protocol.request import Request
 T = TypeVar("T")
 
 
-class Asked:
-    """A question that somebody in this process was asked and may be answering now."""
+class Prompt:
+    """One call of the `ask` function of `Execution.attend`, which may be answering its request now."""
 
     def __init__(self) -> None:
         self.is_answered = False
 
 
-being_asked: ContextVar[Asked | None] = ContextVar("osprotocol_being_asked", default=None)
-"""Set for the code that `Execution.attend` asks, whichever way it answers."""
+current_prompt: ContextVar[Prompt | None] = ContextVar("osprotocol_prompt", default=None)
+"""Set while `ask` runs, so that an answer is noticed whichever handle sends it."""
 
 
 async def execute(engine: Engine, run_id: str, command: c.Command) -> Update:
-    """Give a command to a run.
+    """Send a command to a run, and return the update that follows.
 
     Raises:
-        InvalidValueError: a text in it is none.
+        InvalidValueError: a string in the command is not valid text.
     """
     for name, value in zip(command._fields, command, strict=True):
         problem = find_problem(value) if isinstance(value, str) and not value.isascii() else None
@@ -54,7 +54,7 @@ async def execute(engine: Engine, run_id: str, command: c.Command) -> Update:
 
 
 def message_of(name: str, value: Any, key: str, id: str | None, by: str | None) -> Message:
-    """A message, checked.
+    """Return a validated message.
 
     Raises:
         InvalidNameError: its name is empty, too long or not printable. InvalidValueError: the value has no JSON form.
@@ -65,21 +65,21 @@ def message_of(name: str, value: Any, key: str, id: str | None, by: str | None) 
 
 
 class Responder:
-    """Takes votes and answers to one run.
+    """Sends votes and answers to one run.
 
-    Every request that is read through a client carries one. It is no part of what the request says, so it is neither
-    compared nor copied nor pickled with it.
+    Every request that is read through a client carries one. It is not part of the request's data, so it is not
+    compared, copied or pickled with it.
 
     Args:
-        engine: where the run is.
+        engine: has the run.
         run_id: the run.
-        told: hears where the run stands after each answer.
+        on_answer: called with the update that follows each answer.
     """
 
-    def __init__(self, engine: Engine, run_id: str, told: Callable[[Update], None] = lambda update: None) -> None:
+    def __init__(self, engine: Engine, run_id: str, on_answer: Callable[[Update], None] = lambda update: None) -> None:
         self._engine = engine
         self._run_id = run_id
-        self._told = told
+        self._on_answer = on_answer
 
     def __eq__(self, other: object) -> bool:
         return other is None or isinstance(other, Responder)
@@ -93,7 +93,7 @@ class Responder:
         return type(None), ()
 
     def bind(self, request: Request) -> Request:
-        """The request, with its answers coming here."""
+        """Attach this responder to a request, and return the request."""
         request._responder = self
         return request
 
@@ -107,57 +107,57 @@ class Responder:
         channel: Channel | None = None,
         value: Any = None,
     ) -> Request:
-        """One person's yes or no; see `Execution.approve`."""
+        """Send one person's vote; see `Execution.approve`."""
         person, text = self._engine.person if by is None else by, approval_text(value, "value of approve", is_read=True)
         vote = c.Vote(person, approved, request_id, check_text(reason, "reason"), seen, channel, text)
         return await self._send(vote)
 
     async def respond(self, value: Any, request_id: str | None, by: str | None, seen: str | None) -> Request:
-        """An answer to an input or attention; see `Execution.respond`."""
+        """Answer an input or attention request; see `Execution.respond`."""
         try:
             text = given_text(value, "answer", "VALUE_BYTES")
         except InvalidValueError as error:
             if error.problems[0][1].endswith((NOT_A_NUMBER, TOO_DEEP)):
-                raise  # as for such JSON from outside
+                raise  # the same error as for such JSON over HTTP
             raise InvalidAnswerError(self._run_id, request_id or "", error.problems) from None
         parse(text, "answer")
         person = self._engine.person if by is None else by
         return await self._send(c.Respond(person, text, request_id, seen))
 
     async def delegate(self, to: str, reason: str | None, request_id: str | None, by: str | None) -> Request:
-        """Another person may answer in somebody's place; see `Execution.delegate`."""
+        """Let another person answer on behalf of `by`; see `Execution.delegate`."""
         person = self._engine.person if by is None else by
         command = c.Delegate(person, to, request_id, check_text(reason, "reason"))
-        return self._taken(await execute(self._engine, self._run_id, command))
+        return self._answered_request(await execute(self._engine, self._run_id, command))
 
     async def read_file(self, request_id: str, attachment: Attachment) -> File:
-        """A file of a request; see `Request.read_file`."""
+        """Read a file of a request; see `Request.read_file`."""
         file = File(await self._engine.read_file(request_id, attachment.sha256), attachment.name, attachment.type)
         if file.sha256 != attachment.sha256:
             raise CorruptDatabaseError(f"file {attachment.name!r} of request {request_id}", "it arrived changed")
         return file
 
     async def _send(self, command: c.Vote | c.Respond) -> Request:
-        asked = being_asked.get() or Asked()
-        asked.is_answered = True
+        prompt = current_prompt.get() or Prompt()
+        prompt.is_answered = True
         try:
             update = await execute(self._engine, self._run_id, command)
         except BaseException as error:
-            asked.is_answered = False
+            prompt.is_answered = False
             if isinstance(error, RequestClosedError) and command.request_id is None:
                 kind = "approval" if isinstance(command, c.Vote) else "input"
                 await _compat.raise_if_run_ended(error, kind, self._engine)
             raise
-        return await self._engine.whole(self._taken(update))
+        return await self._engine.whole(self._answered_request(update))
 
-    def _taken(self, update: Update) -> Request:
-        self._told(update)
+    def _answered_request(self, update: Update) -> Request:
+        self._on_answer(update)
         answered: Request = update.reply
         return self.bind(answered)
 
 
 def check_text(text: str | None, what: str) -> str | None:
-    """A reason, bounded.
+    """Return a text, such as a reason, after checking its length.
 
     Raises:
         LimitExceededError: it is longer than TEXT_CHARACTERS.

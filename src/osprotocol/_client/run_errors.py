@@ -8,14 +8,14 @@ from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot
 
 
 def error_of(run: RunSnapshot) -> Exception:
-    """What the `result` of a failed or cancelled run raises."""
+    """Return the error that the `result` of a failed or cancelled run raises."""
     if run.status is RunStatus.CANCELLED:
         return RunCancelledError(run.id, run.cancel_reason, run.cancelled_by)
     return failed_error(run.id, run.attempt, run.error or ErrorInfo(type="Error", message=""))
 
 
 def failed_error(run_id: str, attempts: int, error: ErrorInfo) -> RunFailedError:
-    """The error of a failed run, which leads back to the code that raised."""
+    """Return the error of a failed run, with the recorded traceback as its cause."""
     if error.code == RunTimedOutError.code:
         failure: RunFailedError = RunTimedOutError(run_id, error.details.get("timeoutMs", 0), attempts)
     else:

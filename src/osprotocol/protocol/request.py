@@ -2,19 +2,16 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Generic, Literal
+from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol
 
 from pydantic import Field, PrivateAttr
 from typing_extensions import TypeVar
 
-from osprotocol._values.attachments import attachments_in
+from osprotocol._values.attachments import Attachment, attachments_in
 from osprotocol.documents import File
 from osprotocol.errors import ApprovalRejectedError, AttachmentNotFoundError, InvalidOptionError, NoClientError
 from osprotocol.protocol._wire import Instant, Wire
 from osprotocol.protocol.large import LargeValue
-
-if TYPE_CHECKING:
-    from osprotocol._client.responder import Responder
 
 RequestKind = Literal["approval", "input", "attention", "message"]
 RequestStatus = Literal["open", "approved", "rejected", "expired", "answered", "cancelled"]
@@ -59,6 +56,20 @@ class Delegation(Wire):
     to: str
     reason: str | None = None
     reassigned: bool = False
+
+
+class _Responder(Protocol):
+    """Sends the answers to a request to its run. The client that reads the request attaches one."""
+
+    async def vote(
+        self, approved: bool, reason: str | None, request_id: str, by: str | None, seen: str, *, value: Any = None
+    ) -> Request: ...
+
+    async def respond(self, value: Any, request_id: str, by: str | None, seen: str) -> Request: ...
+
+    async def delegate(self, to: str, reason: str | None, request_id: str, by: str | None) -> Request: ...
+
+    async def read_file(self, request_id: str, attachment: Attachment) -> File: ...
 
 
 class Request(Wire):
@@ -124,7 +135,7 @@ class Request(Wire):
     gate: bool = False
     damaged: str | None = None
 
-    _responder: Responder | None = PrivateAttr(default=None)
+    _responder: _Responder | None = PrivateAttr(default=None)
     _annex: str = PrivateAttr(default="")
     """Of the answer to a gate, or of its payload."""
     _editable_annex: str = PrivateAttr(default="")
@@ -203,7 +214,7 @@ class Request(Wire):
         return await self._answered_by.read_file(self.id, files[0])
 
     @property
-    def _answered_by(self) -> Responder:
+    def _answered_by(self) -> _Responder:
         if self._responder is None:
             raise NoClientError(f"request {self.id} was not read with a client")
         return self._responder

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, Literal, Self
 
+from osprotocol._client.engine_access import engine_of
 from osprotocol._clock import US_PER_MS
 from osprotocol.client import Client
 from osprotocol.engine import is_for
@@ -160,7 +161,7 @@ class People:
     async def _show(self, client: Client, clock: VirtualClock, request: Request) -> None:
         for person in self._person_by_name.values():
             is_known = any((one.id, one.revision) == (request.id, request.revision) for one in person.shown)
-            if is_known or not await is_for(client._engine, request, person.name):
+            if is_known or not await is_for(engine_of(client), request, person.name):
                 continue
             person.shown.append(request)
             line = person._line_for(request)

@@ -10,6 +10,7 @@ from datetime import timedelta
 from functools import partial
 from typing import Any
 
+from osprotocol._client.engine_access import engine_of
 from osprotocol._client.responder import message_of
 from osprotocol._clock import US_PER_MS
 from osprotocol._lifecycle.state import RequestState
@@ -99,7 +100,7 @@ class Script:
             if any((one.id, one.revision) == (state.id, state.revision) for one in person.shown):
                 continue
             _, request = await client.find_request(state.id)
-            if await is_for(client._engine, request, person.name):
+            if await is_for(engine_of(client), request, person.name):
                 person.shown.append(request)
                 line = person._line_for(request)
                 if line is not None:

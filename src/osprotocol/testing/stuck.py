@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import Any, cast
 
 from osprotocol._client.attend import open_requests
+from osprotocol._client.engine_access import engine_of
 from osprotocol.errors import OSProtocolError
 from osprotocol.execution import Execution
 from osprotocol.testing.people import People
@@ -17,7 +18,7 @@ _LOOK_S = 0.25
 _PATIENCE_S = 2.0
 _PATIENCE_WITH_OTHERS_S = 20.0
 """While another task of the test is at something, which may be to answer."""
-_ONLY_WAITING = frozenset(("wait_for", "wait", "_wait", "__aexit__", "_news"))
+_ONLY_WAITING = frozenset(("wait_for", "wait", "_wait", "__aexit__", "_wait_for_update"))
 
 
 class Awaited:
@@ -47,7 +48,7 @@ class Awaited:
     ) -> None:
         if execution.status != "awaiting":
             return
-        engine, now = execution._engine, time.monotonic()
+        engine, now = engine_of(execution), time.monotonic()
         for request in await open_requests(engine, await engine.get(execution.id)):
             if request.kind != "attention" or request.id in self._people._answering:
                 continue

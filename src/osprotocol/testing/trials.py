@@ -7,7 +7,6 @@ import logging
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
-from copy import copy
 from datetime import timedelta
 from functools import partial
 from pathlib import Path
@@ -118,9 +117,7 @@ class Trial:
         """Take a run to its end, or to where nothing moves it any more."""
         self.script = Script(people, messages, self._clock.now())
         await self._open()
-        run = copy(run)
-        run._engine = self.engine
-        run_id = (await run.start_alone()).id
+        run_id = (await run._copy_for(self.engine).start_alone()).id
         root = next(key for key, state in self.states.items() if state.id == run_id)
         while self.stuck is None:
             await self._settle()

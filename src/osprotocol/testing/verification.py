@@ -11,10 +11,11 @@ import shutil
 import time
 from collections.abc import Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from osprotocol._run import Run
 from osprotocol.errors import InvalidOptionError
+from osprotocol.testing._settings import Settings
 from osprotocol.testing.leaves import Leaves, leaves_of, shown
 from osprotocol.testing.places import count_as_users
 from osprotocol.testing.replays import check_replays
@@ -22,9 +23,6 @@ from osprotocol.testing.sensors import sensing
 from osprotocol.testing.trials import Plan, Point, Trial
 from osprotocol.testing.variables import Variable, Variables, restore
 from osprotocol.testing.watching import Notes, Spot, defined_at, key_of
-
-if TYPE_CHECKING:
-    from osprotocol.testing.verifier import Verifier
 
 _ROUNDS = 12
 """A coin that is thrown in a step passes for a difference once in 4 ** 13 trials."""
@@ -50,14 +48,14 @@ class Verification:
     """All trials of one run.
 
     Args:
-        verifier: the settings.
+        settings: those of the `Verifier`.
         run: what each trial starts.
         folder: for their databases.
     """
 
-    def __init__(self, verifier: Verifier, run: Run[Any], folder: Path) -> None:
-        self._verifier = verifier
-        self._stand_ins = {key_of(step): function for step, function in verifier._stand_ins.items()}
+    def __init__(self, settings: Settings, run: Run[Any], folder: Path) -> None:
+        self._settings = settings
+        self._stand_ins = {key_of(step): function for step, function in settings.stand_ins.items()}
         self._run = run
         self._folder = folder
         self._number = 0
@@ -80,7 +78,7 @@ class Verification:
         try:
             await self._second()
             await self._compare(Plan(is_parked=True))
-            for point in _spread(first.points, self._verifier._max_crashes):
+            for point in _spread(first.points, self._settings.max_crashes):
                 await self._compare(Plan(crash_at=point, loses_variables=bool(self._passed)))
         finally:
             restore(self._passed)
@@ -94,15 +92,15 @@ class Verification:
     async def _first(self) -> Trial:
         """The straight run, in which the code is watched, and the replays of its journals."""
         __tracebackhide__ = True
-        verifier, variables = self._verifier, self._variables
+        settings, variables = self._settings, self._variables
         count_as_users(inspect.unwrap(self._run.workflow.function))
         trial = await self._prepare(Plan(), variables)
-        for function in filter(None, (verifier._reset, verifier._probe)):
+        for function in filter(None, (settings.reset, settings.probe)):
             variables.add_outside(function)
         began = time.monotonic()
         try:
             with sensing() as sensed:
-                await trial.run(self._run, verifier._people, verifier._messages)
+                await trial.run(self._run, settings.people, settings.messages)
             self._patience_s += 2 * (time.monotonic() - began)
             self._passed = {one: one.first for one in variables.from_step_to_step()}
             written = (one for one in variables if one.writers and self._passed and one not in self._passed)
@@ -131,8 +129,8 @@ class Verification:
 
     async def _prepare(self, plan: Plan, variables: Variables | None = None) -> Trial:
         restore(self._passed)
-        if self._verifier._reset is not None:
-            await _called(self._verifier._reset)
+        if self._settings.reset is not None:
+            await _called(self._settings.reset)
             sizes = {path: text for path, text in (await self._probe()).items() if not path or text.startswith("a ")}
             if self._clean is not None and sizes != self._clean:
                 raise InvalidOptionError("Verifier.reset", "does not undo all that the probe sees")
@@ -149,7 +147,7 @@ class Verification:
         trial = await self._prepare(plan)
         lengths = {one: len(one.holder) for one in self._lists}
         try:
-            await trial.run(self._run, self._verifier._people, self._verifier._messages)
+            await trial.run(self._run, self._settings.people, self._settings.messages)
         finally:
             await trial.close()
             shutil.rmtree(trial.path.parent, ignore_errors=True)
@@ -160,7 +158,7 @@ class Verification:
         return self._straight[-1]
 
     async def _probe(self) -> Leaves:
-        probe = self._verifier._probe
+        probe = self._settings.probe
         return {} if probe is None else leaves_of(await _called(probe), is_ordered=False)
 
     async def _sample(self, trial: Trial, lengths: dict[Variable, int]) -> _Sample:

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, ParamSpec, TypeVar
 
 from osprotocol.errors import InvalidOptionError
+from osprotocol.testing._settings import Settings
 from osprotocol.testing.people import People
 from osprotocol.testing.script import Message
 from osprotocol.workflow import Workflow
@@ -46,12 +47,7 @@ class Verifier:
         _check_functions(stand_ins or {}, reset, probe)
         if max_crashes is not None and (type(max_crashes) is not int or max_crashes < 0):
             raise InvalidOptionError("Verifier.max_crashes", f"must be a whole number from 0, not {max_crashes!r}")
-        self._people = people or People()
-        self._messages = tuple(messages)
-        self._stand_ins = dict(stand_ins or {})
-        self._max_crashes = max_crashes
-        self._reset = reset
-        self._probe = probe
+        self._settings = Settings(people or People(), tuple(messages), dict(stand_ins or {}), max_crashes, reset, probe)
 
     async def verify(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """Like `testing.verify`, with these settings."""
@@ -62,10 +58,10 @@ class Verifier:
             raise InvalidOptionError("verify", f"needs a function with @workflow, not {workflow!r:.60}")
         run = workflow.create_run(*args, **kwargs)
         with tempfile.TemporaryDirectory(prefix="osprotocol-test-") as folder:
-            straight = await Verification(self, run, Path(folder)).check()
+            straight = await Verification(self._settings, run, Path(folder)).check()
         for copy in straight.script.persons:
-            self._people[copy.name].shown += copy.shown
-            self._people[copy.name].given += copy.given
+            self._settings.people[copy.name].shown += copy.shown
+            self._settings.people[copy.name].given += copy.given
         if straight.error is not None:
             raise straight.error
         result: R = straight.result
