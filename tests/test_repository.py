@@ -56,7 +56,7 @@ DOORS = {
     "fastapi": ("server/",),
     "starlette": ("server/",),
     "uvicorn": ("server/", "cli/", "testing/"),
-    "httpx2": ("_http/",),
+    "httpx2": ("_http/", "server/outbound/http.py"),
     "httpcore2": ("server/outbound/http.py",),
     "jinja2": ("server/",),
     "joserfc": ("server/sso/",),

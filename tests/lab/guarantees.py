@@ -66,7 +66,7 @@ HELD = {
     "G3": Held(
         ("named_points", "simulation"),
         (
-            "engine/test_late_results.py::test_an_interrupted_step_may_be_answered_with_an_action",
+            "runtime/operations/test_late_results.py::test_an_interrupted_step_may_be_answered_with_an_action",
             "processes/test_deploys.py::",
         ),
     ),
@@ -80,9 +80,9 @@ HELD = {
     "G5": Held(
         ("permutations", "golden"),
         (
-            "engine/test_code_changed.py::test_a_mismatch_is_named_and_nothing_happens",
-            "engine/test_changed_types.py::test_what_no_longer_loads_stops_the_run_and_does_not_end_it",
-            "engine/test_unknown_input.py::",
+            "runtime/test_code_changed.py::test_a_mismatch_is_named_and_nothing_happens",
+            "runtime/test_changed_types.py::test_what_no_longer_loads_stops_the_run_and_does_not_end_it",
+            "runtime/operations/test_unknown_input.py::",
             "processes/test_redeployments.py::",
         ),
     ),
@@ -94,8 +94,8 @@ HELD = {
     "G8": Held(
         ("votes", "histories", "simulation"),
         (
-            "lifecycle/test_people.py::",
-            "lifecycle/test_seats.py::",
+            "lifecycle/test_votes.py::",
+            "lifecycle/test_eligibility.py::",
             "lifecycle/test_edits.py::",
             "server/security/test_objects.py::",
         ),
@@ -130,7 +130,7 @@ HELD = {
     "G17": Held(
         ("migrations", "golden", "power_loss"),
         (
-            "store/test_schema.py::test_a_newer_schema_is_refused",
+            "sqlite/test_schema.py::test_a_newer_schema_is_refused",
             "releases/test_file_upgrade.py::test_the_copy_has_all_that_the_file_had",
             "releases/test_databases.py::test_stored_runs_finish_with_the_results_and_effects_of_their_release",
         ),
@@ -142,8 +142,8 @@ HELD = {
     "G19": Held(
         ("product_kills", "power_loss"),
         (
-            "books/test_audit.py::test_what_cannot_be_committed_is_in_no_record",
-            "books/test_audit.py::test_a_commit_of_unknown_outcome_is_one_record",
+            "services/test_audit.py::test_what_cannot_be_committed_is_in_no_record",
+            "services/test_audit.py::test_a_commit_of_unknown_outcome_is_one_record",
         ),
     ),
     "G20": Held(
@@ -151,7 +151,7 @@ HELD = {
         (
             "processes/test_read_files.py::test_runs_go_on_after_a_step_has_archived_the_project",
             "processes/test_read_files.py::test_two_workers_whose_files_are_read_all_the_time_lose_nothing",
-            "store/test_locks.py::",
+            "sqlite/test_locks.py::",
         ),
     ),
     "G21": Held(
@@ -166,7 +166,7 @@ HELD = {
     "G22": Held(
         ("deliveries",),
         (
-            "server/test_webhooks.py::test_what_an_endpoint_missed_arrives_when_it_is_up_again",
+            "server/outbound/test_webhooks.py::test_what_an_endpoint_missed_arrives_when_it_is_up_again",
             "postgres/test_webhooks.py::test_an_event_that_is_committed_late_is_told",
         ),
     ),

@@ -148,11 +148,8 @@ def test_a_claim_reads_as_much_of_a_long_backlog_as_of_a_short_one(name: str) ->
 def test_every_query_is_used() -> None:
     """A query that nothing names is dead."""
     source = Path(database.__file__).parents[1]
-    code = "".join(
-        path.read_text(encoding="utf-8")
-        for room in ("_engine", "_runtime", "_sqlite")
-        for path in source.glob(f"{room}/*.py")
-    )
+    packages = ("_store", "_engine", "_runtime", "_services", "_sqlite")
+    code = "".join(path.read_text(encoding="utf-8") for one in packages for path in source.glob(f"{one}/**/*.py"))
     assert [name for name in QUERIES if f'"{name}"' not in code] == []
 
 

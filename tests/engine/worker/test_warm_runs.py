@@ -514,7 +514,7 @@ async def counting_rounds():
 def _slow_machine(monkeypatch):
     """Each operation of a replay takes longer than its slice."""
     for module in ("attempt", "pacing"):
-        monkeypatch.setattr(f"osprotocol._runtime.{module}.SLICE_S", -1)
+        monkeypatch.setattr(f"osprotocol._runtime.core.{module}.SLICE_S", -1)
 
 
 @pytest.mark.usefixtures("_slow_machine")

@@ -2,9 +2,8 @@
 
 from datetime import timedelta
 
-from osprotocol._engine.books import Books
-
 from osprotocol import Context, Limit, workflow
+from osprotocol._engine.books import Books
 
 from .arguments import BINARY, ORDER, Item, Order, take
 from .scenario import approved_by, asked, outcome, scenario, waiting, work

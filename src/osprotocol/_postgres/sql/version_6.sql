@@ -6,7 +6,7 @@ CREATE INDEX runs_ready ON {schema}.runs (workflow, deaths, ready_at) WHERE read
 CREATE INDEX runs_ready_children ON {schema}.runs (workflow, deaths, ready_at)
   WHERE ready_at IS NOT NULL AND parent IS NOT NULL;
 
--- The open requests by the names in them; _engine/views/inbox_index.py describes the rows. Triggers keep it, whoever writes.
+-- The open requests by the names in them; _engine/inboxes.py describes the rows. Triggers keep it, whoever writes.
 -- JSON is read with patterns, because PostgreSQL's JSON operators reject a document that contains an escaped NUL.
 CREATE TABLE {schema}.inboxes (
   name text COLLATE "C" NOT NULL,
