@@ -13,8 +13,8 @@ from typing import Any, TypedDict
 
 from osprotocol import _limits
 from osprotocol._lifecycle.schema import problems_of
+from osprotocol._runtime.call_sites import called
 from osprotocol._runtime.core.awaitables import hosting
-from osprotocol._runtime.core.call_sites import called
 from osprotocol._runtime.core.hosting import Hosted
 from osprotocol._runtime.core.numbering import subject_of_next
 from osprotocol._runtime.core.running_steps import executing_attempt

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from osprotocol._runtime.core.watchers import on_library_task
+from osprotocol._runtime.watchers import on_library_task
 from osprotocol.agents._hosted import warn
 from osprotocol.agents._openai_scope import scope
 

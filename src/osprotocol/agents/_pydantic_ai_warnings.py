@@ -11,7 +11,7 @@ from pydantic_ai.agent import Agent
 from pydantic_ai.durable_exec import BaseDurabilityCapability
 from pydantic_ai.tools import RunContext
 
-from osprotocol._runtime.core.watchers import on_library_task
+from osprotocol._runtime.watchers import on_library_task
 from osprotocol.agents._hosted import warn
 
 

@@ -10,9 +10,9 @@ from types import MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from osprotocol._lifecycle.state import RunState
+from osprotocol._runtime.call_sites import Call, place_of
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.core.call_sites import Call, place_of
 from osprotocol._runtime.core.mismatch import Difference
 from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol._runtime.replay import Replay

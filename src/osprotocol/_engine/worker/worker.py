@@ -35,10 +35,10 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.driver import Stall
 from osprotocol._runtime.core.foreign_awaits import where
 from osprotocol._runtime.core.host import Place
+from osprotocol._runtime.core.process_pool import StepProcesses
 from osprotocol._runtime.core.running_steps import RunningSteps, executing_attempt
 from osprotocol._runtime.core.threads import StepThreads
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
-from osprotocol._runtime.processes.pool import StepProcesses
 from osprotocol._runtime.replay import Replay, read_journal
 from osprotocol._runtime.versions import Definition, definitions_elsewhere
 from osprotocol._store import callback_urls, messages

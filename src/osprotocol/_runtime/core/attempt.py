@@ -18,11 +18,11 @@ from osprotocol._clock import loop_s
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._lifecycle.transition import timeout_at
+from osprotocol._runtime.call_sites import Call, place_of
 from osprotocol._runtime.core.agenda import Agenda
 from osprotocol._runtime.core.attention import damaged, stop_for
 from osprotocol._runtime.core.awaitables import hosting, not_awaited
 from osprotocol._runtime.core.branches import Branch, stands_before
-from osprotocol._runtime.core.call_sites import Call, place_of
 from osprotocol._runtime.core.driver import Drive, Wait
 from osprotocol._runtime.core.map_progress import Tally
 from osprotocol._runtime.core.mismatch import Difference, unasked
@@ -30,6 +30,7 @@ from osprotocol._runtime.core.pacing import FEW, SLICE_S, Pacer
 from osprotocol._runtime.core.write_buffer import Outbox
 from osprotocol._runtime.replay import ANSWERS, CANCEL, PAUSES, Replay
 from osprotocol._runtime.signals import BranchStopped, Unwind
+from osprotocol._runtime.versions import Definition, definitions_elsewhere
 from osprotocol._store.transaction import Operation
 from osprotocol.errors import (
     CorruptDatabaseError,
@@ -634,10 +635,15 @@ class Attempt:
 
     def codes_elsewhere(self, *, for_input: bool = False) -> set[str]:
         """The other code that workers have for this run now, without what could not go on with it."""
-        found = self.read(self.worker.definitions_elsewhere, self.state)
+        found = self.read(self._definitions_elsewhere)
         if for_input:
             return {one.input_code for one in found} - self.replay.gave_up - {self.workflow._input_code}
         return {one.code for one in found} - self.replay.gave_up
+
+    def _definitions_elsewhere(self) -> list[Definition]:
+        worker, reader = self.worker, self.worker.store.here
+        workers = reader.rows("living_workers")
+        return definitions_elsewhere(workers, worker.key, self.state, reader.load, worker.clock.now())
 
     def differs(self, difference: Difference) -> None:
         """The code and its journal disagree: nothing more happens here."""

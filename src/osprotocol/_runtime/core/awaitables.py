@@ -12,7 +12,7 @@ from collections.abc import Callable, Coroutine, Generator, Iterable
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from osprotocol._runtime.core.call_sites import Call, place_of
+from osprotocol._runtime.call_sites import Call, place_of
 from osprotocol._runtime.core.driver import Abandoned
 from osprotocol.errors import NotAwaitedError
 

@@ -11,15 +11,16 @@ if TYPE_CHECKING:
     from osprotocol._clock import Clock
     from osprotocol._ids import Ids
     from osprotocol._lifecycle import commands as c
-    from osprotocol._lifecycle.state import RequestState, RunState
+    from osprotocol._lifecycle.state import RunState
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.driver import Stall
+    from osprotocol._runtime.core.process_pool import StepProcesses
     from osprotocol._runtime.core.running_steps import RunningSteps
     from osprotocol._runtime.core.threads import StepThreads
-    from osprotocol._runtime.processes.pool import StepProcesses
-    from osprotocol._runtime.versions import Definition
-    from osprotocol._store.interface import Reading
-    from osprotocol._store.transaction import Operation, Transaction
+    from osprotocol._store.interface import Store
+    from osprotocol._store.reader_pool import Readers
+    from osprotocol._store.transaction import Transaction
+    from osprotocol._store.writer import Writer
     from osprotocol.protocol.retry import Retry
     from osprotocol.protocol.run import RunOptions
     from osprotocol.workflow import Workflow
@@ -28,27 +29,12 @@ Place: TypeAlias = tuple[str, str]
 """The name of a step, and its position in the code."""
 
 
-class Queue(Protocol):
-    """Where operations are put to be committed.
-
-    Attributes:
-        round: grows with each group that is sent; what was put in this one is still waiting.
-        has_large: something that is put in this round brings a large value.
-    """
-
-    round: int
-    has_large: bool
-
-    def put(self, operation: Operation, *, lazy: bool = False) -> None:
-        """Queue an operation; one that nothing waits for is `lazy`."""
-
-    def replace(self, queued: Operation, operation: Operation) -> None:
-        """Do something else in place of what was put in this round."""
-
-
 class Host(Protocol):
     """Executes attempts: the worker of this process."""
 
+    store: Store
+    readers: Readers
+    writer: Writer
     clock: Clock
     ids: Ids
     loop: asyncio.AbstractEventLoop
@@ -62,10 +48,6 @@ class Host(Protocol):
     key: int | None
     left: dict[int, int]
     variables: contextvars.Context
-
-    @property
-    def writer(self) -> Queue:
-        """Where its commits go."""
 
     @property
     def is_late(self) -> bool:
@@ -129,29 +111,8 @@ class Host(Protocol):
     async def call_back(self, key: int, name: str, function: Callable[..., Any], *args: Any) -> Any:
         """Call a user's function; its exception changes nothing."""
 
-    def ask(
-        self,
-        question: Callable[[Reading], Any],
-        told: Callable[[Any, BaseException | None], None],
-        *,
-        is_long: bool = False,
-    ) -> None:
-        """Call `told` with the store's answer, or with what kept it from answering; perhaps before this returns."""
-
-    def value_of(self, digest: str) -> bytes:
-        """JSON of a large value, read on the spot."""
-
-    def input_of(self, run_id: str) -> tuple[str, str] | None:
-        """JSON of the input of a run, and its digest."""
-
     def newest_of(self, run_id: str) -> str:
         """The last of the runs that continue a run."""
-
-    def callback_url(self, key: str, name: str) -> str:
-        """Where a service sends a message to the runs that wait for a key; asked by a step, on any thread."""
-
-    def definitions_elsewhere(self, run: RunState) -> list[Definition]:
-        """The workflows with which other workers would execute a run now."""
 
     # Child runs.
 
@@ -160,15 +121,6 @@ class Host(Protocol):
 
     def with_parent(self, start: c.Start, key: int, parent: RunState, position: str) -> c.Start:
         """The same start for a child of a run."""
-
-    def wait_for_message(self, transaction: Transaction, key: int, command: c.OpenRequest, after: int) -> bool:
-        """Let a run wait for a message later than `after`, or give it one that is there; whether it returned one."""
-
-    def stop_waiting(self, transaction: Transaction, key: int, command: c.Withdraw) -> bool:
-        """A run needs no message where it waited for one; whether it returned one that it was given there."""
-
-    def pass_over(self, transaction: Transaction, key: int, request: RequestState, command: c.RefuseAnswer) -> None:
-        """A run cannot use the message that it was given, and waits for the next."""
 
     def start_child(self, transaction: Transaction, start: c.Start, before: str | None) -> RunState:
         """Start a child run, which may continue the one before."""

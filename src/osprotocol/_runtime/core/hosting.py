@@ -13,17 +13,17 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._clock import monotonic_s
+from osprotocol._runtime.call_sites import Call, place_of
 from osprotocol._runtime.core.awaitables import discard, hosting
 from osprotocol._runtime.core.branches import Branch, Withdrawn
-from osprotocol._runtime.core.call_sites import Call, place_of
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.groups import Group, stop
 from osprotocol._runtime.core.lineage import lineage, tracing_tasks
 from osprotocol._runtime.core.mismatch import unasked
 from osprotocol._runtime.core.numbering import Numbering, subject_of_next
 from osprotocol._runtime.core.running_steps import RunningStep
-from osprotocol._runtime.core.watchers import load_watchers
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
+from osprotocol._runtime.watchers import load_watchers
 from osprotocol.errors import ChildFailedError, StepFailedError, WrongTaskError
 from osprotocol.workflow import running
 

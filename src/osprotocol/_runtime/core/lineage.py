@@ -18,8 +18,8 @@ from types import FrameType
 from typing import Any
 
 from osprotocol._runtime.core.awaitables import ContextOperation, hosting
-from osprotocol._runtime.core.watchers import on_library_task
 from osprotocol._runtime.marks import short_digest, subject_of
+from osprotocol._runtime.watchers import on_library_task
 from osprotocol._values.content import Content
 from osprotocol._values.kinds import LIVE, SCALARS, attributes_of, kind_of
 from osprotocol.workflow import OwnCode, running

@@ -45,7 +45,7 @@ def look_up(
 
     attempt.busy += 1
     attempt.looking += for_outcome
-    attempt.worker.ask(question, told, is_long=is_long)
+    attempt.worker.readers.tell(question, told, is_long=is_long)
     is_late = True
 
 

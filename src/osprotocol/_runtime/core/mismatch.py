@@ -169,7 +169,7 @@ def _can_stand(attempt: Attempt, recorded: Recorded, asked: Asked) -> bool:
     outcome = recorded.completed.value or "null"
     found = found_in(outcome) if is_away(outcome) else None
     if found is not None:
-        outcome = at_hand(outcome, attempt.read(attempt.worker.value_of, found[0]))
+        outcome = at_hand(outcome, attempt.read(lambda: attempt.worker.store.here.value(found[0])))
     try:
         asked.load(outcome)
     except Exception:  # noqa: BLE001 - a type of the user's may raise anything

@@ -19,9 +19,9 @@ from osprotocol.errors import EngineClosedError
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.core.host import Queue
     from osprotocol._runtime.core.running_steps import RunningStep
     from osprotocol._store.transaction import Transaction
+    from osprotocol._store.writer import Writer
 
 NUMBERS: Final = 10**9
 """Parts of a run are numbered from this times the epoch of its claim on, so that a later worker's come after them."""
@@ -140,7 +140,7 @@ class LiveParts:
         bells: of those who read the parts of a run, with its key; rung when more are stored.
     """
 
-    def __init__(self, writer: Queue) -> None:
+    def __init__(self, writer: Writer) -> None:
         self._writer = writer
         self._loop = asyncio.get_running_loop()
         self.bells: dict[asyncio.Event, int] = {}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from concurrent.futures import Future
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import WeakKeyDictionary
@@ -17,9 +18,11 @@ from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.request_checks import payload_text
 from osprotocol._lifecycle.spending import SPENT, amounts
 from osprotocol._runtime.core.parts import LiveParts, StepParts
+from osprotocol._store import callback_urls
 from osprotocol._store.transaction import FunctionOperation
 from osprotocol._values.json import encode
 from osprotocol.context import CurrentStep
+from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.budget import count_of, parts_of
 from osprotocol.protocol.events import STEPS_RUNNING
 
@@ -27,8 +30,9 @@ if TYPE_CHECKING:
     from decimal import Decimal
 
     from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.core.host import Place, Queue
+    from osprotocol._runtime.core.host import Place
     from osprotocol._store.transaction import Transaction
+    from osprotocol._store.writer import Writer
 
 executing_attempt: ContextVar[Attempt | None] = ContextVar("osprotocol_attempt", default=None)
 """The attempt whose code, or a step of which, executes here."""
@@ -37,6 +41,8 @@ _LONG_US = US_PER_S // 2
 _SHARE = 200
 """A run tells of its steps' progress at most once in this part of the time that they take: bounded, however long."""
 _STEPS_PER_EVENT = 100
+_LOOP_TIMEOUT_S = 10.0
+"""A step's thread waits no longer for the event loop, which may be about to end."""
 _spending = threading.Lock()
 """Held while an amount is added, from whichever thread."""
 
@@ -108,7 +114,17 @@ class RunningStep(CurrentStep):
         return self._cancelled
 
     def callback_url(self, name: str) -> str:
-        return self.run.worker.callback_url(self.run.state.root_of_keys, check_name(name, "message name"))
+        worker, key, name = self.run.worker, self.run.state.root_of_keys, check_name(name, "message name")
+        url: Future[str] = Future()
+
+        def read() -> None:
+            try:
+                url.set_result(callback_urls.url_for(worker.store.here, key, name))
+            except OSProtocolError as error:
+                url.set_exception(error)
+
+        worker.on_loop(read)  # the step may run in a thread, and this reader belongs to the loop
+        return url.result(_LOOP_TIMEOUT_S)
 
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
         text = None if message is None else str(message)[: _limits.TEXT_CHARACTERS]
@@ -187,7 +203,7 @@ class RunningSteps:
         has_given_up: a step was ever given up while it executed.
     """
 
-    def __init__(self, writer: Queue, clock: Clock) -> None:
+    def __init__(self, writer: Writer, clock: Clock) -> None:
         self._writer = writer
         self._clock = clock
         self.steps: dict[RunningStep, None] = {}

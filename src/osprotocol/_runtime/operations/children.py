@@ -21,9 +21,11 @@ from osprotocol._runtime.core.mismatch import Asked, check_recorded, load
 from osprotocol._runtime.operations import first_release
 from osprotocol._runtime.operations.large import fetch, fetched
 from osprotocol._runtime.operations.losses import report_losses
-from osprotocol._runtime.operations.offers import take_offered
+from osprotocol._runtime.operations.reuse import take_offered
 from osprotocol._runtime.replay import Recorded, is_decided
 from osprotocol._runtime.signals import BranchStopped
+from osprotocol._store.interface import Store
+from osprotocol._store.reader import read_input
 from osprotocol._store.transaction import Operation
 from osprotocol._values.annex import without_annex
 from osprotocol._values.content import Content
@@ -161,10 +163,17 @@ def old_child_digest(data: bytes) -> str:
 def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any], data: bytes) -> bool:
     """Whether a recorded child run has this input, as today's types read both."""
     begun = recorded.begun if recorded.kind == "child" else None
-    known = begun and attempt.read(attempt.worker.input_of, decode(begun.value)["runId"])
+    known = begun and attempt.read(_input_of, attempt.worker.store, decode(begun.value)["runId"])
     with suppress(InvalidValueError):
         return bool(known and workflow.parameters.is_same(*known, data, exactly=MARK in (recorded.digest or "")))
     return False
+
+
+def _input_of(store: Store, run_id: str) -> tuple[str, str] | None:
+    """Return the JSON of a run's input and its digest, or None if the run was deleted."""
+    state = store.here.find(run_id)
+    data = None if state is None else read_input(store.here.rows, state.key)
+    return None if state is None or data is None else (data.decode(), state.input_digest)
 
 
 async def run_child(

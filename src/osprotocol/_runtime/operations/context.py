@@ -20,10 +20,10 @@ from osprotocol._ids import check_name, derived_fraction, derived_uuid
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.schedules import tick_of
+from osprotocol._runtime.call_sites import called
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation, discard, hosting
 from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.core.call_sites import called
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.groups import Group, stop
 from osprotocol._runtime.core.hosting import host
@@ -34,9 +34,9 @@ from osprotocol._runtime.core.running_steps import executing_attempt
 from osprotocol._runtime.operations.chapters import end_chapter
 from osprotocol._runtime.operations.children import run_child
 from osprotocol._runtime.operations.large import fetched
-from osprotocol._runtime.operations.offers import take_offered
 from osprotocol._runtime.operations.partial import check_finished
 from osprotocol._runtime.operations.requests import ask_approval, ask_input, ask_message
+from osprotocol._runtime.operations.reuse import take_offered
 from osprotocol._runtime.operations.run_input import load_input
 from osprotocol._runtime.operations.set_order import journal_order
 from osprotocol._runtime.operations.steps import execute_step

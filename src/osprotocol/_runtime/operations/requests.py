@@ -39,9 +39,10 @@ from osprotocol._runtime.core.mismatch import Asked, check_recorded, load
 from osprotocol._runtime.operations import first_release
 from osprotocol._runtime.operations.chapters import reuse, take_carried
 from osprotocol._runtime.operations.large import fetch, fetched
-from osprotocol._runtime.operations.offers import take_offered
+from osprotocol._runtime.operations.reuse import take_offered
 from osprotocol._runtime.replay import RUN, Recorded, describe
 from osprotocol._runtime.signals import BranchStopped
+from osprotocol._store import messages
 from osprotocol._store.transaction import Operation
 from osprotocol._text.changes import conversions_between, summary
 from osprotocol._values.annex import annex_for, annex_of, annex_of_field, notes_in
@@ -359,7 +360,7 @@ class _Message(_Input):
 
     def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
         attempt, replay = self.attempt, self.attempt.replay
-        if attempt.worker.wait_for_message(transaction, attempt.key, command, replay.had.get(command.topic or "", 0)):
+        if messages.wait_for(transaction, attempt.key, command, replay.had.get(command.topic or "", 0)):
             replay.had = {}
         self.had = replay.had
 
@@ -371,7 +372,7 @@ class _Message(_Input):
         attempt, command = self.attempt, c.Withdraw(self.attempt.epoch, self.position)
 
         def stop(transaction: Transaction) -> None:
-            if attempt.worker.stop_waiting(transaction, attempt.key, command):
+            if messages.stop_waiting(transaction, attempt.key, command):
                 attempt.replay.had = {}
 
         attempt.out.transact(stop)
@@ -384,9 +385,7 @@ class _Message(_Input):
             attempt.pump()
 
         attempt.looking += 1  # the next message may be there
-        attempt.out.transact(
-            lambda transaction: attempt.worker.pass_over(transaction, attempt.key, request, command), passed
-        )
+        attempt.out.transact(lambda transaction: messages.pass_over(transaction, attempt.key, request, command), passed)
 
 
 async def ask_approval(

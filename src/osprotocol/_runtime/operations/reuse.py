@@ -1,4 +1,8 @@
-"""Which record of an earlier attempt belongs to a call of a step. Where that is in doubt, a person decides."""
+"""Reuses the results of an earlier attempt when the code makes the same call again. In doubt, a person decides.
+
+A retry executes again what failed. What the code did after it saw the failure may differ now, so those records lose
+their positions. But each such call that the code makes again has had its effect, and is not executed a second time.
+"""
 
 from __future__ import annotations
 
@@ -6,14 +10,19 @@ from collections.abc import Iterable
 from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.positions import host_of
 from osprotocol._runtime.core.mismatch import SHOWN_CHARACTERS
 from osprotocol._runtime.operations.identity import Identity, Likeness
+from osprotocol._runtime.operations.large import fetched_event
 from osprotocol._values.json import encode
 from osprotocol.protocol.large import preview
 
 if TYPE_CHECKING:
-    from osprotocol._runtime.operations.offers import Offers
-    from osprotocol._runtime.replay import Recorded, Replay
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._runtime.core.branches import Branch
+    from osprotocol._runtime.core.mismatch import Asked
+    from osprotocol._runtime.replay import Offers, Recorded, Replay
 
 
 class Match(NamedTuple):
@@ -89,3 +98,35 @@ def question_about(match: Match, position: str, name: str) -> tuple[str, dict[st
         if result is not None and len(encode(result)) <= SHOWN_CHARACTERS:
             payload["result"] = result
     return prompt, payload
+
+
+async def take_offered(attempt: Attempt, branch: Branch, position: str, asked: Asked) -> Recorded | None:
+    """What is offered to the operation that the code asks for; its outcome, if it had one, is recorded anew."""
+    if not attempt.replay.offers:
+        return None
+    await attempt.pass_boundary(branch, durable=False)
+    if asked.kind == "request" and host_of(position) in attempt.replay.diverged:
+        return None  # the step that it allowed would be executed a second time
+    found = attempt.replay.offers.take(position, asked.kind, asked.name, asked.digest, asked.takes)
+    if found is not None:
+        await record_anew(attempt, branch, position, found)
+    return found
+
+
+def note_divergence(replay: Replay, position: str) -> None:
+    """A step of hosted code stands, or is about to be executed, where the outcome of another is still offered."""
+    if (host := host_of(position)) and any(one.failure is None for one in replay.offers.at(position)):
+        replay.diverged.add(host)
+
+
+async def record_anew(attempt: Attempt, branch: Branch, position: str, taken: Recorded) -> None:
+    """Record at a position the outcome of an offer that was taken, if it has one."""
+    if taken.completed is None:
+        return
+    if taken.completed.value is not None and taken.completed.value[:1] == " ":
+        taken.completed = await fetched_event(attempt, branch, taken.completed)
+    # Without an instant at which it began: so whoever reads the journal knows that nothing was done here.
+    last = taken.completed
+    entry = c.Entry(last.type, position, taken.name, taken.marked_digest, None, last.value, title=last.title)
+    await attempt.agenda.await_old_turn(branch, last)
+    await attempt.conclude(branch, entry)

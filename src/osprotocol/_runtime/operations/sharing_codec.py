@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any
 from osprotocol._runtime.core.awaitables import hosting
 from osprotocol._runtime.core.mismatch import load
 from osprotocol._runtime.core.running_steps import RunningStep
-from osprotocol._runtime.operations.shared_state import SharedState
+from osprotocol._runtime.scope import Scope
+from osprotocol._runtime.shared_state import SharedState
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.kinds import kind_of
 from osprotocol.codec import StepCodec
@@ -80,7 +81,7 @@ class SharingCodec(StepCodec[Any]):
         """The outcome of the step, when the data is as it was at that outcome."""
         known = self._attempt.replay.shared
         for name, root in self._roots.items():
-            self._states[name] = known[id(root)] = known.get(id(root)) or SharedState(self._attempt, name, root)
+            self._states[name] = known[id(root)] = known.get(id(root)) or self._new_state(name, root)
             self._states[name].users += 1
         try:
             return await call()
@@ -95,6 +96,12 @@ class SharingCodec(StepCodec[Any]):
                     state.leave(self._position)
                     if not state.is_needed:
                         del known[id(self._roots[name])]
+
+    def _new_state(self, name: str, root: Any) -> SharedState:
+        attempt = self._attempt
+        scope = attempt.replay.scope or Scope(attempt.workflow.function)
+        warn = partial(attempt.worker.warn_once, attempt)
+        return SharedState(name, root, scope, is_strict=attempt.workflow.strict, warn=warn, fail=attempt.misused)
 
     async def _catch_up(self) -> None:
         hosted = hosting.get()
@@ -133,7 +140,8 @@ class SharingCodec(StepCodec[Any]):
 
     def _apply(self, state: SharedState, position: str, changes: dict[str, Any]) -> None:
         try:
-            load(self._attempt, position, f"change by step {self._name}", state.apply, changes)
+            apply = partial(state.apply, has_displaced_steps=bool(self._attempt.replay.displaced))
+            load(self._attempt, position, f"change by step {self._name}", apply, changes)
         except Unwind:
             if hosting.get() is None:
                 raise

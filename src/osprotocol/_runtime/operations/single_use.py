@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import weakref
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from osprotocol._runtime.core.mismatch import Difference
 from osprotocol._runtime.operations.surroundings import has_changed
+from osprotocol._runtime.replay import Reader
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.streams import bookmark, is_single_use, sources_of
 from osprotocol.errors import InvalidValueError
@@ -17,19 +18,6 @@ if TYPE_CHECKING:
     from osprotocol._runtime.operations.identity import Identity
 
 _ADVICE = "pass a list or bytes instead, or open it in the step"
-
-
-class Reader(NamedTuple):
-    """The step that was given an iterator before.
-
-    Attributes:
-        iterator: gives it, if it still exists.
-        is_replayed: the step was not executed here, so what it had read is still in the iterator.
-    """
-
-    iterator: Callable[[], Any]
-    step: str
-    is_replayed: bool
 
 
 def note_replayed(attempt: Attempt, name: str, identity: Identity) -> None:

@@ -27,9 +27,8 @@ from osprotocol._runtime.operations.identity import Likeness, had_iterators, own
 from osprotocol._runtime.operations.interruption import is_ending, leave_to_next
 from osprotocol._runtime.operations.large import fetched_event
 from osprotocol._runtime.operations.losses import report_losses
-from osprotocol._runtime.operations.offers import note_divergence, record_anew
 from osprotocol._runtime.operations.requests import ACCEPT, ask_attention
-from osprotocol._runtime.operations.reuse import Match, find_offer, question_about
+from osprotocol._runtime.operations.reuse import Match, find_offer, note_divergence, question_about, record_anew
 from osprotocol._runtime.operations.single_use import (
     Bookmarks,
     hand_over,
@@ -351,7 +350,7 @@ async def _try(call: StepCall, number: int, started_at: int) -> tuple[bytes, Any
 async def _in_process(
     call: StepCall, current: RunningStep, timer: _TryTimer | None, args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> tuple[bytes, Any]:
-    from osprotocol._runtime.processes.session import execute_in_process  # most workers never need it
+    from osprotocol._runtime.operations.step_process import execute_in_process  # most workers never need it
 
     on_begin = None if timer is None else timer.start
     execute, around = partial(execute_in_process, call, current, on_begin), call.definition.around

@@ -6,35 +6,47 @@ import asyncio
 import contextvars
 import logging
 import os
-import signal
 import sys
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
-from osprotocol._runtime.failures import REMOTE_TRACEBACK, is_users
-from osprotocol._runtime.operations.losses import report_losses
-from osprotocol._runtime.processes.calls import dump_call
-from osprotocol._runtime.processes.exceptions import pack_error, unpack_error, unpack_fields
+from osprotocol._runtime.processes.exceptions import pack_error, unpack_fields
 from osprotocol._runtime.processes.messages import Environment, Event, Module, Request, frame
-from osprotocol._runtime.processes.process import Exit, StepProcess
-from osprotocol._runtime.signals import BranchStopped
-from osprotocol.errors import NoClientError, OSProtocolError, StepCrashedError
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.running_steps import RunningStep
-    from osprotocol._runtime.operations.step_call import StepCall
+from osprotocol._runtime.processes.process import StepProcess
+from osprotocol.errors import NoClientError, OSProtocolError
 
 _RECENT_CALLS = 8
 """Threads that a step has left behind can report for it during so many later calls of its process."""
-_STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
-_STOP_NOTICE_S = 0.25
+
+
+class CalledStep(Protocol):
+    """The try of a step that a call executes: what its process must know, and what receives its reports."""
+
+    name: str
+    attempt: int
+
+    @property
+    def idempotency_key(self) -> str: ...
+
+    @property
+    def _starters(self) -> tuple[str, ...]: ...
+
+    def callback_url(self, name: str) -> str: ...
+
+    def log(self, message: str, /, **fields: Any) -> None: ...
+
+    def report_progress(self, current: int, total: int, message: str | None) -> None: ...
+
+    def add_spent(self, more: tuple[int, int]) -> None: ...
+
+    def send_part(self, part: bytes) -> None: ...
 
 
 class _Receiver(NamedTuple):
     """Where the events of a call go."""
 
-    step: RunningStep
+    step: CalledStep
     variables: contextvars.Context
 
 
@@ -57,7 +69,7 @@ class Session:
         self.process.ended.add_done_callback(lambda _: self._on_loop(self._finish, None))
 
     async def call(
-        self, step: RunningStep, payload: bytes, modules: dict[str, Module], on_begin: Callable[[], None] | None
+        self, step: CalledStep, payload: bytes, modules: dict[str, Module], on_begin: Callable[[], None] | None
     ) -> Event | None:
         """Execute a call. Returns its last event, or None if the process has died. If cancelled, it kills it."""
         number = self._number = self._number + 1
@@ -124,7 +136,7 @@ class Session:
         return None
 
 
-def _report(step: RunningStep, kind: str, details: list[Any]) -> None:
+def _report(step: CalledStep, kind: str, details: list[Any]) -> None:
     match kind:
         case "log":
             step.log(unpack_fields(details[0])["message"], **unpack_fields(details[1]))
@@ -155,62 +167,3 @@ def _environment() -> Environment:
         directory = None
     path, argv = list(map(str, sys.path)), list(map(str, sys.argv))
     return Environment(directory, dict(os.environ), path, argv, levels | {"": root.level}, root.manager.disable)
-
-
-async def execute_in_process(
-    call: StepCall, step: RunningStep, on_begin: Callable[[], None] | None, /, *args: Any, **kwargs: Any
-) -> tuple[bytes, Any]:
-    """Try a step once in a process. Returns the result as it is stored, and as the workflow gets it.
-
-    Args:
-        call: of the step, which holds a slot.
-        step: gets what the function reports.
-        on_begin: called when the function begins, after the process has started and imported it.
-        *args: for the function.
-        **kwargs: for the function.
-
-    Raises:
-        StepCrashedError: the process died.
-        BranchStopped: the step has lost a race, so its process was killed.
-    """
-    attempt, branch, codec = call.attempt, call.branch, call.definition.result
-    payload, modules = dump_call(call.definition, args, kwargs)
-    while True:
-        session = attempt.worker.processes.take(branch)
-        was_idle = session.is_used
-        try:
-            event = await session.call(step, payload, modules, on_begin)
-            if event is not None and not session.has_begun:
-                session.kill()  # it may have half of a module
-                await asyncio.wrap_future(session.process.ended)
-        finally:
-            attempt.worker.processes.give_back(branch)
-        if event is not None:
-            break
-        if branch.has_lost:
-            raise BranchStopped
-        if session.has_begun or not was_idle:  # else it died while idle, which is no fault of this step
-            raise await _crash(call, session.process.ended.result(), session.has_begun)
-    kind, _, *details = event
-    if kind == "raised":
-        raise unpack_error(details[0])
-    data, losses = details
-    if losses:
-        report_losses(attempt, codec.what, losses)
-    return data, codec.load(data)
-
-
-async def _crash(call: StepCall, end: Exit, has_begun: bool) -> StepCrashedError:
-    if -end.code in _STOP_SIGNALS:
-        # A service manager may signal all processes at once. If the worker stops too, the try does not count.
-        await asyncio.sleep(_STOP_NOTICE_S)
-    if end.code >= 0:
-        reason = f"exited with code {end.code}"
-    else:
-        names = {one.value: one.name for one in signal.Signals}
-        reason = f"was killed by {names.get(-end.code, f'signal {-end.code}')}"
-        reason += ", perhaps for lack of memory" if -end.code == signal.SIGKILL else f" ({signal.strsignal(-end.code)})"
-    error = StepCrashedError(call.attempt.id, call.name, reason if has_begun else f"{reason} before the function began")
-    frames = [line for line in end.fault.splitlines() if is_users(line.strip().removeprefix('File "'))]
-    vars(error)[REMOTE_TRACEBACK] = "\n".join(line for line in frames if '"<string>"' not in line) or None
-    return error

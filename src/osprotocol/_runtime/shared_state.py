@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Collection, Generator
 from contextlib import suppress
 from functools import partial
 from types import SimpleNamespace, coroutine
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from osprotocol._runtime.scope import Scope
 from osprotocol._values.kinds import LIVE, attributes_of, is_native, kind_of
@@ -21,10 +21,7 @@ from osprotocol._values.patches import PatchReader, PatchWriter, path_of
 from osprotocol._values.snapshots import ABSENT, Difference, Snapshot
 from osprotocol._values.type_tags import UnstorableError
 from osprotocol._values.undoing import action_of, undo_of
-from osprotocol.errors import WorkflowDefinitionError
-
-if TYPE_CHECKING:
-    from osprotocol._runtime.core.attempt import Attempt
+from osprotocol.errors import UsageError, WorkflowDefinitionError
 
 _PARTS_PER_TRY = 10_000
 """So much is read to see which changes are those of a step's own task. After that, nobody knows whose they are."""
@@ -40,11 +37,29 @@ class _Seen(NamedTuple):
 
 
 class SharedState:
-    """The data of one object in one pass. Steps are known by their positions."""
+    """The data of one object in one pass. Steps are identified by their positions.
 
-    def __init__(self, attempt: Attempt, name: str, root: Any) -> None:
-        self._attempt, self._name, self._root = attempt, name, root
-        self._scope = attempt.replay.scope or Scope(attempt.workflow.function)
+    Args:
+        name: of the object, for messages.
+        root: the object.
+        scope: what exists outside the run.
+        is_strict: the workflow is strict, so every change that cannot be stored is an error.
+        warn: adds a warning to the run's log, once.
+        fail: makes an error the reason why the attempt fails, and returns it.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        root: Any,
+        scope: Scope,
+        *,
+        is_strict: bool,
+        warn: Callable[[str], None],
+        fail: Callable[[UsageError], UsageError],
+    ) -> None:
+        self._name, self._root, self._scope = name, root, scope
+        self._is_strict, self._warn, self._fail = is_strict, warn, fail
         self._running: set[str] = set()
         self._stored = self._last = Snapshot(name, None, self._is_data)
         self._seen: list[_Seen] = []
@@ -182,8 +197,7 @@ class SharedState:
         for difference in [] if before is None else before.differences(self._last):
             keys = _keys(difference)
             if any(holder is difference.node.holder and set(keys) & set(old) for holder, old in doubts):
-                self._attempt.worker.warn_once(
-                    self._attempt,
+                self._warn(
                     f"step {name!r} was interrupted and has run again, so it may have changed {difference.node.name} "
                     "twice: its first try ran beside another step, in a thread or task whose changes cannot be told "
                     "from that step's",
@@ -191,7 +205,7 @@ class SharedState:
 
     def _lose(self, name: str, difference: Difference, key: Any, error: UnstorableError) -> None:
         """A cache or a client that is made on first use is made again after a replay. Anything else is missing."""
-        node, attempt = difference.node, self._attempt
+        node = difference.node
         place = node.name + ("" if key is ABSENT else f".{key}" if difference.part == "attributes" else f"[{key!r}]")
         problem = f"has changed {place}, and a replay cannot do the same: {error}"
         is_first_use = (
@@ -206,10 +220,10 @@ class SharedState:
             )
             or any(kind_of(one.holder) == "object" for one in node.lineage[1:])
         )
-        if attempt.workflow.strict or not (is_first_use or is_cache or self._scope.reaches(node.holder)):
+        if self._is_strict or not (is_first_use or is_cache or self._scope.reaches(node.holder)):
             advice = "keep only data there, or make the object before the agent runs"
-            raise attempt.misused(WorkflowDefinitionError(name, f"{problem}; {advice}"))
-        attempt.worker.warn_once(attempt, f"step {name!r} {problem}")
+            raise self._fail(WorkflowDefinitionError(name, f"{problem}; {advice}"))
+        self._warn(f"step {name!r} {problem}")
 
     def leave(self, step: str | None) -> None:
         """One of its `users` is done with it. Its step may have ended without a record."""
@@ -218,19 +232,17 @@ class SharedState:
 
     # -------------------------------------------------------------------- replay
 
-    def apply(self, told: dict[str, Any]) -> None:
-        """Do what a record says.
+    def apply(self, told: dict[str, Any], *, has_displaced_steps: bool) -> None:
+        """Apply the changes of a record. With `has_displaced_steps`, as after a retry, warn of an overwritten value.
 
         Raises:
             LookupError: the data has no such place, or a class is not loaded.
         """
         overwritten = PatchReader(self._root).apply(told["changes"], self._scope.reaches)
-        if overwritten and self._attempt.replay.displaced and "settles" not in told:
+        if overwritten and has_displaced_steps and "settles" not in told:
             place = "".join(one if isinstance(one, str) else repr(one) for one in overwritten[0])
             problem = "has overwritten it with the value from before the retry, although it has changed since"
-            self._attempt.worker.warn_once(
-                self._attempt, f"a step that changed {place} was not run again, and {problem}"
-            )
+            self._warn(f"a step that changed {place} was not run again, and {problem}")
         for step, undos in told.get("undo", {}).items():
             self._undo.setdefault(step, []).extend(action_of(undo, self._root) for undo in undos)
         for step, places in told.get("doubts", {}).items():
