@@ -6,6 +6,8 @@ import sys
 
 import pytest
 
+from osprotocol import Context, testing, workflow
+from osprotocol._runtime.old_digests import arguments_digest
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history
 
@@ -128,3 +130,13 @@ def test_a_retry_reuses_the_result_of_a_method_in_its_place(seen):
 @pytest.mark.slow
 def test_a_retry_does_not_move_the_result_of_a_method(seen):
     assert seen["displaced"] == ["awaiting", ["uncertain"], []]
+
+
+async def test_our_own_objects_keep_the_digests_of_their_recorded_class_names():
+    @workflow(name="old_digests.context")
+    async def flow(ctx: Context) -> str:
+        return arguments_digest((ctx,), {})
+
+    async with testing.connect() as client:
+        assert await (await flow.start()).result == "77036c24c034798f"
+        assert arguments_digest((client.runs(),), {}) == "76316c049b24627a"

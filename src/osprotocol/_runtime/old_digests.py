@@ -26,6 +26,11 @@ _ADDED_FIELDS = {
     "RunOptions": "start_at limit head_start_ms budget connection",
 }
 """What 62416b8 added to the types that workflow code creates or gets from its context."""
+_RECORDED_MODULES = {
+    "osprotocol._runtime.operations.context": "osprotocol._runtime.context",
+    "osprotocol._client.pagination": "osprotocol._listing",
+}
+"""For our own objects that workflow code can pass to a step: the module that those releases wrote for their class."""
 
 
 def arguments_digest(args: tuple[Any, ...], kwargs: dict[str, Any], *, first: bool = False) -> str:
@@ -74,7 +79,7 @@ def plain(value: Any, first: bool = False, hidden: list[Any] | None = None, dept
             return f"<bytes {hashlib.sha256(value).hexdigest()}>"
     if hidden is not None:
         hidden.append(value)
-    return f"<{kind.__module__}.{kind.__qualname__}>"
+    return f"<{_RECORDED_MODULES.get(kind.__module__, kind.__module__)}.{kind.__qualname__}>"
 
 
 def _has_iterator(value: Any) -> bool:

@@ -40,7 +40,7 @@ _HARMLESS = (
     "<frozen importlib",
 )
 _LOGGERS = ("loguru", "structlog", "opentelemetry", "logfire", "sentry_sdk")
-_CONVERTING = tuple(OURS + name for name in ("_values", "_parameters", "_titles", "_json"))
+_CONVERTING = tuple(OURS + name for name in ("_values", f"_definition{os.sep}parameters", f"_text{os.sep}titles"))
 """Validators and defaults of the user's types are called from there."""
 
 _found: ContextVar[list[str] | None] = ContextVar("osprotocol_sensed", default=None)

@@ -102,7 +102,7 @@ async def calls_of(client, awaitable):
 
     def called(frame, event, _):
         nonlocal count
-        count += event == "call" and frame.f_globals.get("__package__") == "osprotocol._runtime"
+        count += event == "call" and frame.f_globals.get("__name__", "").startswith("osprotocol._runtime.")
 
     sys.setprofile(called)
     try:
