@@ -140,7 +140,7 @@ class Life:
         assert engine is not None
         return (
             engine.writer.is_idle
-            and not engine.worker._tasks
+            and not engine.worker.tasks.pending
             and not engine.callbacks._runners
             and all(attempt.is_still or attempt.unwinding for attempt in engine.worker.attempts.values())
         )
@@ -184,12 +184,12 @@ class Life:
         engine.worker.threads.shutdown(wait=False)
         engine._closed = True
         engine.store.close()
-        for waiting in engine._everything:
+        for waiting in engine.router._subscribers:
             waiting.set()
 
     def _silence(self, engine: EmbeddedEngine) -> None:
         engine.worker.accepts = False
-        engine._poll.stop()
+        engine.router.feed.stop()
         engine.timers.stop()
         engine.run_logs._waiting.clear()
         engine._unattend()

@@ -127,7 +127,7 @@ async def test_a_run_that_cannot_begin_is_held_and_the_others_begin(faults: Faul
         assert request.kind == "attention"
         assert "injected" in request.prompt
         worker = engine_of(client).worker
-        assert worker.free == worker.concurrency
+        assert worker.claims.free == worker.concurrency
 
 
 async def test_a_task_of_the_worker_logs_its_error(faults: Faults) -> None:
@@ -136,7 +136,7 @@ async def test_a_task_of_the_worker_logs_its_error(faults: Faults) -> None:
 
     async with testing.connect() as client:
         for _ in range(2):
-            engine_of(client).worker.spawn(fail())
+            engine_of(client).worker.tasks.spawn(fail())
         await client.clock.settle()
         assert faults.logged == 1
 
@@ -229,7 +229,7 @@ async def test_polling_survives_errors(faults: Faults, tmp_path, error) -> None:
         faults.inject(sqlite_store.Store, "poll", lambda _: faults.raised < 3, error)
         async with connect(tmp_path / "runs.db", worker=False, durability="off"):
             await until(lambda: faults.raised == 3)
-            poll: change_feed.Poll = engine_of(client)._poll
+            poll: change_feed.Poll = engine_of(client).router.feed
             assert poll._handle is not None or poll._asleep
     assert faults.logged == 1
 

@@ -252,8 +252,8 @@ async def test_who_awaits_a_run_that_was_missing_for_a_moment_gets_its_result() 
         waiting = asyncio.ensure_future(execution.result)
         await client.clock.settle()
         engine = cast(EmbeddedEngine, client._engine)
-        for key in engine._listeners:
-            engine._listeners.end(key)
+        for key in engine.router.listeners:
+            engine.router.listeners.end(key)
         await client.clock.settle()
         await (await working.get(execution.id)).approve()
         assert await waiting is True

@@ -20,7 +20,7 @@ import apsw
 from osprotocol import current_step
 from osprotocol._clock import Clock
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._engine.worker.logs import install
+from osprotocol._engine.worker.log_capture import install
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._ids import Ids
 from osprotocol._runtime.core.running_steps import executing_attempt

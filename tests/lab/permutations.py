@@ -221,7 +221,7 @@ class Driver:
             engine = self.life.engine
             assert engine is not None
             await asyncio.sleep(0.0005 if engine.writer._in_flight else 0)
-            quiet = quiet + 1 if engine.writer.is_idle and not engine.worker._tasks else 0
+            quiet = quiet + 1 if engine.writer.is_idle and not engine.worker.tasks.pending else 0
 
     async def _complete(self, branch: int, place: int) -> None:
         """Let one branch complete, and wait until the code has gone on."""

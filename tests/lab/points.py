@@ -16,8 +16,10 @@ from unittest import mock
 
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs import retention, retry_fork
-from osprotocol._engine.worker import completer, membership
+from osprotocol._engine.worker import membership
 from osprotocol._engine.worker.callbacks import Callbacks
+from osprotocol._engine.worker.claimer import Claims
+from osprotocol._engine.worker.completer import Completer
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.membership import Membership
 from osprotocol._engine.worker.shutdown import Shutdown
@@ -59,7 +61,7 @@ CALLS = (
     Call("the dead are looked for", Membership, "_bury_dead"),
     Call("a worker is buried", membership, "bury"),
     # Claiming
-    Call("a run is claimed", Worker, "claim"),
+    Call("a run is claimed", Claims, "claim"),
     Call("a claim is acted on", Worker, "begin"),
     Call("a run is taken over", Worker, "begin", lambda worker, claimed: any(state.epoch > 1 for state, _ in claimed)),
     Call("an attempt begins", Attempt, "start"),
@@ -78,15 +80,15 @@ CALLS = (
     Call("a commit is told", Writer, "_finish"),
     # Waiting
     Call("what is due is done", DueTimers, "_do_due"),
-    Call("a timeout is judged", completer, "judge_timeout"),
-    Call("a cancel is judged", completer, "judge_cancel"),
+    Call("a timeout is judged", Completer, "judge_timeout"),
+    Call("a cancel is judged", Completer, "judge_cancel"),
     Call("a run leaves memory", Attempt, "leave"),
     Call("an answer is handed out", Attempt, "_answer"),
     # Callers and callbacks
     Call("a start is acknowledged", EmbeddedEngine, "start"),
     Call("a command is acknowledged", EmbeddedEngine, "execute"),
     Call("a callback's turn is taken", Callbacks, "_claim"),
-    Call("a callback is called", Worker, "call_back"),
+    Call("a callback is called", Callbacks, "call_back"),
     # Upkeep
     Call("a journal is taken over", retry_fork, "take_over"),
     Call("a run is deleted", retention, "delete"),

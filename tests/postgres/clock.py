@@ -56,4 +56,4 @@ def _has_heard(engine: Any, count: int) -> bool:
     if engine._closed:
         return True
     store = engine.store
-    return bool(store.news > count and (engine._news == store.news or not engine._is_interested()))
+    return bool(store.news > count and (engine.router._news == store.news or not engine.router._is_interested()))

@@ -112,7 +112,7 @@ async def due_schedules(client: Client, engine: EmbeddedEngine, count: int) -> A
 
     def sweep(transaction: Transaction) -> None:
         transaction.now += 3_601_000_000
-        schedules.start_due(transaction, engine.worker, lambda name: True)
+        schedules.start_due(transaction, engine.worker.starts, engine.writer.errors, lambda name: True)
         assert len(transaction.touched) == count
 
     return lambda: engine.writer.execute(sweep)

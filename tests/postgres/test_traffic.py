@@ -103,7 +103,7 @@ async def test_an_idle_worker_has_two_connections_and_sends_under_two_statements
         membership.rest()
         store.beat(store._writer)
         await membership._look_once()
-        await until(lambda: engine.writer.is_idle and not engine.worker._tasks and not store.horizon.is_behind)
+        await until(lambda: engine.writer.is_idle and not engine.worker.tasks.pending and not store.horizon.is_behind)
 
         def statements():
             return sum(map(len, trips.pop("idle", [])))

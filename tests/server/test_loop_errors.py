@@ -62,7 +62,7 @@ async def test_the_loops_of_couriers_survive_errors(faults: Faults, monkeypatch)
         engine = engine_of(client)
         faults.inject(engine.store.here, "rows", lambda query, *_: query == "all_webhooks")
         working = asyncio.create_task(dispatcher.keep_at_it(engine, faults.fail, "work", lambda: 0))
-        await until(lambda: engine.wake_readers() or faults.raised > 6)
+        await until(lambda: engine.database.wake_subscribers() or faults.raised > 6)
         working.cancel()
         assert faults.logged == 2
 

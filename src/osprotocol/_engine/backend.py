@@ -8,7 +8,7 @@ from importlib import import_module
 from pathlib import Path
 
 from osprotocol._clock import Clock
-from osprotocol._engine.worker.logs import install
+from osprotocol._engine.worker.log_capture import install
 from osprotocol._engine.worker.watchdog import Watchdog
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._store.interface import Notice, Store

@@ -15,11 +15,10 @@ from typing import Any, TypeVar
 from osprotocol import _limits
 from osprotocol._clock import Clock, SystemClock, from_datetime, to_datetime
 from osprotocol._engine.backend import Machine
-from osprotocol._engine.listeners import Listeners
+from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.runs import overflow, retention, retry_fork, schedules
 from osprotocol._engine.runs.request_files import brings_files, read_file
 from osprotocol._engine.runs.start import (
-    accept,
     accept_many,
     accept_within,
     add_starters_within,
@@ -37,7 +36,7 @@ from osprotocol._engine.views.statistics import count
 from osprotocol._engine.views.steps import read_steps, with_running
 from osprotocol._engine.views.workers import worker_info
 from osprotocol._engine.worker.alerts import Reporter
-from osprotocol._engine.worker.callbacks import Callbacks, refuse_functions
+from osprotocol._engine.worker.callbacks import refuse_functions
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.membership import Membership, bury_dead, evict
 from osprotocol._engine.worker.shutdown import Shutdown
@@ -49,11 +48,10 @@ from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.votes import check_person
 from osprotocol._store import messages
-from osprotocol._store.change_feed import Poll
 from osprotocol._store.database import Database
 from osprotocol._store.interface import Group, Reading
 from osprotocol._store.reader_pool import Readers
-from osprotocol._store.transaction import Change, LogRow, Transaction, run_of_row
+from osprotocol._store.transaction import Change, Transaction, run_of_row
 from osprotocol._store.writer import Writer
 from osprotocol._text.alerts import Notices
 from osprotocol._values.large import is_large, stand_in
@@ -145,24 +143,12 @@ class EmbeddedEngine:
         self._closed = False
         self._closing = asyncio.Lock()
         self._options_by_run: dict[str, RunOptions] = {}
-        self._listeners = Listeners()
-        self._everything: dict[asyncio.Event, None] = {}
         self._keys: dict[str, int] = {}
-        self._deletions = self._news = 0
         self._machine = machine
         self.store = self._machine.open_store(path, self.clock, durability, vfs)
         self.writer = Writer(self.store, self._on_group, self._machine.new_thread())
         self.readers = Readers(self.store, self._machine.new_thread)
-        self.database = Database(
-            self.store,
-            self.readers,
-            self.writer,
-            self.clock,
-            self.ids,
-            subscribe=self.ring,
-            wake_subscribers=self.wake_readers,
-        )
-        self.run_logs = RunLogs(self.readers, self.writer, self.clock, self._on_logs)
+        self.run_logs = RunLogs(self.readers, self.writer, self.clock, lambda: self.router.wake_subscribers())
         self.worker = Worker(
             self.store,
             self.readers,
@@ -175,16 +161,33 @@ class EmbeddedEngine:
             options_by_run=self._options_by_run,
         )
         self.shutdown = Shutdown(self.worker, grace_ms / 1_000)
-        self.callbacks = Callbacks(self.worker, self._options_by_run)
-        self.worker.call_in_turn = self.callbacks.call_in_turn
-        self.store.concerned = self._concerned
+        self.callbacks = self.worker.callbacks
         self.timers = DueTimers(self.worker, self.writer, self.clock)
         self.notices = Notices()
         self._reporter = Reporter(self.store, self.readers, self.clock, self.notices)
         self._membership: Membership | None = None
         self._unattend: Callable[[], None] = lambda: None
-        watch = self._machine.watch_file(Path(f"{path}-wal"))
-        self._poll = Poll(self.store, self._is_interested, lambda: self.writer.is_settled, self._distribute, watch)
+        self.router: ChangeRouter = ChangeRouter(
+            self.store,
+            self.readers,
+            self.writer,
+            self.worker,
+            self.timers,
+            watch=self._machine.watch_file(Path(f"{path}-wal")),
+            on_deleted=self._keys.clear,
+        )
+        self._poll = self.router.feed
+        self.ring, self.wake_readers = self.router.subscribe, self.router.wake_subscribers
+        self.store.concerned = self.router.watched_among
+        self.database = Database(
+            self.store,
+            self.readers,
+            self.writer,
+            self.clock,
+            self.ids,
+            subscribe=self.router.subscribe,
+            wake_subscribers=self.router.wake_subscribers,
+        )
 
     async def begin(self, *, worker: bool, log_level: int) -> None:
         """Start working (or only listening)."""
@@ -193,13 +196,14 @@ class EmbeddedEngine:
         if worker:
             self._unattend = self._machine.attend(self.worker, log_level)
             self._membership = Membership(self.store, self.writer, self.worker, self.clock, self.ids, self._look_around)
+            self.router.membership = self._membership
             # Also when it joins again, or has new workflows: what came due, or was parked, meanwhile has told nobody.
             self.worker.on_joined = self.timers.sweep
             await self._membership.join()
         else:
             with contextlib.suppress(OSProtocolError):  # who only reads may not be able to write
                 await bury_dead(self.store, self.writer, None)
-        self._poll.ensure()
+        self.router.feed.ensure()
 
     def _before_commit(self, admit: Callable[[Transaction], None], transaction: Transaction) -> None:
         admit(transaction)
@@ -207,97 +211,15 @@ class EmbeddedEngine:
         for problem, error in transaction.item_errors:
             self.writer.errors.report(problem, error)
 
-    # -------------------------------------------------------------- distribution
-
-    def _is_interested(self) -> bool:
-        if self._membership is not None:
-            return True
-        return bool(self._listeners) or bool(self._everything) or bool(self._options_by_run)
-
     def _on_group(self, group: Group) -> None:
         for state in group.doubtful:
             self.worker.give_back(state)
         self.worker.claims.committed(group)
-        self._distribute(group.changed_elsewhere)
-        self._distribute(group.changes)
+        self.router.distribute(group.changed_elsewhere)
+        self.router.distribute(group.changes)
         self._reporter.on_changes(group.changes)
         if group.claimed:
             self.worker.begin(group.claimed)
-
-    def _distribute(self, changes: dict[int, Change]) -> None:
-        """Tell everybody here what was committed, by this process or by another."""
-        if self.store.deletions != self._deletions:
-            self._deletions = self.store.deletions
-            self._tell_deleted()
-        if self.store.news != self._news:
-            self._news = self.store.news
-            self.wake_readers()
-            if self._membership is not None:
-                self._membership.notice()
-        self._take_up()
-        if not changes:
-            return
-        self.worker.on_changes(changes)
-        for key, change in changes.items():
-            if change.state.due_at is not None and self.worker.accepts:
-                self.timers.note(change.state.due_at)
-            if key in self._listeners:
-                self._listeners.tell(key, StoredUpdate(self.store.here, change.state, change.events))
-        self.wake_readers()
-        self.callbacks.on_changes(changes)
-
-    def _take_up(self) -> None:
-        """See to what others have left to do."""
-        store = self.store
-        if store.due_at is not None:
-            due_at, store.due_at = store.due_at, None
-            if self.worker.accepts:
-                self.timers.note(due_at)
-        if store.ready:
-            ready, store.ready = store.ready, 0
-            self.worker.claims.look(ready)
-
-    def _concerned(self, runs: set[int]) -> set[int]:
-        """Those of which somebody here wants to know what other processes do to them. Called by any thread."""
-        if self.callbacks.may_call:
-            return runs
-        attempts, left, warm = self.worker.attempts, self.worker.left, self.worker.warm.copies
-        return {key for key in runs if key in self._listeners or key in attempts or key in left or key in warm}
-
-    def ring(self, bell: asyncio.Event) -> Callable[[], None]:
-        """Set a bell whenever something was committed, by whatever process; gives what ends it."""
-        self._everything[bell] = None
-        self._poll.ensure()
-        return lambda: self._everything.pop(bell, None)
-
-    def wake_readers(self) -> None:
-        """Those who read all that happens go on."""
-        for waiting in self._everything:
-            waiting.set()
-
-    def _tell_deleted(self) -> None:
-        """Runs were deleted: those who watch one of them wait for nothing."""
-        self._keys.clear()
-        self.wake_readers()
-        watched = list(self._listeners)
-
-        def find_gone(reading: Reading) -> list[int]:
-            return [key for key in watched if reading.load(key) is None]
-
-        def told(gone: list[int] | None, error: BaseException | None) -> None:
-            for key in gone or ():
-                self._listeners.end(key)
-
-        if watched:
-            self.readers.tell(find_gone, told)
-
-    def _on_logs(self, rows: list[LogRow]) -> None:
-        self.wake_readers()
-
-    def _watch(self, key: int, listener: Listener | None) -> None:
-        if listener is not None:
-            self._listeners.add(key, listener)
-        self._poll.ensure()
 
     async def find(self, run_id: str) -> RunState:
         """The run with that id, which may be shortened."""
@@ -342,7 +264,7 @@ class EmbeddedEngine:
         else:
             self._membership.before_start(defined.name)
         who = acting.get()
-        start = self.worker.start_command(defined, data, options, None if who is None else who.person, self.person)
+        start = self.worker.starts.build(defined, data, options, None if who is None else who.person, self.person)
         if start.idempotency_key is not None:
             start = start._replace(id=derived_id(defined.name, start.idempotency_key))
 
@@ -354,9 +276,9 @@ class EmbeddedEngine:
             return await self._start_within(options, defined, start, listener)
         # Watched the moment that it is stored, so that no change is missed.
         state, is_new = await self.writer.execute(
-            lambda transaction: accept(transaction, self.worker, start, options, who),
+            lambda transaction: self.worker.accept(transaction, start, options, who),
             human=True,
-            at_once=lambda stored: self._watch(stored[0].key, listener),
+            at_once=lambda stored: self.router.watch(stored[0].key, listener),
         )
         if not is_new:
             state = await self.find(state.id)  # it may have ended in the same commit
@@ -378,10 +300,12 @@ class EmbeddedEngine:
             known = run_of_row(rows[0]) if rows else None
         if known is not None:
             await check_same_input(self.readers, workflow, start, known)
-        state, is_new = (known, False) if known else await accept_within(self.worker, start, options)
+        state, is_new = (
+            (known, False) if known else await accept_within(self.store, self.readers, start, options, self.clock.now())
+        )
         if not is_new:
-            await add_starters_within(self.worker, start, state.key, options)
-        self._watch(state.key, listener)
+            await add_starters_within(self.store, self.readers, self.writer, start, state.key, options)
+        self.router.watch(state.key, listener)
         return StoredUpdate(self.store.here, self._known(state), reply=state.id)
 
     async def start_many(
@@ -395,7 +319,7 @@ class EmbeddedEngine:
         who, key, ids = acting.get(), options and options.idempotency_key, []
         for at in range(0, len(inputs), _STARTS_AT_ONCE):
             given, by = inputs[at : at + _STARTS_AT_ONCE], None if who is None else who.person
-            some = [self.worker.start_command(workflow, data, options, by, self.person) for data in given]
+            some = [self.worker.starts.build(workflow, data, options, by, self.person) for data in given]
             if key is not None:
                 keys = [f"{key}/{number}" for number in range(first + at, first + at + len(some))]
                 some = [
@@ -407,7 +331,7 @@ class EmbeddedEngine:
 
     async def _commit(self, run: Callable[[Transaction], Change], listener: Listener | None, *, human: bool) -> Update:
         def committed(change: Change) -> None:
-            self._watch(change.state.key, listener)
+            self.router.watch(change.state.key, listener)
 
         # Watched before anything else can happen to the run, so that not even the first change is missed.
         change = await self.writer.execute(run, human=human, at_once=committed)
@@ -511,7 +435,8 @@ class EmbeddedEngine:
         who, by = acting.get(), by or self.person
         check_person(by)
         return await self.writer.execute(
-            lambda transaction: schedules.backfill(transaction, self.worker, name, start, end, by, who), human=True
+            lambda transaction: schedules.backfill(transaction, self.worker.starts, name, start, end, by, who),
+            human=True,
         )
 
     async def _look_around(self, is_oldest: bool) -> None:
@@ -525,14 +450,14 @@ class EmbeddedEngine:
         if listener is None:
             return await self.readers.look(partial(self._read_update, run_id))
         # Watched before it is read, so that nothing that happens meanwhile is missed.
-        stop, is_final = self._listeners.add(await self._key_of(run_id), listener), True
+        stop, is_final = self.router.listeners.add(await self._key_of(run_id), listener), True
         try:
             update = await self.readers.look(partial(self._read_update, run_id))
             is_final = update.status.is_final
         finally:
             if is_final:
                 stop()
-        self._poll.ensure()
+        self.router.feed.ensure()
         return update
 
     def _read_update(self, run_id: str, reading: Reading) -> Update:
@@ -576,7 +501,7 @@ class EmbeddedEngine:
         key = None if run_id is None else (await self.find(run_id)).key
         ids: dict[int, str] = {}
         waiting = asyncio.Event()
-        stop = self.ring(waiting)
+        stop = self.router.subscribe(waiting)
         try:
             while True:
                 waiting.clear()
@@ -613,9 +538,9 @@ class EmbeddedEngine:
     async def parts(self, run_id: str) -> AsyncIterator[Part]:
         state, bells = await self.find(run_id), self.worker.running.parts.bells
         reader = PartsReader(state.id, state.key, self.store.owner)
-        stop = self._listeners.add(state.key, reader.on_update)
+        stop = self.router.listeners.add(state.key, reader.on_update)
         bells[reader.bell] = state.key
-        self._poll.ensure()
+        self.router.feed.ensure()
         try:
             while not reader.is_over:
                 self._check_open()
@@ -660,7 +585,7 @@ class EmbeddedEngine:
         run, who = await self.find(run_id), acting.get()
         self.run_logs.flush()
         await self.writer.execute(lambda transaction: retention.delete(transaction, run.key, run.id, who), human=True)
-        self._tell_deleted()
+        self.router.notify_deleted()
 
     async def prune(self, older_than: datetime | timedelta) -> int:
         self._check_open()
@@ -675,7 +600,7 @@ class EmbeddedEngine:
             some = partial(retention.prune, before=before, who=who, after=after)
             count, after = await self.writer.execute(some, human=True)
             removed += count
-        self._tell_deleted()
+        self.router.notify_deleted()
         await retention.give_space_back(self.store, self._machine.new_thread())
         return removed
 
@@ -684,7 +609,7 @@ class EmbeddedEngine:
         await asyncio.to_thread(self.store.backup, target, self.clock.now())
 
     def workflows(self) -> list[WorkflowInfo]:
-        return [known_workflows()[name].info for name in sorted(self.worker.selected or known_workflows())]
+        return [known_workflows()[name].info for name in sorted(self.worker.claims.selected or known_workflows())]
 
     async def statistics(self) -> Statistics:
         self._check_open()
@@ -728,7 +653,7 @@ class EmbeddedEngine:
         if self._membership is not None:
             self._membership.rest()
         await self.shutdown.finish()
-        self._poll.stop()
+        self.router.feed.stop()
         await self.callbacks.close(self.shutdown.left_s)
         self.notices.close()
         self.run_logs.flush()
@@ -741,6 +666,4 @@ class EmbeddedEngine:
         finally:
             self._closed = True
             self.shutdown.close_store()
-            self.wake_readers()
-            for key in self._listeners:
-                self._listeners.end(key)
+            self.router.close()

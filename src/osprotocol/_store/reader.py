@@ -136,3 +136,12 @@ def input_in(rows: Rows, started: Event) -> bytes:
         return text.data
     large = found_in(text)
     return text.encode() if large is None else _read_value(rows, large[0])
+
+
+def newest_of(find: Callable[[str], RunState | None], run_id: str) -> RunState | None:
+    """The last of the runs that continue a run, one after the other; the run itself if there is none."""
+    newest, following = None, find(run_id)
+    while following is not None:
+        newest = following
+        following = find(newest.successor) if newest.successor else None
+    return newest

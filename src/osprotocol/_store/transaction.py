@@ -52,7 +52,8 @@ REPLY_KEPT_US = 24 * 3_600_000_000
 """How long an Idempotency-Key is known."""
 _PART_BYTES = 262_144
 """Of a large value, in one row: who passes it on holds one at a time."""
-_PRELOADED_EVENTS = 100
+SHORT_JOURNAL_EVENTS = 100
+"""A chapter up to this length is read in the transaction that claims its run, and replays quickly."""
 _OPEN_REQUESTS = RUN_COLUMNS.index("open_requests")
 STATUSES = {status.value: status for status in RunStatus}
 changed_row_of = reader_of((*MUTABLE_COLUMNS, "key"))
@@ -341,7 +342,7 @@ class Transaction(ABC):
 
     def preload_journals(self, states: Iterable[RunState]) -> None:
         """`prefetch` the short journals of some runs that this transaction has changed, as far as they are stored."""
-        stored = (one for one in states if one.length <= _PRELOADED_EVENTS and not self._runs[one.key].is_new)
+        stored = (one for one in states if one.length <= SHORT_JOURNAL_EVENTS and not self._runs[one.key].is_new)
         self.prefetch("events_of_run", ((state.key, state.chapter - 1, ALL_ROWS) for state in stored))
 
     @abstractmethod

@@ -9,13 +9,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, TypeVar
 
 from osprotocol._clock import loop_s
 from osprotocol._error_log import ErrorLog, is_refusal
 from osprotocol._store.interface import Group, Store
 from osprotocol._store.thread import DatabaseThread
-from osprotocol._store.transaction import Operation, Transaction
+from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol.errors import EngineClosedError, WrongLoopError
 
 T = TypeVar("T")
@@ -122,6 +123,11 @@ class Writer:
             self._loop.call_soon(self._schedule)
         else:
             self._schedule()
+
+    def put_quietly(self, run: Callable[[Transaction], Any]) -> None:
+        """Queue a function whose outcome nothing awaits. It is dropped if the writer has closed."""
+        with suppress(EngineClosedError):
+            self.put(FunctionOperation(run))
 
     def replace(self, queued: Operation, operation: Operation) -> None:
         """Do something else in place of what was queued in this round, last or nearly so."""

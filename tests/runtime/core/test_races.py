@@ -113,7 +113,7 @@ async def test_a_message_that_another_process_has_just_stored_wins() -> None:
         execution = await flow.start()
         await client.clock.settle()
         engine: Any = client._engine
-        engine._poll.stop()
+        engine.router.feed.stop()
         async with testing.connect(beside=client, worker=False) as teller:
             await teller.send("payment", key=execution.id)
         await client.clock.advance(2)

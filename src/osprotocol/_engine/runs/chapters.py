@@ -3,61 +3,32 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import TYPE_CHECKING, Any
 
 from osprotocol import _limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.chapters import CONTINUED
-from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.signals import ChapterEnded
+from osprotocol._lifecycle.state import Decision, Event, RunState
 from osprotocol._store.consumers import active_consumers, has_unread_events
 from osprotocol._store.message_scope import KEPT_US
-from osprotocol._store.transaction import Operation, Transaction, event_of_row
+from osprotocol._store.transaction import Transaction, event_of_row
 from osprotocol._values.attachments import digests_in
 from osprotocol._values.json import decode
-from osprotocol._values.large import LARGE_BYTES, found_in, stand_in
-from osprotocol.errors import CorruptDatabaseError, StoreError
-
-if TYPE_CHECKING:
-    from osprotocol._engine.worker.worker import Worker
+from osprotocol._values.large import found_in
+from osprotocol.errors import CorruptDatabaseError
 
 _ASKING = ("request.opened", "request.reused")
 _AT_ONCE = 1_000
 """Events of earlier chapters are deleted so many at a time: looking for them costs more than they do."""
 
 
-def end(worker: Worker, attempt: Attempt, ended: ChapterEnded) -> None:
-    """The code is at its end, and the run begins its next chapter."""
-    is_full = worker.logs.is_half_full(attempt.key)
-    is_large = len(ended.data) > LARGE_BYTES
-    text = stand_in(ended.data) if is_large else ended.data.decode()
-
-    def begin(transaction: Transaction) -> Any:
-        decision = _begin_next(transaction, attempt, text, ended.unread)
-        if is_full:
-            lines = transaction.rows("count_logs", attempt.key)[0][0]
-            transaction.change("shorten_log", attempt.key, lines // 4)
-        return decision
-
-    def done(operation: Operation) -> None:
-        if isinstance(operation.error, StoreError):
-            worker.lost(attempt)
-        elif is_full:
-            worker.logs.count_anew(attempt.key)
-
-    if is_large:
-        worker.writer.has_large = True
-    worker.logs.flush()
-    attempt.out.transact(begin, done)
-
-
-def _begin_next(transaction: Transaction, attempt: Attempt, input: str, unread: Collection[str]) -> Any:
-    key, before = attempt.key, transaction.state(attempt.key).chapter
+def begin_next(
+    transaction: Transaction, key: int, epoch: int, chapter: int, input: str, unread: Collection[str]
+) -> Decision:
+    """End the current chapter of a run and begin the next. The requests at the `unread` positions carry over."""
+    before = transaction.state(key).chapter
     asked = _asked_at(transaction, key, unread)
     request_ids = [str(decode(event.value)["requestId"]) for event in asked]
-    chapter = attempt.replay.chapter + 1
-    decision = transaction.apply(key, c.ContinueWith(attempt.epoch, chapter, input, tuple(request_ids)))
+    decision = transaction.apply(key, c.ContinueWith(epoch, chapter, input, tuple(request_ids)))
     for event, request_id in zip(asked, request_ids, strict=True):
         transaction.apply(key, c.CarryOver(request_id, event.digest or ""))
     transaction.change("settle_messages", key)  # the next wait at the same position does not get them again

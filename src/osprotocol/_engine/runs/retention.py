@@ -6,13 +6,13 @@ import asyncio
 import logging
 
 from osprotocol._engine.runs import admission, deleted_ticks
-from osprotocol._engine.runs.retry_fork import newest_of
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.votes import check_winner
 from osprotocol._store import message_scope
 from osprotocol._store.consumers import active_consumers, has_unread_events
 from osprotocol._store.interface import Store
 from osprotocol._store.queries import ALL_ROWS
+from osprotocol._store.reader import newest_of
 from osprotocol._store.thread import DatabaseThread
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from osprotocol._engine.runs import admission, chapters, reapproval
@@ -12,6 +12,7 @@ from osprotocol._lifecycle.spending import continued
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.replay import ACCEPTED, CANCEL, KEY, LATE, PATCH, RUN, Recorded, Replay, read_journal
 from osprotocol._store import messages
+from osprotocol._store.reader import newest_of
 from osprotocol._store.transaction import Change, Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
@@ -114,15 +115,6 @@ def _named_successor(transaction: Transaction, key: int, new: NewRun) -> RunStat
         raise AlreadyRetriedError(error.run_id, newest.id) from None
 
 
-def newest_of(find: Callable[[str], RunState | None], run_id: str) -> RunState | None:
-    """The last of the runs that continue a run, one after the other; the run itself if there is none."""
-    newest, following = None, find(run_id)
-    while following is not None:
-        newest = following
-        following = find(newest.successor) if newest.successor else None
-    return newest
-
-
 def _check_children(transaction: Transaction, state: RunState, kept: Replay) -> None:
     """Refuse to continue a run whose children could not be continued: each would end the new run at once.
 
@@ -143,14 +135,12 @@ def _check_children(transaction: Transaction, state: RunState, kept: Replay) -> 
                 raise InvalidTransitionError(state.id, "retry", state.status.value, advice) from None
 
 
-def start_child(transaction: Transaction, start: c.Start, before: str | None) -> RunState:
+def retry_child(transaction: Transaction, start: c.Start, before: str) -> RunState:
     """Start a child run. It continues the one `before` that did the same for its parent and did not complete.
 
     Raises:
         InvalidTransitionError: that one cannot be continued: it has not ended, was deleted, or its cleanup has run.
     """
-    if before is None:
-        return transaction.apply(None, start).state
     earlier = transaction.find(before)
     if earlier is None:
         raise InvalidTransitionError(before, "retry", "deleted")

@@ -6,13 +6,13 @@ import logging
 from collections.abc import Callable, Iterator
 from datetime import datetime
 from itertools import islice
-from typing import TYPE_CHECKING
 
 from osprotocol import _limits
 from osprotocol._clock import US_PER_MS, to_datetime, to_iso
 from osprotocol._engine.runs import deleted_ticks
 from osprotocol._engine.runs.admission import rows_in
-from osprotocol._error_log import describe
+from osprotocol._engine.runs.start import StartCommands
+from osprotocol._error_log import ErrorLog, describe
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle import schedules
 from osprotocol._lifecycle.policy import parse_policy, text_of, with_starters
@@ -27,13 +27,12 @@ from osprotocol.errors import InvalidOptionError, LimitExceededError, ScheduleNo
 from osprotocol.protocol.run import RunOptions
 from osprotocol.workflow import find_workflow, known_workflows
 
-if TYPE_CHECKING:
-    from osprotocol._engine.worker.worker import Worker
-
 _log = logging.getLogger("osprotocol")
 
 
-def start_due(transaction: Transaction, worker: Worker, take: Callable[[str], bool]) -> int | None:
+def start_due(
+    transaction: Transaction, starts: StartCommands, errors: ErrorLog, take: Callable[[str], bool]
+) -> int | None:
     """Start what schedules are due to start, of the workflows that this process knows; gives when the next is due.
 
     A due schedule for whose name `take` returns False is left as it is.
@@ -48,7 +47,7 @@ def start_due(transaction: Transaction, worker: Worker, take: Callable[[str], bo
     stored = [Schedule._make(row) for name in names for row in transaction.rows("find_schedule", name)]
     _prefetch(transaction, [Tick(one.name, one.next_at) for one in stored if one.next_at is not None])
     staged = _staged(transaction)
-    advanced = [_advance(transaction, worker, one, staged.get(one.name, [])) for one in stored]
+    advanced = [_advance(transaction, starts, errors, one, staged.get(one.name, [])) for one in stored]
     transaction.change_many("put_schedule", (new for old, new in zip(stored, advanced, strict=True) if new != old))
     coming = (later, *(one.next_at for one in advanced))
     return min((at for at in coming if at is not None and at > transaction.now), default=None)
@@ -82,38 +81,42 @@ def _staged(transaction: Transaction) -> dict[str, list[RunState]]:
     return found
 
 
-def _advance(transaction: Transaction, worker: Worker, schedule: Schedule, staged: list[RunState]) -> Schedule:
+def _advance(
+    transaction: Transaction, starts: StartCommands, errors: ErrorLog, schedule: Schedule, staged: list[RunState]
+) -> Schedule:
     """The schedule after its due tick. An error is logged and stored with it, and affects no other schedule."""
     try:
         schedule, tick = schedules.settle(schedule, transaction.now)
     except Exception as error:  # noqa: BLE001 - it stays due, for a worker that has its time zone
-        worker.errors.report(f"cannot compute the times of schedule {schedule.name}", error)
+        errors.report(f"cannot compute the times of schedule {schedule.name}", error)
         return schedule._replace(error=schedule.error or describe(error))  # or workers would take turns to write theirs
     if tick is None:
         return schedule
     try:
-        schedule = _start(transaction, worker, schedule._replace(error=None), tick, staged)
+        schedule = _start(transaction, starts, schedule._replace(error=None), tick, staged)
     except transaction.failures:
         raise
     except Exception as error:  # noqa: BLE001 - the key of a limit is a function of the user
         transaction.drop()
-        worker.errors.report(f"schedule {schedule.name} cannot start its run", error)
+        errors.report(f"schedule {schedule.name} cannot start its run", error)
         return schedule._replace(missed=schedule.missed + 1, error=describe(error))
     transaction.keep()
     return schedule
 
 
-def _command(worker: Worker, schedule: Schedule, tick: int) -> c.Start:
+def _command(starts: StartCommands, schedule: Schedule, tick: int) -> c.Start:
     """What starts the run of a tick."""
     options = RunOptions.from_json(schedule.options)
-    start = worker.start_command(find_workflow(schedule.workflow), schedule.input.encode(), options, schedule.set_by)
+    start = starts.build(find_workflow(schedule.workflow), schedule.input.encode(), options, schedule.set_by)
     labels = {**decode(start.labels), LABEL: schedule.name, TICK: to_iso(tick)}
     return start._replace(id=Tick(schedule.name, tick).run_id, labels=encode(labels))
 
 
-def _start(transaction: Transaction, worker: Worker, schedule: Schedule, tick: int, staged: list[RunState]) -> Schedule:
+def _start(
+    transaction: Transaction, starts: StartCommands, schedule: Schedule, tick: int, staged: list[RunState]
+) -> Schedule:
     """Start the run of a tick, unless it had one or another run of the schedule is in its way."""
-    start = _command(worker, schedule, tick)
+    start = _command(starts, schedule, tick)
     if not _exists(transaction, start.id, staged) and not deleted_ticks.among(transaction, schedule.name, [tick]):
         if schedule.overlap == "skip":
             for _, run_id, _ in _unfinished(transaction, schedule.name, staged):
@@ -202,7 +205,13 @@ def change(transaction: Transaction, name: str, action: str, by: str, who: Actin
 
 
 def backfill(
-    transaction: Transaction, worker: Worker, name: str, start: datetime, end: datetime, by: str, who: Acting | None
+    transaction: Transaction,
+    starts: StartCommands,
+    name: str,
+    start: datetime,
+    end: datetime,
+    by: str,
+    who: Acting | None,
 ) -> list[str]:
     """Start the runs of all past ticks between two moments, both included, that never had one.
 
@@ -226,7 +235,7 @@ def backfill(
     ids, staged = [], _staged(transaction).get(name, [])
     transaction.prefetch("load_run_by_id", ((Tick(name, tick).run_id,) for tick in ticks))
     for tick in ticks:
-        command = _command(worker, schedule, tick)
+        command = _command(starts, schedule, tick)
         if not _exists(transaction, command.id, staged):
             if tick in deleted:
                 continue

@@ -3,26 +3,109 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from datetime import datetime, timedelta
+from typing import Any
 
+from osprotocol._clock import US_PER_MS, Clock, from_datetime
+from osprotocol._definition.parameters import digest_of_input
 from osprotocol._engine.runs import admission as places
 from osprotocol._engine.runs import overflow
+from osprotocol._engine.runs.retry_fork import retry_child
+from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle import spending
 from osprotocol._lifecycle.decide import decide
-from osprotocol._lifecycle.policy import parse_policy
-from osprotocol._lifecycle.state import TITLE, RunState
+from osprotocol._lifecycle.policy import parse_policy, policy_text, with_starters
+from osprotocol._lifecycle.state import OWN_LIMIT, TITLE, RunState
+from osprotocol._store.interface import Store
 from osprotocol._store.reader import Rows, read_input
 from osprotocol._store.reader_pool import Readers
 from osprotocol._store.transaction import Transaction
+from osprotocol._store.writer import Writer
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import opened
-from osprotocol.engine import Acting
+from osprotocol._values.large import LARGE_BYTES, opened, stand_in
+from osprotocol.engine import Acting, callback_starters, inherited_starters
 from osprotocol.errors import IdempotencyConflictError, InvalidValueError
-from osprotocol.protocol.run import RunOptions
-from osprotocol.workflow import Workflow
+from osprotocol.protocol.run import RunOptions, no_options
+from osprotocol.workflow import Workflow, known_workflows, running
 
-if TYPE_CHECKING:
-    from osprotocol._engine.worker.worker import Worker
+_US = timedelta(microseconds=1)
+
+
+class StartCommands:
+    """Builds the commands that start runs."""
+
+    def __init__(self, writer: Writer, clock: Clock, ids: Ids) -> None:
+        self._writer = writer
+        self._clock = clock
+        self._ids = ids
+
+    def build(
+        self,
+        workflow: Workflow[..., Any],
+        data: bytes,
+        options: RunOptions | None,
+        by: str | None = None,
+        caller: str | None = None,
+    ) -> c.Start:
+        """The command that starts a run, with a new id.
+
+        Its starters are `by` and those in the options. A client passes its person as `caller`: then the run also
+        inherits the starters of a run around the call, and that person counts only if there is no other starter.
+        """
+        options, default = options or no_options(), workflow.options
+        cancel, limit = options.cancel or default.cancel, options.limit or default.limit
+        if len(data) > LARGE_BYTES:
+            self._writer.has_large = True
+        policy = policy_text(
+            options.timeout or default.timeout,
+            options.retry or default.retry,
+            cancel,
+            limit,
+            options.budget or default.budget,
+        )
+        starters: tuple[str, ...] = () if by is None else (by,)
+        if options.by is not None or default.by is not None:
+            starters += (*options.starters, *default.starters)
+        if caller is not None:
+            is_in_run = running.get() is not None or callback_starters.get()  # most starts are not, and save the call
+            starters = (starters + inherited_starters() if is_in_run else starters) or (caller,)
+        return c.Start(
+            key=0,
+            id=self._ids.run_id(self._clock.now()),
+            workflow=workflow.name,
+            version=workflow.version,
+            input=data.decode() if len(data) <= LARGE_BYTES else stand_in(data),
+            input_digest=digest_of_input(data),
+            policy=with_starters(policy, starters) if starters else policy,
+            labels=labels_of(workflow, data, options) if options.labels or default.labels or workflow._title else "{}",
+            idempotency_key=options.idempotency_key,
+            judged=cancel is not None and cancel.before_cancel is not None,
+            start_at=None if options.start_at is None else self._instant(options.start_at),
+            line=None if limit is None else places.line_of(workflow, data, limit),
+            limit_source=None if limit is None else OWN_LIMIT if options.limit else places.source_of(workflow, limit),
+            head_start=(options.head_start_ms or default.head_start_ms) * US_PER_MS,
+        )
+
+    def _instant(self, moment: datetime | timedelta) -> int:
+        return self._clock.now() + moment // _US if isinstance(moment, timedelta) else from_datetime(moment)
+
+
+def start_child(
+    transaction: Transaction, start: c.Start, parent: RunState, position: str, before: str | None
+) -> RunState:
+    """Start a child of `parent` at a position in its code. The child continues the run `before`, if that is given."""
+    starters = (*parse_policy(start.policy).starters, *parse_policy(parent.policy).starters)
+    start = start._replace(
+        key=transaction.next_run_key(),
+        parent=parent.key,
+        parent_id=parent.id,
+        position=position,
+        depth=parent.depth + 1,
+        policy=with_starters(spending.below(start.policy, parent.policy), starters),
+        line=places.line_below(transaction, start.line, parent.key),
+    )
+    return transaction.apply(None, start).state if before is None else retry_child(transaction, start, before)
 
 
 def labels_of(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> str:
@@ -40,45 +123,24 @@ def joining(start: c.Start, known: RunState) -> c.AddStarters | None:
     return None if is_needless else c.AddStarters(names)
 
 
-def when_full_of(worker: Worker, start: c.Start, options: RunOptions | None) -> str:
+def when_full_of(start: c.Start, options: RunOptions | None) -> str:
     """What a start does if its limit is reached."""
-    limit = worker.limit_of(start.workflow) if options is None or options.limit is None else options.limit
+    workflow, limit = known_workflows().get(start.workflow), None if options is None else options.limit
+    if limit is None and workflow is not None:
+        limit = workflow.options.limit
     return "wait" if limit is None else limit.when_full
 
 
-def accept(
-    transaction: Transaction, worker: Worker, start: c.Start, options: RunOptions | None, who: Acting | None
-) -> tuple[RunState, bool]:
-    """Store a run, which this process takes at once if it can; or give the run that there is instead, and False.
-
-    Args:
-        transaction: in which that happens.
-        worker: of this process.
-        start: the command.
-        options: with the starter's functions.
-        who: for whom a server acts.
-    """
-    when_full = "wait" if start.line is None else when_full_of(worker, start, options)
+def existing_run(transaction: Transaction, start: c.Start, options: RunOptions | None) -> RunState | None:
+    """Apply a start's idempotency key and ``when_full``. Returns the run that it gets instead of a new one, if any."""
+    when_full = "wait" if start.line is None else when_full_of(start, options)
     known = _known_under_key(transaction, start, may_join=when_full == "join")
     if known is not None:
-        return known, False
-    if start.line is not None:
-        instead = overflow.judge_start(transaction, start, when_full)
-        if instead is not None:
-            if start.idempotency_key is not None:
-                keyed = start.workflow, start.idempotency_key
-                transaction.change("put_joined_key", *keyed, start.input_digest, instead.key)
-            return instead, False
-        if overflow.is_due(start, transaction.now):
-            start = start._replace(start_at=None)
-    begins_at_once = start.line is None and start.start_at is None
-    claim = worker.claims.claim_of_new(transaction, start.workflow) if begins_at_once else None
-    decision = transaction.apply(None, start if claim is None else start._replace(claim=claim), who=who)
-    # Before the commit, which the first callback follows, and only for a run that is really new.
-    worker.remember_options(start.id, options)
-    if claim is not None:
-        transaction.claimed.append((decision.state, decision.events))
-    return decision.state, True
+        return known
+    joined = overflow.judge_start(transaction, start, when_full)
+    if joined is not None and start.idempotency_key is not None:
+        transaction.change("put_joined_key", start.workflow, start.idempotency_key, start.input_digest, joined.key)
+    return joined
 
 
 def _known_under_key(transaction: Transaction, start: c.Start, *, may_join: bool) -> RunState | None:
@@ -121,22 +183,23 @@ async def check_same_input(readers: Readers, workflow: Workflow[..., Any], start
     raise IdempotencyConflictError(known.id, start.workflow, start.idempotency_key or "", problem)
 
 
-async def accept_within(worker: Worker, start: c.Start, options: RunOptions) -> tuple[RunState, bool]:
+async def accept_within(
+    store: Store, readers: Readers, start: c.Start, options: RunOptions, now: int
+) -> tuple[RunState, bool]:
     """Store a run in the transaction of the caller's connection, or return the run that there is instead, and False.
 
     The line is not locked, since that would stop all workers until the caller commits. The worker that wakes the run
     after the commit puts it in its line, and applies ``cancel`` and ``replace``.
     """
-    now, store = worker.clock.now(), worker.store
     if start.line is None or not overflow.is_due(start, now):
         return await store.start_within(options.connection, start)
-    when_full = when_full_of(worker, start, options)
+    when_full = when_full_of(start, options)
     if when_full == "join":
-        quota = await worker.readers.look(lambda reading: places.Quotas(reading.rows).of(start))
+        quota = await readers.look(lambda reading: places.Quotas(reading.rows).of(start))
         found = await store.join_within(options.connection, start, quota)
         if found is not None:
             key, run_id = found
-            stored = await worker.readers.look(lambda reading: reading.load(key))
+            stored = await readers.look(lambda reading: reading.load(key))
             if stored is None:  # the caller's transaction has started it
                 return decide(None, start._replace(key=key, id=run_id), now).state, False
             if not stored.is_final and stored.cancel == "none":  # the caller may see an old snapshot
@@ -145,16 +208,18 @@ async def accept_within(worker: Worker, start: c.Start, options: RunOptions) -> 
     return await store.start_within(options.connection, start._replace(start_at=now, when_full=later))
 
 
-async def add_starters_within(worker: Worker, start: c.Start, key: int, options: RunOptions) -> None:
+async def add_starters_within(
+    store: Store, readers: Readers, writer: Writer, start: c.Start, key: int, options: RunOptions
+) -> None:
     """Add the starters of a start in the caller's transaction to the run that it got instead.
 
     For a run that others can see, that is committed at once: a lock in the caller's transaction would stop its worker.
     """
-    stored = await worker.readers.look(lambda reading: reading.load(key))
+    stored = await readers.look(lambda reading: reading.load(key))
     if stored is None:
-        await worker.store.add_starters_within(options.connection, key, parse_policy(start.policy).starters)
+        await store.add_starters_within(options.connection, key, parse_policy(start.policy).starters)
     elif (command := joining(start, stored)) is not None:
-        await worker.writer.execute(lambda transaction: transaction.apply(key, command), human=True)
+        await writer.execute(lambda transaction: transaction.apply(key, command), human=True)
 
 
 def accept_many(transaction: Transaction, starts: Sequence[c.Start], who: Acting | None) -> list[str]:

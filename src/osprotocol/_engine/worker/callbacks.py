@@ -3,31 +3,50 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
+import logging
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol._client.run_errors import failed_error
+from osprotocol._engine.worker.tasks import BackgroundTasks
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.failures import error_info, summary_of, traceback_of
+from osprotocol._store.reader_pool import Readers
 from osprotocol._store.transaction import Change, Transaction
+from osprotocol._store.writer import Writer
+from osprotocol._tasks import within
 from osprotocol._values.codec import codec
-from osprotocol._values.json import decode
+from osprotocol._values.json import decode, encode
 from osprotocol._values.large import at_hand, found_in, is_away, opened
+from osprotocol.engine import callback_starters
 from osprotocol.errors import InvalidOptionError
+from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo
 from osprotocol.workflow import Workflow, any_has_functions, known_workflows
-
-if TYPE_CHECKING:
-    from osprotocol._engine.worker.worker import Worker
 
 
 class Callbacks:
     """Calls the functions of `RunOptions`: the starter's in its process, a workflow's in whichever has the code."""
 
-    def __init__(self, worker: Worker, options_by_run: dict[str, RunOptions]) -> None:
-        self._worker = worker
+    def __init__(
+        self,
+        readers: Readers,
+        writer: Writer,
+        tasks: BackgroundTasks,
+        attempts: Mapping[int, Attempt],
+        options_by_run: dict[str, RunOptions],
+    ) -> None:
+        self._readers = readers
+        self._writer = writer
+        self._tasks = tasks
+        self._attempts = attempts
         self._options_by_run = options_by_run
         self._queues: dict[str, deque[Callable[[], Awaitable[Any]]]] = {}
         self._runners: dict[str, asyncio.Task[None]] = {}
@@ -53,19 +72,70 @@ class Callbacks:
                 self._options_by_run.pop(change.state.id, None)
 
     @property
+    def has_started_runs(self) -> bool:
+        """Whether an unfinished run was started here with functions in its options."""
+        return bool(self._options_by_run)
+
+    @property
     def may_call(self) -> bool:
         """Whether there are functions that are told of what happens to some run."""
         return bool(self._options_by_run) or any_has_functions()
 
+    def remember_options(self, run_id: str, options: RunOptions | None) -> None:
+        """Keep options with functions for as long as this process lives."""
+        if options is not None and options.has_functions:
+            self._options_by_run[run_id] = options
+
+    def options_of(self, attempt: Attempt) -> RunOptions:
+        """The options whose functions apply to a run: its starter's, else its workflow's."""
+        given = self._options_by_run.get(attempt.id) or RunOptions()
+        default = attempt.workflow.options
+        return RunOptions(
+            timeout=given.timeout or default.timeout,
+            retry=given.retry or default.retry,
+            cancel=given.cancel or default.cancel,
+        )
+
+    async def should_retry(self, attempt: Attempt, retry: Retry, error: Exception) -> bool:
+        """What the retry's function says; True without one, False when it fails itself."""
+        if retry.should_retry is None:
+            return True
+        return bool(await self.call_back(attempt.key, "should_retry", retry.should_retry, error, default=False))
+
+    async def call_back(
+        self,
+        key: int,
+        name: str,
+        function: Callable[..., Any],
+        *args: Any,
+        default: Any = None,
+        run: RunState | None = None,
+    ) -> Any:
+        """Call a user's function, plain or async; an exception is told as an event and changes nothing."""
+        variables = self._tasks.detached_variables()
+        state = self._attempts[key].state if key in self._attempts else run
+        if state is not None:
+            variables.run(callback_starters.set, parse_policy(state.policy).starters)
+        try:
+            value = variables.run(function, *args)
+            return await within(variables, value) if inspect.isawaitable(value) else value
+        except Exception as error:  # noqa: BLE001 - the user's code may raise anything
+            logging.getLogger("osprotocol").warning("callback %s failed: %s", name, summary_of(error))
+            info = error_info(error)
+            told = encode({"callback": name, "error": info["type"], "message": info["message"][:1_000],
+                           "traceback": traceback_of(error)})  # fmt: skip
+            self._writer.put_quietly(lambda transaction: transaction.apply(key, c.Note("callback.error", told)))
+            return default
+
     def call_in_turn(self, run_id: str, key: int, name: str, function: Callable[[], Any]) -> None:
         """Queue one more call of a run's functions, behind those that are waiting."""
-        self._put(run_id, partial(self._worker.call_back, key, name, function))
+        self._put(run_id, partial(self.call_back, key, name, function))
 
     def _put(self, run_id: str, call: Callable[[], Awaitable[Any]]) -> None:
         self._queues.setdefault(run_id, deque()).append(call)
         if run_id not in self._runners:
             loop = asyncio.get_running_loop()
-            self._runners[run_id] = loop.create_task(self._run(run_id), context=self._worker.variables.copy())
+            self._runners[run_id] = loop.create_task(self._run(run_id), context=self._tasks.variables.copy())
 
     async def settled(self, run_id: str) -> None:
         """Wait until everything queued for a run has been called."""
@@ -90,7 +160,7 @@ class Callbacks:
                 except (Exception, asyncio.CancelledError) as error:
                     if self._runners[run_id].cancelling():
                         raise
-                    self._worker.errors.report("cannot call a callback", error)
+                    self._writer.errors.report("cannot call a callback", error)
         finally:
             del self._queues[run_id], self._runners[run_id]
 
@@ -100,14 +170,14 @@ class Callbacks:
         if options.on_complete is not None and event.value is not None and is_away(event.value):
             event = event._replace(value=await self._read(event.value))
         for name, function, args in _calls(options, state, event):
-            await self._worker.call_back(state.key, name, function, *args, run=state)
+            await self.call_back(state.key, name, function, *args, run=state)
 
     async def _read(self, text: str) -> str:
         """The text of a record whose run ended in another process, with its large value at hand."""
         found = found_in(text)
         if found is None:
             return text
-        return at_hand(text, await self._worker.readers.ask(lambda reading: reading.value(found[0])))
+        return at_hand(text, await self._readers.ask(lambda reading: reading.value(found[0])))
 
     async def _claim(self, key: int, number: int) -> bool:
         """Whether this process is the one that calls the workflow's functions for an event: the first that asks."""
@@ -115,7 +185,7 @@ class Callbacks:
         def claim(transaction: Transaction) -> bool:
             return transaction.change("claim_hook", key, number) == 1
 
-        return await self._worker.writer.execute(claim)
+        return await self._writer.execute(claim)
 
 
 def _functions_of(workflow: Workflow[..., Any] | None) -> RunOptions | None:

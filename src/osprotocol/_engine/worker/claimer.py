@@ -2,23 +2,28 @@
 
 from __future__ import annotations
 
+import logging
+from collections.abc import Callable
 from math import ceil, inf
-from typing import TYPE_CHECKING, NamedTuple
+from typing import Any, NamedTuple
 
 from osprotocol._engine.runs import admission as places
 from osprotocol._engine.runs import overflow
+from osprotocol._engine.worker import deployed_limits
 from osprotocol._engine.worker.crash_recovery import PRIME_SUSPECTS, UNSUSPECTED, Suspects
 from osprotocol._engine.worker.fair_share import Share
+from osprotocol._engine.worker.warm_runs import WarmRuns
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.versions import Peer, is_selected
-from osprotocol._store.interface import Group
-from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
-from osprotocol._values.json import decode, encode
+from osprotocol._runtime.core.host import Host
+from osprotocol._runtime.replay import read_journal
+from osprotocol._runtime.versions import Peer, definitions_elsewhere, is_selected
+from osprotocol._store.interface import Group, Store
+from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, FunctionOperation, Operation, Transaction
+from osprotocol._store.writer import Writer
+from osprotocol._values.json import decode, digest, encode
+from osprotocol.errors import FencedError, OSProtocolError
 from osprotocol.workflow import known_workflows
-
-if TYPE_CHECKING:
-    from osprotocol._engine.worker.worker import Worker
 
 _RETRY_S = 0.2
 
@@ -44,12 +49,20 @@ class Claims:
         backlog: there may be ready runs that it has not seen.
     """
 
-    def __init__(self, worker: Worker) -> None:
-        self._worker = worker
+    def __init__(self, host: Host, store: Store, writer: Writer, warm: WarmRuns, concurrency: int) -> None:
+        self._host = host
+        self._store = store
+        self._writer = writer
+        self._warm = warm
+        self.free = concurrency
+        self.selected: frozenset[str] | None = None
+        self.unusable: set[int] = set()
+        self.on_evicted: Callable[[], None] = lambda: None
+        self._living: tuple[Transaction, list[tuple[Any, ...]]] | None = None
         self.backlog = False
         self._is_looking = False
-        self._suspects = Suspects(worker.loop, self.look)
-        self._share = Share(worker.loop, self._look_again)
+        self._suspects = Suspects(host.loop, self.look)
+        self._share = Share(host.loop, self._look_again)
 
     # ------------------------------------------------------------ on the event loop
 
@@ -60,8 +73,8 @@ class Claims:
 
     def others_changed(self, peers: list[Peer]) -> None:
         """Workers came or went, and these take runs now. What was left to one that is gone is anybody's."""
-        self._worker.left.clear()
-        self._share.set_peers(peers, self._worker.selected)
+        self._host.left.clear()
+        self._share.set_peers(peers, self.selected)
         self.look()
 
     def look(self, runs: int = 1) -> None:
@@ -102,20 +115,20 @@ class Claims:
 
     def claim_more(self) -> None:
         """Look for ready runs in the database, if there may be some and there is room."""
-        worker = self._worker
-        if self.backlog and not self._is_looking and worker.accepts and self._room(0) > 0:
+        host = self._host
+        if self.backlog and not self._is_looking and host.accepts and self._room_in(None) > 0:
             self._is_looking, self.backlog = True, False
-            worker.writer.put(FunctionOperation(self._claim_ready, self._claimed_ready))
+            self._writer.put(FunctionOperation(self._claim_ready, self._claimed_ready))
 
     def _claimed_ready(self, operation: Operation) -> None:
         self._is_looking = False
         if operation.error is not None:
             self.backlog = True
-            self._worker.loop.call_later(_RETRY_S, self.claim_more)
+            self._host.loop.call_later(_RETRY_S, self.claim_more)
             return
         has_more, has_left = operation.result
         if has_left:
-            self._share.wait(self._worker.store.lag_s)
+            self._share.wait(self._store.lag_s)
         elif not has_more:
             self._share.stop_waiting()
         self.backlog = self.backlog or has_more
@@ -125,20 +138,20 @@ class Claims:
 
     def claim_of_new(self, transaction: Transaction, workflow: str) -> c.Claim | None:
         """With which a run is accepted that can begin here at once; None if it cannot."""
-        worker, known = self._worker, known_workflows().get(workflow)
-        if known is None or not worker.accepts or worker.key is None:
+        host, known = self._host, known_workflows().get(workflow)
+        if known is None or not host.accepts or host.key is None:
             return None
-        if worker.selected is not None and workflow not in worker.selected:
+        if self.selected is not None and workflow not in self.selected:
             return None
-        has_room = self._room(len(transaction.claimed) + len(transaction.rated_claims)) > 0
-        return c.Claim(worker.key, known.code) if has_room and self._is_registered(transaction) else None
+        has_room = self._room_in(transaction) > 0
+        return c.Claim(host.key, known.code) if has_room and self._is_registered(transaction) else None
 
     def claim_touched(self, transaction: Transaction) -> None:
         """In the transaction that made runs ready: take those that we can execute. No second commit, no polling."""
-        worker = self._worker
+        host = self._host
         self._claim_rated(transaction)
         overflow.let_in(transaction)
-        if not worker.accepts or worker.key is None or not self._is_registered(transaction):
+        if not host.accepts or host.key is None or not self._is_registered(transaction):
             return
         ready = [one.state for one in transaction.altered if one.state.ready_at is not None]
         if not ready:
@@ -149,14 +162,14 @@ class Claims:
             transaction.preload_journals(likely)
         credit = len(ready) + (self._credit_in(transaction, is_drained=self._is_drained) if self._share.costs else 0)
         for run in ready:
-            if run.workflow not in known_workflows() or worker.left.get(run.key) == run.event:
+            if run.workflow not in known_workflows() or host.left.get(run.key) == run.event:
                 continue
-            if worker.selected is not None and not is_selected(run, worker.selected, transaction.state_if_any):
+            if self.selected is not None and not is_selected(run, self.selected, transaction.state_if_any):
                 continue
             cost = self._cost_of(run)
             if self._room_in(transaction) > 0 and not run.deaths and (credit > 0 or not cost):
                 if transaction.state(run.key).ready_at is not None:  # the claim of another may have changed it
-                    worker.claim(transaction, run.key)
+                    self.claim(transaction, run.key)
                 credit -= cost
 
     def _claim_rated(self, transaction: Transaction) -> None:
@@ -167,29 +180,27 @@ class Claims:
             places.lock_all(transaction, [*transaction.lines, *filter(None, lines)])
             places.prefetch_claims(transaction, map(transaction.state, keys))
         for key in keys:
-            self._worker.claim(transaction, key)
+            self.claim(transaction, key)
 
     def _is_registered(self, transaction: Transaction) -> bool:
         """Whether nobody has evicted this worker; looked up again whenever another process wrote."""
-        worker = self._worker
-        if worker.store.others_wrote:
-            if transaction.rows("worker_status", worker.key) != [("alive",)]:
-                worker.accepts = False
-                worker.loop.call_soon_threadsafe(worker.on_evicted)
+        host = self._host
+        if self._store.others_wrote:
+            if transaction.rows("worker_status", host.key) != [("alive",)]:
+                host.accepts = False
+                host.loop.call_soon_threadsafe(self.on_evicted)
                 return False
-            worker.store.others_wrote = False
+            self._store.others_wrote = False
         return True
 
-    def _room(self, claimed: int) -> int:
-        return 0 if self._worker.threads.is_exhausted else self._worker.free - claimed
-
-    def _room_in(self, transaction: Transaction) -> int:
+    def _room_in(self, transaction: Transaction | None) -> int:
         """How many more this transaction may claim; places are taken when it is committed."""
-        return self._room(len(transaction.claimed) + len(transaction.rated_claims))
+        claimed = 0 if transaction is None else len(transaction.claimed) + len(transaction.rated_claims)
+        return 0 if self._host.threads.is_exhausted else self.free - claimed
 
     def _cost_of(self, run: RunState) -> int:
         """A run that is warm here is never left to a worker that would have to replay it."""
-        return 0 if run.key in self._worker.warm.copies else self._share.costs.get(run.workflow, 0)
+        return 0 if run.key in self._warm.copies else self._share.costs.get(run.workflow, 0)
 
     def _credit_in(self, transaction: Transaction, *, is_drained: bool = False) -> float:
         """What the claims of a transaction have left of the credit."""
@@ -199,7 +210,7 @@ class Claims:
 
     def _claim_ready(self, transaction: Transaction) -> tuple[bool, bool]:
         """Claim what there is room for. Returns whether to look again, and whether runs are left to other workers."""
-        if not self._worker.accepts or not self._is_registered(transaction):
+        if not self._host.accepts or not self._is_registered(transaction):
             return False, False
         room = self._room_in(transaction)
         if room <= 0:
@@ -248,18 +259,83 @@ class Claims:
         if is_rated:
             transaction.rated_claims.append(key)
         else:
-            self._worker.claim(transaction, key)
+            self.claim(transaction, key)
         return cost
 
     def _search(self, transaction: Transaction, names: list[str], deaths: range, most: int) -> Ready:
         """The oldest ready runs of some workflows that this worker may execute, without those left to others."""
-        worker, selected = self._worker, self._worker.selected
-        among = deaths[0], deaths[-1], encode([*worker.left.copy(), *worker.unusable]), most
+        host, selected = self._host, self.selected
+        among = deaths[0], deaths[-1], encode([*host.left.copy(), *self.unusable]), most
         own = names if selected is None else [name for name in names if name in selected]
         rows = transaction.rows("ready_runs", encode(own), *among)
         if selected is not None and len(own) < len(names):
             others = [name for name in names if name not in selected]
             rows += transaction.rows("ready_children", encode(others), *among, encode(list(selected)))
-        runs = sorted(run for row in rows for run in decode(row[0]))
-        has_more = len(runs) > most or any(row[1] for row in rows)
-        return Ready([key for _, key in runs[:most]], has_more, any(row[2] for row in rows))
+        runs = sorted(run for found, _, _ in rows for run in decode(found))
+        has_more = len(runs) > most or any(more for _, more, _ in rows)
+        return Ready([key for _, key in runs[:most]], has_more, any(suspects for _, _, suspects in rows))
+
+    def claim(self, transaction: Transaction, key: int) -> None:
+        """Take a run: owner and epoch change, and its journal is read, in this transaction."""
+        assert self._host.key is not None
+        try:
+            state = transaction.state(key)
+            events = transaction.journal(key) if state.event - state.chapter < SHORT_JOURNAL_EVENTS else []
+            if "run.retrying" in [event.type for event in events]:
+                read_journal(events)  # what a retry forgets is the only thing in it that may make no sense
+            workflow = known_workflows().get(state.workflow)
+            is_other_version = workflow is not None and state.version not in (None, workflow.version)
+            if is_other_version and self._has_own_worker(transaction, state):
+                self._host.left[key] = state.event
+                return
+            if workflow is not None and deployed_limits.requeue(transaction, workflow, key):
+                return
+            if places.hold_back(transaction, key):
+                return
+            decision = transaction.apply(key, c.Claim(self._host.key, workflow.code if workflow is not None else ""))
+        except FencedError:
+            return
+        except Exception as error:
+            if transaction.fails_all_items(error):
+                raise
+            transaction.drop()
+            self.set_aside(transaction, key, str(error))
+            return
+        transaction.keep()
+        transaction.claimed.append((decision.state, [*events, *decision.events]))
+
+    def _has_own_worker(self, transaction: Transaction, run: RunState) -> bool:
+        """Whether another worker has the version that a run was started with, and has not given the run up."""
+        if self._living is None or self._living[0] is not transaction:
+            self._living = transaction, transaction.rows("living_workers")
+        found = definitions_elsewhere(self._living[1], self._host.key, run, transaction.state_if_any, transaction.now)
+        if not any(one.version == run.version for one in found):
+            return False
+        return run.version not in read_journal(transaction.journal(run.key)).gave_up
+
+    def set_aside(self, transaction: Transaction, key: int, problem: str) -> None:
+        """A run is damaged: it is held if that can still be written, and nobody else is kept from going on."""
+        try:
+            self._quarantine(transaction, key, problem)
+        except (OSProtocolError, ValueError, KeyError, TypeError) as error:
+            transaction.drop()
+            if key not in self.unusable:
+                self.unusable.add(key)
+                logging.getLogger("osprotocol").error("cannot execute the run in row %d: %s (%s)", key, problem, error)
+
+    def _quarantine(self, transaction: Transaction, key: int, problem: str) -> None:
+        prompt = (
+            f"The journal of this run is damaged ({problem}), so the run was stopped. Cancel it, or restore a backup."
+        )
+        payload = encode({"reason": "damaged"})
+        if transaction.state(key).cancel != "none":
+            transaction.apply(key, c.Cancel("damaged journal", graceful=False))
+            transaction.keep()
+            return
+        transaction.apply(
+            key,
+            c.OpenRequest(
+                None, transaction.next_request_key(), "attention", None, prompt, payload, digest(prompt.encode())
+            ),
+        )
+        transaction.keep()

@@ -5,22 +5,25 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol import _limits
 from osprotocol._engine.runs import chapters
-from osprotocol._engine.worker.journal_loader import SHORT
+from osprotocol._engine.worker.callbacks import Callbacks
+from osprotocol._engine.worker.logs import RunLogs
+from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import causes_of
+from osprotocol._runtime.core.host import Host
 from osprotocol._runtime.core.mismatch import unasked
 from osprotocol._runtime.failures import error_info, is_terminal, summary_of, text_of, traceback_of
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.replay import read_journal
 from osprotocol._runtime.signals import ChapterEnded, Unwind
-from osprotocol._store.transaction import Operation, Transaction
+from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Operation, Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES, stand_in
 from osprotocol.errors import (
@@ -31,53 +34,185 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol.retry import RetryLater
 
-if TYPE_CHECKING:
-    from osprotocol._engine.worker.worker import Worker
-
 _MOST_CAUSES = 100
 """A run that failed for more reasons that have nothing to do with each other is retried more than once."""
 
 
-def end_with_result(worker: Worker, attempt: Attempt, result: Any) -> None:
-    """The code returned."""
-    if attempt.cancel_delivered:
-        finish(worker, attempt, c.EndCancelled(attempt.epoch))
-        return
-    if _ended_too_early(attempt, "it returned"):
-        return
-    try:
-        data = attempt.workflow.output.dump(result, partial(report_losses, attempt))[0]
-    except OSProtocolError as unfit:
-        worker.spawn(end_with_error(worker, attempt, unfit))
-        return
-    if len(data) > LARGE_BYTES:
-        worker.writer.has_large = True
-        finish(worker, attempt, c.Complete(attempt.epoch, stand_in(data)))
-    else:
-        finish(worker, attempt, c.Complete(attempt.epoch, data.decode()))
+class Completer:
+    """Turns the end of an attempt, a timeout or a cancel request into the command that records it."""
 
+    def __init__(self, host: Host, logs: RunLogs, callbacks: Callbacks, tasks: BackgroundTasks) -> None:
+        self._host = host
+        self._logs = logs
+        self._callbacks = callbacks
+        self._tasks = tasks
 
-async def end_with_error(worker: Worker, attempt: Attempt, error: BaseException) -> None:
-    """The code raised."""
-    command: c.Command
-    if isinstance(error, Unwind):
-        return  # the store failed, or the run is no longer ours
-    if attempt.cancel_delivered:
-        command = c.EndCancelled(attempt.epoch)
-    elif _ended_too_early(attempt, f"it raised {summary_of(error)}"):
-        return
-    elif isinstance(error, ChapterEnded):
-        chapters.end(worker, attempt, error)
-        return
-    elif isinstance(error, ApprovalRejectedError):
-        command = c.EndCancelled(attempt.epoch, error.reason or f"approval {error.outcome}", None)
-    elif isinstance(error, Exception):
-        command = await failure(worker, attempt, error)
-    else:
-        raised = RuntimeError(f"the workflow raised {type(error).__name__}: {text_of(error)}")
-        raised.__cause__ = error
-        command = await failure(worker, attempt, raised)
-    finish(worker, attempt, command, causes_of(error))
+    def end_with_result(self, attempt: Attempt, result: Any) -> None:
+        """The code returned."""
+        if attempt.cancel_delivered:
+            self._finish(attempt, c.EndCancelled(attempt.epoch))
+            return
+        if _ended_too_early(attempt, "it returned"):
+            return
+        try:
+            data = attempt.workflow.output.dump(result, partial(report_losses, attempt))[0]
+        except OSProtocolError as unfit:
+            self._tasks.spawn(self.end_with_error(attempt, unfit))
+            return
+        if len(data) > LARGE_BYTES:
+            self._host.writer.has_large = True
+            self._finish(attempt, c.Complete(attempt.epoch, stand_in(data)))
+        else:
+            self._finish(attempt, c.Complete(attempt.epoch, data.decode()))
+
+    async def end_with_error(self, attempt: Attempt, error: BaseException) -> None:
+        """The code raised."""
+        command: c.Command
+        if isinstance(error, Unwind):
+            return  # the store failed, or the run is no longer ours
+        if attempt.cancel_delivered:
+            command = c.EndCancelled(attempt.epoch)
+        elif _ended_too_early(attempt, f"it raised {summary_of(error)}"):
+            return
+        elif isinstance(error, ChapterEnded):
+            self._end_chapter(attempt, error)
+            return
+        elif isinstance(error, ApprovalRejectedError):
+            command = c.EndCancelled(attempt.epoch, error.reason or f"approval {error.outcome}", None)
+        elif isinstance(error, Exception):
+            command = await self._failure(attempt, error)
+        else:
+            raised = RuntimeError(f"the workflow raised {type(error).__name__}: {text_of(error)}")
+            raised.__cause__ = error
+            command = await self._failure(attempt, raised)
+        self._finish(attempt, command, causes_of(error))
+
+    def _end_chapter(self, attempt: Attempt, ended: ChapterEnded) -> None:
+        """The code is at its end, and the run begins its next chapter."""
+        is_full = self._logs.is_half_full(attempt.key)
+        is_large = len(ended.data) > LARGE_BYTES
+        text = stand_in(ended.data) if is_large else ended.data.decode()
+
+        def begin(transaction: Transaction) -> Any:
+            decision = chapters.begin_next(
+                transaction, attempt.key, attempt.epoch, attempt.replay.chapter + 1, text, ended.unread
+            )
+            if is_full:
+                [(lines, _)] = transaction.rows("count_logs", attempt.key)
+                transaction.change("shorten_log", attempt.key, lines // 4)
+            return decision
+
+        def done(operation: Operation) -> None:
+            if isinstance(operation.error, StoreError):
+                self._host.lost(attempt)
+            elif is_full:
+                self._logs.count_anew(attempt.key)
+
+        if is_large:
+            self._host.writer.has_large = True
+        self._logs.flush()
+        attempt.out.transact(begin, done)
+
+    def _finish(self, attempt: Attempt, command: c.Command, causes: Sequence[str] = ()) -> None:
+        """Send the last command of an attempt; when the store fails, the run is given back and tried again.
+
+        Args:
+            attempt: that ends.
+            command: that ends it.
+            causes: where failed what it ends with.
+        """
+
+        def end(transaction: Transaction) -> Any:
+            assert isinstance(command, c.Fail)
+            ending = _with_journal(transaction, attempt.key, command, causes)
+            for position in ending.forgotten:
+                transaction.change("return_messages", attempt.key, position)
+            return transaction.apply(attempt.key, ending)
+
+        def done(operation: Operation) -> None:
+            if isinstance(operation.error, StoreError):
+                self._host.lost(attempt)
+
+        self._logs.flush()  # first: whoever sees the end can read all that led to it
+        if isinstance(command, c.Fail):
+            if attempt.state.length > SHORT_JOURNAL_EVENTS and (command.retry or len(causes) > 1):
+                self._host.writer.has_large = True  # its journal is read beside the event loop
+            attempt.out.transact(end, done)
+        else:
+            attempt.out.end(command, done)
+
+    async def _failure(self, attempt: Attempt, error: Exception) -> c.Fail:
+        """The command that an error ends the attempt with, and whether it is tried again."""
+        policy = parse_policy(attempt.state.policy)
+        retry = self._callbacks.options_of(attempt).retry
+        again = policy.retry_attempts >= attempt.state.attempt and not is_terminal(error)
+        told, trace = f"attempt {attempt.state.attempt} failed: {summary_of(error)}", traceback_of(error, whole=False)
+        self._host.log(attempt, "error", told, None, {"traceback": trace} if trace else {}, always=True)
+        after_ms = error.after_ms if isinstance(error, RetryLater) else None
+        if again and retry is not None:
+            again = after_ms is not None or await self._callbacks.should_retry(attempt, retry, error)
+            if again and retry.on_retry is not None:
+                await self._callbacks.call_back(attempt.key, "on_retry", retry.on_retry, error, attempt.state.attempt)
+        info, causes = error_info(error), causes_of(error)
+        if causes:
+            info["details"] = {"position": causes[0]}
+        if isinstance(error, RunTimedOutError):
+            info["details"] = {"timeoutMs": error.timeout_ms}
+        if is_terminal(error):
+            info.setdefault("details", {})["terminal"] = True
+        trace = traceback_of(error)
+        return c.Fail(attempt.epoch, encode(info), again, self._host.ids.fraction(), after_ms, traceback=trace)
+
+    async def judge_cancel(self, attempt: Attempt) -> None:
+        """Ask before_cancel; only False vetoes, an exception or silence for five seconds does not."""
+        cancel = self._callbacks.options_of(attempt).cancel
+        veto = False
+        if cancel is not None and cancel.before_cancel is not None:
+            asking = self._callbacks.call_back(attempt.key, "before_cancel", cancel.before_cancel)
+            try:
+                veto = await asyncio.wait_for(asking, _limits.BEFORE_CANCEL_MS / 1_000) is False
+            except TimeoutError:
+                told = encode({"callback": "before_cancel", "error": "TimeoutError", "message": "took longer than 5 s"})
+                self._host.put_quietly(
+                    lambda transaction: transaction.apply(attempt.key, c.Note("callback.error", told))
+                )
+        attempt.out.send(c.JudgeCancel(attempt.epoch, veto), lambda operation: attempt.judged(operation))
+
+    async def judge_timeout(self, attempt: Attempt) -> None:
+        """The attempt's time is up: fail, cancel, or only tell."""
+        state = attempt.state
+        due, now = timeout_at(state), self._host.clock.now()
+        if due is None or now < due or attempt.unwinding or attempt.timing_out:
+            return
+        attempt.timing_out = True
+        policy = parse_policy(state.policy)
+        timeout = self._callbacks.options_of(attempt).timeout
+        callback = timeout.on_timeout_callback if timeout is not None else None
+
+        def passed(operation: Operation) -> None:
+            attempt.timing_out = False
+            if operation.error is not None:
+                attempt.refused(operation.error)
+            elif callback is not None:
+                self._callbacks.call_in_turn(attempt.id, attempt.key, "on_timeout_callback", callback)
+
+        if policy.on_timeout == "fail":
+            error = RunTimedOutError(attempt.id, policy.timeout_ms or 0, state.attempt)
+            command = await self._failure(attempt, error)
+            if not attempt.unwinding:
+                self._logs.flush()
+                attempt.leave(command, passed)
+            return
+        self._host.log(attempt, "warning", f"the run is over its timeout of {policy.timeout_ms} ms", None, {})
+
+        def pass_on(transaction: Transaction) -> Any:
+            decision = transaction.apply(attempt.key, c.PassTimeout(attempt.epoch))
+            if policy.on_timeout == "cancel":
+                reason = f"timed out after {policy.timeout_ms} ms"
+                transaction.apply(attempt.key, c.Cancel("timeout", reason, None))
+            return decision
+
+        attempt.out.transact(pass_on, passed)
 
 
 def _ended_too_early(attempt: Attempt, how: str) -> bool:
@@ -88,36 +223,6 @@ def _ended_too_early(attempt: Attempt, how: str) -> bool:
     position = replay.order[replay.cursor]
     attempt.differs(unasked(position, replay.recorded[position], how))
     return True
-
-
-def finish(worker: Worker, attempt: Attempt, command: c.Command, causes: Sequence[str] = ()) -> None:
-    """Send the last command of an attempt; when the store fails, the run is given back and tried again.
-
-    Args:
-        worker: executes the run.
-        attempt: that ends.
-        command: that ends it.
-        causes: where failed what it ends with.
-    """
-
-    def end(transaction: Transaction) -> Any:
-        assert isinstance(command, c.Fail)
-        ending = _with_journal(transaction, attempt.key, command, causes)
-        for position in ending.forgotten:
-            transaction.change("return_messages", attempt.key, position)
-        return transaction.apply(attempt.key, ending)
-
-    def done(operation: Operation) -> None:
-        if isinstance(operation.error, StoreError):
-            worker.lost(attempt)
-
-    worker.logs.flush()  # first: whoever sees the end can read all that led to it
-    if isinstance(command, c.Fail):
-        if attempt.state.length > SHORT and (command.retry or len(causes) > 1):
-            worker.writer.has_large = True  # its journal is read beside the event loop
-        attempt.out.transact(end, done)
-    else:
-        attempt.out.end(command, done)
 
 
 def _with_journal(transaction: Transaction, key: int, command: c.Fail, causes: Sequence[str]) -> c.Fail:
@@ -131,77 +236,3 @@ def _with_journal(transaction: Transaction, key: int, command: c.Fail, causes: S
     info = decode(command.error)
     info["details"]["others"] = [cause for cause in causes if cause not in follows][:_MOST_CAUSES]
     return command._replace(error=encode(info))
-
-
-async def failure(worker: Worker, attempt: Attempt, error: Exception) -> c.Fail:
-    """The command that an error ends the attempt with, and whether it is tried again."""
-    policy = parse_policy(attempt.state.policy)
-    retry = worker.options_of(attempt).retry
-    again = policy.retry_attempts >= attempt.state.attempt and not is_terminal(error)
-    told, trace = f"attempt {attempt.state.attempt} failed: {summary_of(error)}", traceback_of(error, whole=False)
-    worker.log(attempt, "error", told, None, {"traceback": trace} if trace else {}, always=True)
-    after_ms = error.after_ms if isinstance(error, RetryLater) else None
-    if again and retry is not None:
-        again = after_ms is not None or await worker.should_retry(attempt, retry, error)
-        if again and retry.on_retry is not None:
-            await worker.call_back(attempt.key, "on_retry", retry.on_retry, error, attempt.state.attempt)
-    info, causes = error_info(error), causes_of(error)
-    if causes:
-        info["details"] = {"position": causes[0]}
-    if isinstance(error, RunTimedOutError):
-        info["details"] = {"timeoutMs": error.timeout_ms}
-    if is_terminal(error):
-        info.setdefault("details", {})["terminal"] = True
-    trace = traceback_of(error)
-    return c.Fail(attempt.epoch, encode(info), again, worker.ids.fraction(), after_ms, traceback=trace)
-
-
-async def judge_cancel(worker: Worker, attempt: Attempt) -> None:
-    """Ask before_cancel; only False vetoes, an exception or silence for five seconds does not."""
-    cancel = worker.options_of(attempt).cancel
-    veto = False
-    if cancel is not None and cancel.before_cancel is not None:
-        asking = worker.call_back(attempt.key, "before_cancel", cancel.before_cancel)
-        try:
-            veto = await asyncio.wait_for(asking, _limits.BEFORE_CANCEL_MS / 1_000) is False
-        except TimeoutError:
-            told = encode({"callback": "before_cancel", "error": "TimeoutError", "message": "took longer than 5 s"})
-            worker.put_quietly(lambda transaction: transaction.apply(attempt.key, c.Note("callback.error", told)))
-    attempt.out.send(c.JudgeCancel(attempt.epoch, veto), lambda operation: attempt.judged(operation))
-
-
-async def judge_timeout(worker: Worker, attempt: Attempt) -> None:
-    """The attempt's time is up: fail, cancel, or only tell."""
-    state = attempt.state
-    due, now = timeout_at(state), worker.clock.now()
-    if due is None or now < due or attempt.unwinding or attempt.timing_out:
-        return
-    attempt.timing_out = True
-    policy = parse_policy(state.policy)
-    timeout = worker.options_of(attempt).timeout
-    callback = timeout.on_timeout_callback if timeout is not None else None
-
-    def passed(operation: Operation) -> None:
-        attempt.timing_out = False
-        if operation.error is not None:
-            attempt.refused(operation.error)
-        elif callback is not None:
-            worker.call_in_turn(attempt.id, attempt.key, "on_timeout_callback", callback)
-
-    if policy.on_timeout == "fail":
-        error = RunTimedOutError(attempt.id, policy.timeout_ms or 0, state.attempt)
-        command = await failure(worker, attempt, error)
-        if not attempt.unwinding:
-            worker.logs.flush()
-            attempt.leave(command, passed)
-        return
-    worker.log(attempt, "warning", f"the run is over its timeout of {policy.timeout_ms} ms", None, {})
-
-    def pass_on(transaction: Transaction) -> Any:
-        decision = transaction.apply(attempt.key, c.PassTimeout(attempt.epoch))
-        if policy.on_timeout == "cancel":
-            reason = f"timed out after {policy.timeout_ms} ms"
-            transaction.apply(attempt.key, c.Cancel("timeout", reason, None))
-        return decision
-
-    attempt.out.transact(pass_on, passed)

@@ -13,8 +13,6 @@ from osprotocol._store.reader_pool import Readers
 from osprotocol._store.transaction import checksum, event_of_row
 from osprotocol.errors import CorruptDatabaseError
 
-SHORT = 100
-"""A chapter of so many events is read in the transaction that claims its run, and is quickly replayed."""
 _PAGE = 200
 _ROWS_FROM_AFAR = 10_000
 """Asked for at once where each question is a round trip. A thread waits for them."""

@@ -3,28 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-import logging
-import sys
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from osprotocol import _limits
 from osprotocol._clock import Clock
+from osprotocol._engine.worker.log_capture import run_of as run_of
 from osprotocol._runtime.core.host import Place
-from osprotocol._runtime.core.running_steps import RunningStep, executing_attempt
 from osprotocol._store.reader_pool import Readers
 from osprotocol._store.transaction import FunctionOperation, LogRow, Operation, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._values.json import encode
 from osprotocol._values.problems import find_problem
-from osprotocol.context import CurrentStep
 from osprotocol.errors import EngineClosedError
-from osprotocol.workflow import running
-
-if TYPE_CHECKING:
-    from osprotocol._engine.worker.worker import Worker
-
 
 _ROUND_S = 0.02
 _LINES_PER_COMMIT = 2_000
@@ -34,11 +26,11 @@ _RUNS_COUNTED = 10_000
 class RunLogs:
     """Collects lines and stores them a few times a second, so that a flood of lines never delays a step."""
 
-    def __init__(self, readers: Readers, writer: Writer, clock: Clock, listen: Callable[[list[LogRow]], None]) -> None:
+    def __init__(self, readers: Readers, writer: Writer, clock: Clock, on_stored: Callable[[], None]) -> None:
         self._readers = readers
         self._writer = writer
         self._clock = clock
-        self._listen = listen
+        self._on_stored = on_stored
         self._waiting: list[LogRow] = []
         self._written: dict[int, tuple[int, int]] = {}
         self._warned: dict[tuple[str, str], None] = {}
@@ -107,7 +99,7 @@ class RunLogs:
 
         def written(operation: Operation) -> None:
             if operation.error is None and operation.result:
-                self._listen([row])
+                self._on_stored()
 
         with suppress(EngineClosedError):
             self._writer.put(FunctionOperation(write, written))
@@ -150,7 +142,7 @@ class RunLogs:
 
         def written(operation: Operation) -> None:
             if operation.error is None:
-                self._listen(rows)
+                self._on_stored()
 
         with suppress(EngineClosedError):  # a thread that nobody waits for tells of something
             self._writer.put(FunctionOperation(write, written))
@@ -165,98 +157,3 @@ def _fields_text(fields: dict[str, Any]) -> str | None:
     except ValueError:
         text = encode({name: repr(value) for name, value in fields.items()})
     return text if len(text) <= _limits.LOG_LINE_BYTES else encode({"dropped": f"{len(text)} bytes of fields"})
-
-
-def run_of(record: logging.LogRecord) -> str | None:
-    """The id of the run that a record is about, as a notice says, or in which it is made now."""
-    attempt = executing_attempt.get()
-    about: str | None = getattr(record, "run_id", None)
-    return about or (None if attempt is None else attempt.id)
-
-
-class RunHandler(logging.Handler):
-    """Sends records that are made while a run of its worker executes to that run's log.
-
-    Args:
-        worker: whose runs; a process may have several.
-        level: records below it are left out.
-        before: the root logger's level without any handler of ours.
-    """
-
-    def __init__(self, worker: Worker, level: int, before: int) -> None:
-        super().__init__(level)
-        self.worker = worker
-        self.before = before
-
-    def emit(self, record: logging.LogRecord) -> None:
-        attempt = executing_attempt.get()
-        if hasattr(record, "run_id"):
-            attempt = None  # a notice, made wherever the commit was: the run that it is about has its own lines
-        current = running.get()
-        in_step = isinstance(current, CurrentStep)
-        if (
-            attempt is not None
-            and attempt.worker is self.worker
-            and not attempt.unwinding
-            and (in_step or attempt.is_new(attempt.branch_here()))
-        ):
-            step = current.place if isinstance(current, RunningStep) else None
-            try:
-                message = record.getMessage()
-                if record.exc_info:
-                    message += "\n" + logging.Formatter().formatException(record.exc_info)
-                elif record.exc_text:  # from a step process
-                    message += "\n" + record.exc_text
-            except Exception:  # noqa: BLE001 - logging never raises into the code that logs
-                self.handleError(record)
-                return
-            worker = self.worker
-            worker.on_loop(worker.log, attempt, record.levelname.lower(), message, step, {"logger": record.name})
-        handlers = logging.getLogger().handlers
-        if handlers == _ours() and self is handlers[0] and record.levelno >= logging.WARNING and sys.stderr is not None:
-            # There is no handler but ours because nobody configured logging: keep what Python would print then.
-            logging.lastResort.handle(record) if logging.lastResort else None
-
-
-class _AsBefore(logging.Filter):
-    """Keeps the program's own handlers from printing what they would not have printed without us."""
-
-    def __init__(self, level: int) -> None:
-        super().__init__()
-        self.level = level
-
-    def filter(self, record: logging.LogRecord) -> bool:
-        if record.levelno >= self.level:
-            return True
-        logger: logging.Logger | None = logging.getLogger(record.name)
-        while logger is not None and logger.parent is not None:
-            if logger.level:
-                return True
-            logger = logger.parent
-        return False
-
-
-def _ours() -> list[RunHandler]:
-    return [handler for handler in logging.getLogger().handlers if isinstance(handler, RunHandler)]
-
-
-def install(worker: Worker, level: int) -> Callable[[], None]:
-    """Make the standard logging module feed the logs of a worker's runs; gives what takes it back."""
-    root, ours = logging.getLogger(), _ours()
-    before = ours[0].before if ours else root.level
-    handler, as_before = RunHandler(worker, level, before), _AsBefore(before)
-    others = [other for other in root.handlers if other not in ours] if level < before else []
-    for other in others:
-        other.addFilter(as_before)
-    root.addHandler(handler)
-    root.setLevel(min(root.level, level))
-
-    def remove() -> None:
-        lowest = min(one.level for one in _ours())
-        root.removeHandler(handler)
-        for other in others:
-            other.removeFilter(as_before)
-        if root.level == lowest:  # else the program has set another one meanwhile
-            root.setLevel(min([before, *(one.level for one in _ours())]))
-
-    return remove

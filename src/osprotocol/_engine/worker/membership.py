@@ -65,14 +65,14 @@ class Membership:
         self._is_looking = False
         self._limits = DeployedLimits(writer)
         self._stopped = False
-        worker.on_evicted = self._evicted
+        worker.claims.on_evicted = self._evicted
 
     async def join(self) -> None:
         """Register this process and take over what dead ones held."""
         worker_id = self.worker_id = self._ids.run_id(self._clock.now())
         name = f"{socket.gethostname()}:{os.getpid()}"
         self._definitions = own_definitions()
-        names, accepts = columns_for(self._definitions, self._worker.selected)
+        names, accepts = columns_for(self._definitions, self._worker.claims.selected)
         now = self._seen_at = self._clock.now()
         abandoned = self._abandoned = len(self._worker.threads.abandoned)
 
@@ -122,7 +122,7 @@ class Membership:
     def _look(self) -> None:
         if not self._is_looking:
             self._is_looking = True
-            self._worker.spawn(self._look_once())
+            self._worker.tasks.spawn(self._look_once())
 
     async def _look_once(self) -> None:
         try:
@@ -151,7 +151,7 @@ class Membership:
         definitions = own_definitions()
         if definitions != self._definitions:
             self._definitions = definitions
-            self._write("describe_worker", *columns_for(definitions, self._worker.selected))
+            self._write("describe_worker", *columns_for(definitions, self._worker.claims.selected))
             self._worker.claims.look()
             self._worker.on_joined()
             reconsider(self._worker)
@@ -190,7 +190,7 @@ class Membership:
         if not self._stopped:
             if self._handle is not None:
                 self._handle.cancel()
-            self._worker.spawn(self._join_again())
+            self._worker.tasks.spawn(self._join_again())
 
     async def _join_again(self) -> None:
         while not self._stopped:

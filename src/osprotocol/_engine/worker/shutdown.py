@@ -57,8 +57,8 @@ class Shutdown:
         await worker.wait_until_idle(self.left_s)
         self._give_up_steps()
         self._deadline_s = loop_s(worker.loop) + max(self.left_s, _LAST_S)
-        while worker._tasks and self.left_s:
-            await asyncio.wait(worker._tasks, timeout=self.left_s)
+        while worker.tasks.pending and self.left_s:
+            await asyncio.wait(worker.tasks.pending, timeout=self.left_s)
         stuck = [task for attempt in worker.attempts.values() for task in attempt.branches]
         for task in stuck:
             task.cancel()
@@ -105,4 +105,4 @@ class Shutdown:
     def _record_stop(self) -> None:
         """From now on, the end of this process is no crash that a run could be blamed for."""
         key = self._worker.key
-        self._worker.put_quietly(lambda transaction: transaction.change("stop_worker", key, transaction.now))
+        self._worker.writer.put_quietly(lambda transaction: transaction.change("stop_worker", key, transaction.now))

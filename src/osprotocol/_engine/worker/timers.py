@@ -78,7 +78,7 @@ class DueTimers:
         upcoming += [at for (at,) in transaction.rows("next_due", now) if at is not None]
         elsewhere = transaction.rows("due_elsewhere", now - _OTHERS_DUE_US, now, me)
         upcoming += [at + _OTHERS_DUE_US for (at,) in elsewhere if at is not None]
-        scheduled = schedules.start_due(transaction, self._worker, self._take_schedule)
+        scheduled = schedules.start_due(transaction, self._worker.starts, self._writer.errors, self._take_schedule)
         upcoming += [*postponed.values(), *([] if scheduled is None else [scheduled])]
         if len(self._items) >= self._at_once:
             upcoming.append(now)  # more may be due

@@ -7,17 +7,15 @@ other code tries once, before a person is asked and whenever some comes that has
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.core.mismatch import INPUT
 from osprotocol._runtime.versions import Definition, is_selected
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.workflow import Workflow, known_workflows
-
-if TYPE_CHECKING:
-    from osprotocol._engine.worker.worker import Worker
 
 _AT_ONCE = 500
 
@@ -39,7 +37,7 @@ def columns_for(definitions: dict[str, Definition], selected: Collection[str] | 
 
 def reconsider(worker: Worker) -> None:
     """Let runs go on that no code fitted so far, if the code here has not tried; some at once, then the next."""
-    known, selected = own_definitions(), worker.selected
+    known, selected = own_definitions(), worker.claims.selected
 
     def is_ours(transaction: Transaction, key: int) -> bool:
         return selected is None or is_selected(transaction.state(key), selected, transaction.state_if_any)

@@ -12,15 +12,15 @@ from contextvars import Context
 from typing import Any, NamedTuple
 
 from osprotocol import _limits
-from osprotocol._engine.worker.journal_loader import SHORT
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.cleanup import has_cleanup
+from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS
 from osprotocol.workflow import Workflow
 
 _EVENT_BYTES = 1_024
 _BRANCH_BYTES = 8_192
-_WORTH_BYTES = SHORT * _EVENT_BYTES
+_WORTH_BYTES = SHORT_JOURNAL_EVENTS * _EVENT_BYTES
 """Smaller runs are replayed in a few milliseconds."""
 
 

@@ -119,10 +119,9 @@ class Host(Protocol):
     def start_command(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions | None) -> c.Start:
         """The command that starts a run."""
 
-    def with_parent(self, start: c.Start, key: int, parent: RunState, position: str) -> c.Start:
-        """The same start for a child of a run."""
-
-    def start_child(self, transaction: Transaction, start: c.Start, before: str | None) -> RunState:
+    def start_child(
+        self, transaction: Transaction, start: c.Start, parent: RunState, position: str, before: str | None
+    ) -> RunState:
         """Start a child run, which may continue the one before."""
 
     def remember_options(self, run_id: str, options: RunOptions | None) -> None:

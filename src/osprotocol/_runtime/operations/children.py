@@ -275,8 +275,7 @@ def _start(child: _Child, before: str | None) -> None:
 
     def begin(transaction: Transaction) -> Any:
         transaction.apply(attempt.key, c.Record(attempt.epoch, (entry,)))
-        command = attempt.worker.with_parent(start, transaction.next_run_key(), parent, child.position)
-        state = attempt.worker.start_child(transaction, command, before)
+        state = attempt.worker.start_child(transaction, start, parent, child.position, before)
         child.key = state.key
         now = transaction.state(attempt.key)
         if now.pause_at is not None:

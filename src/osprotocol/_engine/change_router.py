@@ -1,0 +1,138 @@
+"""`ChangeRouter`: passes committed changes to the worker, the timers, listeners, subscribers and callbacks."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+
+from osprotocol._engine.listeners import Listeners
+from osprotocol._engine.views.snapshots import StoredUpdate
+from osprotocol._engine.worker.membership import Membership
+from osprotocol._engine.worker.timers import DueTimers
+from osprotocol._engine.worker.worker import Worker
+from osprotocol._store.change_feed import Poll
+from osprotocol._store.interface import Notice, Reading, Store
+from osprotocol._store.reader_pool import Readers
+from osprotocol._store.transaction import Change
+from osprotocol._store.writer import Writer
+from osprotocol.engine import Listener
+
+
+class ChangeRouter:
+    """Routes the changes of this process and, while anything here depends on them, those of other processes.
+
+    Args:
+        watch: signals the commits of other processes; None if they have to be polled for.
+        on_deleted: called when runs were deleted.
+
+    Attributes:
+        listeners: are called with the updates of single runs.
+        feed: delivers the commits of other processes.
+        membership: set if this process executes runs.
+    """
+
+    def __init__(
+        self,
+        store: Store,
+        readers: Readers,
+        writer: Writer,
+        worker: Worker,
+        timers: DueTimers,
+        *,
+        watch: Notice | None,
+        on_deleted: Callable[[], None],
+    ) -> None:
+        self._store = store
+        self._readers = readers
+        self._worker = worker
+        self._timers = timers
+        self._on_deleted = on_deleted
+        self._subscribers: dict[asyncio.Event, None] = {}
+        self._deletions = self._news = 0
+        self.listeners = Listeners()
+        self.membership: Membership | None = None
+        self.feed = Poll(store, self._is_interested, lambda: writer.is_settled, self.distribute, watch)
+
+    def _is_interested(self) -> bool:
+        if self.membership is not None:
+            return True
+        return bool(self.listeners) or bool(self._subscribers) or self._worker.callbacks.has_started_runs
+
+    def watch(self, key: int, listener: Listener | None) -> None:
+        """Call a listener with each update of a run, and start following other processes' commits."""
+        if listener is not None:
+            self.listeners.add(key, listener)
+        self.feed.ensure()
+
+    def subscribe(self, bell: asyncio.Event) -> Callable[[], None]:
+        """Set a bell whenever something was committed, by whatever process; gives what ends it."""
+        self._subscribers[bell] = None
+        self.feed.ensure()
+        return lambda: self._subscribers.pop(bell, None)
+
+    def wake_subscribers(self) -> None:
+        """Those who read all that happens go on."""
+        for waiting in self._subscribers:
+            waiting.set()
+
+    def watched_among(self, runs: set[int]) -> set[int]:
+        """Those of which somebody here wants to know what other processes do to them. Called by any thread."""
+        if self._worker.callbacks.may_call:
+            return runs
+        attempts, left, warm = self._worker.attempts, self._worker.left, self._worker.warm.copies
+        return {key for key in runs if key in self.listeners or key in attempts or key in left or key in warm}
+
+    def distribute(self, changes: dict[int, Change]) -> None:
+        """Tell everybody here what was committed, by this process or by another."""
+        if self._store.deletions != self._deletions:
+            self._deletions = self._store.deletions
+            self.notify_deleted()
+        if self._store.news != self._news:
+            self._news = self._store.news
+            self.wake_subscribers()
+            if self.membership is not None:
+                self.membership.notice()
+        self._take_up()
+        if not changes:
+            return
+        self._worker.on_changes(changes)
+        for key, change in changes.items():
+            if change.state.due_at is not None and self._worker.accepts:
+                self._timers.note(change.state.due_at)
+            if key in self.listeners:
+                self.listeners.tell(key, StoredUpdate(self._store.here, change.state, change.events))
+        self.wake_subscribers()
+        self._worker.callbacks.on_changes(changes)
+
+    def _take_up(self) -> None:
+        """See to what others have left to do."""
+        store = self._store
+        if store.due_at is not None:
+            due_at, store.due_at = store.due_at, None
+            if self._worker.accepts:
+                self._timers.note(due_at)
+        if store.ready:
+            ready, store.ready = store.ready, 0
+            self._worker.claims.look(ready)
+
+    def notify_deleted(self) -> None:
+        """Runs were deleted: those who watch one of them wait for nothing."""
+        self._on_deleted()
+        self.wake_subscribers()
+        watched = list(self.listeners)
+
+        def find_gone(reading: Reading) -> list[int]:
+            return [key for key in watched if reading.load(key) is None]
+
+        def told(gone: list[int] | None, error: BaseException | None) -> None:
+            for key in gone or ():
+                self.listeners.end(key)
+
+        if watched:
+            self._readers.tell(find_gone, told)
+
+    def close(self) -> None:
+        """Wake all subscribers and end all listeners, because the engine has closed."""
+        self.wake_subscribers()
+        for key in self.listeners:
+            self.listeners.end(key)

@@ -1,0 +1,47 @@
+"""`BackgroundTasks`: the worker's own tasks, which run beside the attempts."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Coroutine
+from contextvars import Context
+from typing import Any
+
+from osprotocol._error_log import ErrorLog
+from osprotocol._runtime.core.running_steps import executing_attempt
+from osprotocol.engine import for_nobody
+
+
+class BackgroundTasks:
+    """Spawns tasks, keeps a reference to each until it ends, and logs their errors.
+
+    Attributes:
+        variables: the context variables when the client opened. Attempts and callbacks each start with a copy.
+        pending: the tasks that have not ended. Shutdown waits for them.
+    """
+
+    def __init__(self, errors: ErrorLog) -> None:
+        self._errors = errors
+        self._loop = asyncio.get_running_loop()
+        self.variables = for_nobody()
+        self.variables.run(executing_attempt.set, None)
+        self.pending: set[asyncio.Task[Any]] = set()
+
+    def spawn(self, coroutine: Coroutine[Any, Any, Any]) -> None:
+        """Run a coroutine as a task, outside any workflow's code."""
+        task = self._loop.create_task(coroutine, context=self.detached_variables())
+        self.pending.add(task)
+        task.add_done_callback(self._on_done)
+
+    def _on_done(self, task: asyncio.Task[Any]) -> None:
+        self.pending.discard(task)
+        if not task.cancelled() and (error := task.exception()) is not None:
+            self._errors.report("a task of the worker failed", error)
+
+    def detached_variables(self) -> Context:
+        """Return context variables for code outside a workflow. What that code logs still goes to the run's log."""
+        variables = self.variables.copy()
+        attempt = executing_attempt.get()
+        if attempt is not None and attempt.branch_here() is not None:
+            variables.run(executing_attempt.set, attempt)
+        return variables
