@@ -10,19 +10,18 @@ from __future__ import annotations
 import select
 import threading
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import psycopg
 
 from osprotocol._clock import monotonic_s
 from osprotocol._error_log import ErrorLog
+from osprotocol._postgres.address import Address
 from osprotocol._postgres.connection import Connection, failure_of
-from osprotocol._postgres.heartbeat import BEAT_S
+from osprotocol._postgres.heartbeat import BEAT_S, Pulse
 from osprotocol._postgres.notify_payload import News, read_news
 from osprotocol._postgres.wakeup import Bell
-
-if TYPE_CHECKING:
-    from osprotocol._postgres.store import Store
+from osprotocol._postgres.watermark import Horizon
 
 _RING_EVERY_S: Final = 0.002
 _GATHER_S: Final = 0.02
@@ -40,14 +39,41 @@ class Neighbours:
     """Rings, listens, beats and looks until it is closed.
 
     Args:
-        store: whose commits are told, and who is told of others'.
+        address: of the database, for errors.
+        horizon: advanced by this thread while events wait for an older transaction to end.
+        pulse: says when a worker of this process leaves.
         connect: gives a connection that may listen.
         channel: the name under which the processes of one schema notify each other.
         may_listen: False where nobody could be heard.
+        on_changes: reads what other processes committed: what a payload names, or everything if it gets None. Its
+            last argument says that no notification reaches this process.
+        on_beat: sends a heartbeat.
+        on_readable: called when the watermark has advanced.
+
+    Attributes:
+        ringing_backend: the server process of the writer's connection, whose notifications are this process's own.
     """
 
-    def __init__(self, store: Store, connect: Callable[[], Connection], channel: str, may_listen: bool) -> None:
-        self._store = store
+    def __init__(
+        self,
+        address: Address,
+        horizon: Horizon,
+        pulse: Pulse,
+        connect: Callable[[], Connection],
+        channel: str,
+        *,
+        may_listen: bool,
+        on_changes: Callable[[Connection, News | None, bool], None],
+        on_beat: Callable[[Connection], None],
+        on_readable: Callable[[], None],
+    ) -> None:
+        self._address = address
+        self._horizon = horizon
+        self._pulse = pulse
+        self._on_changes = on_changes
+        self._on_beat = on_beat
+        self._on_readable = on_readable
+        self.ringing_backend = 0
         self._connect = connect
         self._channel = channel
         self._may_listen = may_listen
@@ -61,7 +87,7 @@ class Neighbours:
         self._rung_at = self._looked_at = self._beaten_at = self._told_at = 0.0
         self._followed_at, self._follow_s = 0.0, _FOLLOW_EVERY_S
         self._gather_until: float | None = None
-        store.pulse.on_leaving = self._bell.ring
+        pulse.on_leaving = self._bell.ring
         self._thread = threading.Thread(target=self._work, name="osprotocol-neighbours", daemon=True)
         self._thread.start()
 
@@ -109,7 +135,7 @@ class Neighbours:
             except Exception as error:  # noqa: BLE001 - without this thread, the others take the worker for dead
                 if is_last:
                     break
-                told = failure_of(error, self._store.address.shown) if isinstance(error, psycopg.Error) else error
+                told = failure_of(error, self._address.shown) if isinstance(error, psycopg.Error) else error
                 self._errors.report("no notifications from other processes, trying again", told)
                 if self._connection is not None:
                     self._connection.close()
@@ -124,16 +150,16 @@ class Neighbours:
         if connection is None or connection.is_lost:
             connection = self._open()
         now = monotonic_s()
-        pulse, horizon = self._store.pulse, self._store.horizon
+        pulse, horizon = self._pulse, self._horizon
         if now - self._beaten_at >= BEAT_S or pulse.is_leaving:
             self._beaten_at = now
             if pulse.is_leaving:
                 self.tell(News(has_workers=True))
-            self._store.beat(connection)
+            self._on_beat(connection)
         self._ring(connection, now)
         if now - self._looked_at >= self._look_every_s:
             self._looked_at = now
-            self._store.look(connection, None, is_deaf=not self._hears)
+            self._on_changes(connection, None, not self._hears)
         if not horizon.is_behind:
             self._follow_s = _FOLLOW_EVERY_S
         elif now - self._followed_at >= self._follow_s:
@@ -141,7 +167,7 @@ class Neighbours:
             has_moved = horizon.look(connection) != before
             self._follow_s = _FOLLOW_EVERY_S if has_moved else min(2 * self._follow_s, _LOOK_EVERY_S)
             if has_moved:
-                self._store.tell_readers()
+                self._on_readable()
         # Last, because any statement takes notifications off the socket.
         news = self._listen(connection)
         if news is None:
@@ -149,7 +175,7 @@ class Neighbours:
             return
         if news.has_workers:
             self._beaten_at = 0.0
-        self._store.look(connection, news)
+        self._on_changes(connection, news, False)
 
     def _open(self) -> Connection:
         connection = self._connection = self._connect()
@@ -158,12 +184,12 @@ class Neighbours:
         if self._hears:
             connection.execute(f'LISTEN "{self._channel}"')
         self._looked_at = monotonic_s()
-        self._store.look(connection, None)  # what was rung before
+        self._on_changes(connection, None, False)  # what was rung before
         return connection
 
     def _listen(self, connection: Connection) -> News | None:
         """What others rang since the last time."""
-        own = connection.backend, self._store.ringing_backend
+        own = connection.backend, self.ringing_backend
         heard = [text for backend, text in connection.notifications() if backend not in own]
         if not heard:
             return None
@@ -203,7 +229,7 @@ class Neighbours:
                 pauses.append(self._gather_until - now)
             if self._untold is not None and self._untold.is_urgent:
                 pauses.append(self._rung_at + _RING_EVERY_S - now)
-        if self._store.horizon.is_behind:
+        if self._horizon.is_behind:
             pauses.append(self._followed_at + self._follow_s - now)
         return max(0.0, min(pauses))
 

@@ -76,7 +76,6 @@ class Store:
         self.others_wrote = True
         self.ready = 0
         self.due_at: int | None = None
-        self.ringing_backend = 0
         self.news = self.deletions = self.commits = 0
         self.pulse = Pulse()
         self.horizon = Horizon()
@@ -105,7 +104,15 @@ class Store:
         self._patience.watched(self._writer)
         self.here = self._new_reading(self._patience.connect)
         self._neighbours = Neighbours(
-            self, lambda: self._patience.watched(self._new_bell()), self._channel, may_listen=address.bell != "off"
+            address,
+            self.horizon,
+            self.pulse,
+            lambda: self._patience.watched(self._new_bell()),
+            self._channel,
+            may_listen=address.bell != "off",
+            on_changes=self.look,
+            on_beat=self.beat,
+            on_readable=self.tell_readers,
         )
 
     def _new_connection(self) -> Connection:
@@ -255,7 +262,8 @@ class Store:
         return None if is_told else news
 
     def _commit_and_ring(self, connection: Connection, last: Call | None, news: News) -> tuple[Result | None, bool]:
-        self.ringing_backend, earlier, is_told = connection.backend, self._neighbours.take_untold(), False
+        self._neighbours.ringing_backend = connection.backend
+        earlier, is_told = self._neighbours.take_untold(), False
         try:
             if earlier is not None:
                 news.add(earlier)
@@ -346,7 +354,7 @@ class Store:
 
     # ------------------------------------------------------------------ others
 
-    def look(self, connection: Connection, news: News | None, *, is_deaf: bool = False) -> None:
+    def look(self, connection: Connection, news: News | None, is_deaf: bool = False) -> None:
         """Find out what others did. Called by the neighbours' thread.
 
         Args:
