@@ -50,6 +50,7 @@ from osprotocol._lifecycle.votes import check_person
 from osprotocol._store import messages
 from osprotocol._store.database import Database
 from osprotocol._store.interface import Group, Reading
+from osprotocol._store.queries import scalar
 from osprotocol._store.reader_pool import Readers
 from osprotocol._store.transaction import Change, Transaction, run_of_row
 from osprotocol._store.writer import Writer
@@ -102,8 +103,8 @@ def _load(key: int, reading: Reading) -> RunState | None:
 
 def _part_of(digest: str, number: int, reading: Reading) -> bytes | None:
     """A part of a large value; None behind the last."""
-    rows = reading.rows("value_part", (digest, number))
-    return rows[0][0] if rows else None
+    part: bytes | None = scalar(reading.rows("value_part", (digest, number)))
+    return part
 
 
 def _events_after(key: int | None, after: int, ids: dict[int, str], reading: Reading) -> list[Event]:
@@ -486,7 +487,7 @@ class EmbeddedEngine:
         self._check_open()
         key = self._keys.get(run_id) or self._known(find_run(self.store.here, run_id)).key
         rows = self.store.here.shown("newest_logs", (key, _limits.LOG_LINES_IN_MEMORY))
-        return [row[3] for row in rows[::-1]]
+        return [message for _id, _at, _level, message, *_ in reversed(rows)]
 
     async def logs(self, run_id: str, after: int, limit: int) -> list[LogLine]:
         key = (await self.find(run_id)).key

@@ -20,8 +20,8 @@ def rows_for_each(
     columns = list(zip(*arguments, strict=True))
     arrays = [numbers(one) if any(isinstance(value, int) for value in one) else texts(one) for one in columns]
     found: list[list[tuple[Any, ...]]] = [[] for _ in arguments]
-    for row in connection.rows(_for_each(query, len(columns)), arrays):
-        found[row[0] - 1].append(row[1:])
+    for ordinal, *values in connection.rows(_for_each(query, len(columns)), arrays):
+        found[ordinal - 1].append(tuple(values))
     return found
 
 

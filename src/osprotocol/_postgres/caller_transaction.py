@@ -16,7 +16,7 @@ from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.policy import Quota, parse_policy, with_starters
 from osprotocol._lifecycle.state import RUN_COLUMNS, Decision, Event, row_of
 from osprotocol._postgres.notify_payload import News
-from osprotocol._store.queries import read_queries
+from osprotocol._store.queries import read_queries, scalar
 from osprotocol._store.transaction import checksum
 from osprotocol.errors import InvalidOptionError
 
@@ -51,7 +51,7 @@ def asking(connection: Any, schema: str) -> Ask:
         cursor = kind(connection, row_factory=tuple_row)
         await _done(cursor.execute(sql, values))
         row = await _done(cursor.fetchone())
-        return None if row is None else row[0]
+        return None if row is None else scalar([row])
 
     return ask
 

@@ -10,6 +10,7 @@ from osprotocol._postgres.connection import Connection, translated
 from osprotocol._postgres.migrations import SCHEMA_VERSION, version_of
 from osprotocol._postgres.queries import Queries
 from osprotocol._store.doctor import Finding, examine_values
+from osprotocol._store.queries import scalar
 from osprotocol.errors import EngineError
 
 _LONG_S = 60
@@ -35,7 +36,7 @@ def examine(url: str) -> Iterator[Finding]:
 
 
 def _setting(connection: Connection, name: str) -> str:
-    return str(connection.rows("setting", (name,))[0][0])
+    return str(scalar(connection.rows("setting", (name,))))
 
 
 def _schema(connection: Connection, address: Address) -> Finding:
@@ -56,7 +57,7 @@ def _durability(connection: Connection) -> Finding:
 
 
 def _connections(connection: Connection) -> Finding:
-    most, used = int(_setting(connection, "max_connections")), connection.rows("count_connections")[0][0]
+    most, used = int(_setting(connection, "max_connections")), scalar(connection.rows("count_connections"))
     if most - used < _FEW:
         advice = "raise max_connections, or use a connection pooler"
         return Finding("connections", "note", f"{used} of {most} are in use; {advice}")

@@ -82,10 +82,10 @@ class Pulse:
             connection.change("stop_beating", (GONE, leaving))
         asked_at = clock.own() if isinstance(clock, ServerClock) else 0
         rows = connection.rows("beat", (numbers(own),))
-        server_time, beaten, has_orphans = rows[0][:3]
+        server_time, beaten, has_orphans, *_ = rows[0]  # the same in every row
         if isinstance(clock, ServerClock):
             clock.correct(asked_at, server_time, clock.own())
-        workers = [row[3:] for row in rows if row[3] is not None]
+        workers = [(key, count, at, digest) for *_, key, count, at, digest in rows if key is not None]
         with self._lock:
             now = monotonic_s()
             if now - self._looked_at > 2 * BEAT_S + 1.0:

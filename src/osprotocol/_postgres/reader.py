@@ -10,17 +10,17 @@ from typing import Any
 import psycopg
 
 from osprotocol._clock import monotonic_s
-from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS, RequestState, RunState
+from osprotocol._lifecycle.state import REQUEST_COLUMNS, RequestState, RunState
 from osprotocol._postgres.connection import Connection, translated
 from osprotocol._postgres.watermark import Horizon
 from osprotocol._store.reader import Reading
-from osprotocol._store.transaction import run_of_row
+from osprotocol._store.transaction import RUN_KEY, RUN_OPEN_REQUESTS, run_of_row
 
 _IN_ORDER = ("events_since", "newest_events", "heads_since")
 """What reads all events, and takes as its last argument how far their order is final."""
 _ROWS_AT_ONCE = 1_000
 _IDLE_S = 3.0
-_OPEN_REQUESTS, _RUN = RUN_COLUMNS.index("open_requests"), REQUEST_COLUMNS.index("run")
+_RUN = REQUEST_COLUMNS.index("run")
 
 
 class PostgresReading(Reading):
@@ -88,7 +88,7 @@ class PostgresReading(Reading):
         return self._known[asked]
 
     def prepare(self, runs: Sequence[tuple[Any, ...]]) -> None:
-        requests: dict[int, list[tuple[Any, ...]]] = {row[0]: [] for row in runs if row[_OPEN_REQUESTS]}
+        requests: dict[int, list[tuple[Any, ...]]] = {row[RUN_KEY]: [] for row in runs if row[RUN_OPEN_REQUESTS]}
         for request in self.rows("requests_of_runs", (list(requests),)) if requests else ():
             requests[request[_RUN]].append(request)
         self._known |= {("open_requests", (run, None)): rows for run, rows in requests.items()}

@@ -466,8 +466,8 @@ class Store:
 
 def _by_run(rows: list[tuple[Any, ...]]) -> dict[int, list[Event]]:
     events: dict[int, list[Event]] = {}
-    for row in rows:
-        events.setdefault(row[0], []).append(event_of_row(row[1:]))
+    for run, *columns in rows:
+        events.setdefault(run, []).append(event_of_row(columns))
     return events
 
 

@@ -8,13 +8,20 @@ from __future__ import annotations
 
 import threading
 from collections import deque
-from typing import Final
+from typing import Final, NamedTuple
 
 from osprotocol._clock import monotonic_s, stand_still
 from osprotocol._postgres.connection import Connection
 
 _COMMIT_S: Final = 0.2
 """A transaction that stays open for longer is one of somebody's own, which at most starts runs."""
+
+
+class _Mark(NamedTuple):
+    """The last event that was seen, and a transaction id that was taken right after that."""
+
+    transaction: int
+    event: int
 
 
 class Horizon:
@@ -31,7 +38,7 @@ class Horizon:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._marks: deque[tuple[int, int]] = deque()
+        self._marks: deque[_Mark] = deque()
         self._seen = self._newest = 0
         self.event = 0
 
@@ -48,12 +55,12 @@ class Horizon:
                 self._marks.clear()
             [(last, number)] = connection.rows("horizon_mark", (self._seen,))
             if number is not None:
-                self._marks.append((number, last))
+                self._marks.append(_Mark(number, last))
                 self._seen = last
             if self._marks:
                 [(oldest, committed)] = connection.rows("oldest_transaction")
-                while self._marks and self._marks[0][0] < oldest:
-                    self.event = max(self.event, min(self._marks.popleft()[1], committed))
+                while self._marks and self._marks[0].transaction < oldest:
+                    self.event = max(self.event, min(self._marks.popleft().event, committed))
             return self.event
 
 

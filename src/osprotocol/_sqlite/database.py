@@ -281,7 +281,10 @@ def tables_of(connection: apsw.Connection) -> list[tuple[str, list[str]]]:
     names = connection.execute(
         "SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY name <> 'users', name = 'requests'"
     ).fetchall()
-    return [(str(name), [str(row[1]) for row in connection.execute(f"PRAGMA table_info({name})")]) for (name,) in names]
+    return [
+        (str(name), [str(column) for _, column, *_ in connection.execute(f"PRAGMA table_info({name})")])
+        for (name,) in names
+    ]
 
 
 def _begin_log(connection: apsw.Connection) -> str:

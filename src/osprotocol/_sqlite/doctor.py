@@ -64,7 +64,7 @@ def _inside(path: Path) -> Iterator[Finding]:
             yield Finding("schema", "note", f"schema version {version}; the next start upgrades it to {SCHEMA_VERSION}")
         else:
             yield Finding("schema", "good", f"schema version {version}")
-        problems = [str(row[0]) for row in connection.execute("PRAGMA quick_check(5)")]
+        problems = [str(problem) for (problem,) in connection.execute("PRAGMA quick_check(5)")]
         if problems == ["ok"]:
             yield Finding("integrity", "good", "quick_check found no problems")
             if version == SCHEMA_VERSION:
@@ -85,4 +85,5 @@ def _chain(connection: apsw.Connection) -> Finding:
     connection.execute("COMMIT")
     if broken is not None:
         return Finding("audit", "bad", f"record {broken} of the audit log was changed or removed")
-    return Finding("audit", "good", f"{newest[0] if newest else 0} records, none changed")
+    records, _hash = newest or (0, "")
+    return Finding("audit", "good", f"{records} records, none changed")

@@ -33,7 +33,7 @@ from osprotocol._sqlite.backend import SqliteMachine
 from osprotocol._sqlite.backup import copy_into
 from osprotocol._sqlite.database import migrate, translated
 from osprotocol._store.queries import ALL_ROWS
-from osprotocol._store.transaction import event_of_row
+from osprotocol._store.transaction import event_in_journal_row
 from osprotocol.engine import for_nobody
 from osprotocol.errors import OSProtocolError
 from osprotocol.workflow import Workflow, known_workflows
@@ -95,7 +95,7 @@ async def _rehearse_one(worker: Worker, state: RunState) -> Rehearsed:
         advice = f"if you renamed the function, add @workflow(name={state.workflow!r})"
         return Rehearsed(state.id, state.workflow, f"The code has no workflow {state.workflow!r}; {advice}")
     rows = worker.store.here.rows("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))
-    events = [event_of_row(row[2:-1]) for row in rows]
+    events = [event_in_journal_row(row) for row in rows]
     run = Rehearsal(worker, workflow, state, events)
     with contextlib.redirect_stdout(sys.stderr):  # what the code prints is no data of ours
         for_nobody().run(run.start, execute(run))

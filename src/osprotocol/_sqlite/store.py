@@ -411,7 +411,7 @@ class Store:
 
     def _has_workers(self) -> bool:
         workers: list[Any] = self._connected().execute(QUERIES["living_workers"]).fetchall()
-        return any(self.locks.is_alive(row[0]) for row in workers)
+        return any(self.locks.is_alive(key) for key, *_ in workers)
 
     def poll(self) -> dict[int, Change] | None:
         """What other processes did, if the writer is free to look; None when it is not."""

@@ -9,6 +9,7 @@ from osprotocol._clock import to_datetime
 from osprotocol._lifecycle.eligibility import Bar, Seat, Standing, group_key, identity, is_group, name_key, seat_of
 from osprotocol._lifecycle.rules import Rules, parse_rules
 from osprotocol._lifecycle.state import RequestState
+from osprotocol._store.queries import scalar
 from osprotocol._values.json import decode
 from osprotocol.errors import CorruptDatabaseError, InvalidOptionError, UserNotFoundError
 from osprotocol.protocol.http import Away, UserInfo
@@ -44,7 +45,7 @@ def find(ask: Ask, name: str) -> tuple[int, UserInfo]:
     rows = ask("find_user", identity(name)) if name.isprintable() else []
     if not rows:
         raise UserNotFoundError(name[:_SHOWN])
-    return rows[0][0], user_of_row(rows[0])
+    return scalar(rows), user_of_row(rows[0])
 
 
 def user_called(ask: Ask, name: str) -> UserInfo | None:

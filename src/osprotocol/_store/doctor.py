@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import Any, Literal
 
+from osprotocol._store.queries import scalar
+
 Level = Literal["good", "note", "bad"]
 
 
@@ -27,13 +29,13 @@ class Finding:
 
 def examine_values(rows: Callable[..., list[tuple[Any, ...]]]) -> Finding:
     """Read all of them, one part at a time; `rows` answers the named queries."""
-    count, size = rows("count_values")[0]
+    [(count, size)] = rows("count_values")
     after, damaged = "", list[str]()
     while found := rows("next_value", after):
-        after = found[0][0]
+        after = scalar(found)
         read, part = sha256(), 0
         while data := rows("value_part", after, part):
-            read.update(data[0][0])
+            read.update(scalar(data))
             part += 1
         if read.hexdigest() != after:
             damaged.append(after)

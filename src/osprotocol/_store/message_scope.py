@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from osprotocol._clock import US_PER_S
 from osprotocol._lifecycle.state import RunState
-from osprotocol._store.queries import ALL_ROWS
+from osprotocol._store.queries import ALL_ROWS, scalar
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 
@@ -64,12 +64,12 @@ def scope_of(transaction: Transaction, state: RunState) -> Scope:
 def _origin(transaction: Transaction, state: RunState) -> dict[str, Any]:
     """As it is stored: a state in memory does not know what `detach` has added."""
     rows = transaction.rows("origin_of_run", state.key)
-    origin: dict[str, Any] = decode(rows[0][0] if rows else state.origin)
+    origin: dict[str, Any] = decode(scalar(rows, state.origin))
     return origin
 
 
 def _accepted(transaction: Transaction, state: RunState) -> int:
-    event: int = (transaction.rows("first_event", state.key) or transaction.rows("last_event"))[0][0]
+    event: int = scalar(transaction.rows("first_event", state.key) or transaction.rows("last_event"))
     return event
 
 
@@ -88,10 +88,10 @@ def detach(transaction: Transaction, deleted: Collection[RunState]) -> None:
 def forget_old(transaction: Transaction) -> None:
     """Delete some of the messages that are over a week old and in the scope of no run that can still execute."""
     now, oldest = transaction.now, transaction.rows("oldest_message")
-    if not oldest or oldest[0][0] >= now - KEPT_US:
+    if not oldest or scalar(oldest) >= now - KEPT_US:
         return
     stored = transaction.rows("find_setting", _HORIZON)
-    horizon, found_at = decode(stored[0][0]) if stored else (0, 0)
+    horizon, found_at = decode(scalar(stored)) if stored else (0, 0)
     if abs(now - found_at) >= _RECHECK_US:
         horizon, found_at = _horizon(transaction), now
         transaction.change("put_setting", _HORIZON, encode([horizon, found_at]))

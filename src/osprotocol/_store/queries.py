@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 from importlib.resources import files
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import MUTABLE_COLUMNS, REQUEST_COLUMNS, RUN_COLUMNS
@@ -39,6 +39,13 @@ class Words(NamedTuple):
     has_label: str
     mentions: str
     pattern_of: Callable[[str], str]
+
+
+def scalar(rows: Iterable[Sequence[Any]], default: Any = None) -> Any:
+    """Return the first column of the first row, or `default` if there is no row."""
+    for value, *_ in rows:
+        return value
+    return default
 
 
 def read_sql(room: str, name: str) -> str:

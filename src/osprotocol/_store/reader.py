@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager
 from typing import Any
 
 from osprotocol._lifecycle.state import RUN_COLUMNS, Event, RequestState, RunState
-from osprotocol._store.transaction import checksum, event_of_row, run_of_row
+from osprotocol._store.transaction import checksum, event_in_journal_row, event_of_row, run_of_row
 from osprotocol._values.json import digest as digest_of
 from osprotocol._values.json import encode
 from osprotocol._values.large import Large, found_in
@@ -85,7 +85,8 @@ class Reading(ABC):
         """
         for row in self.rows("ended_among", (encode(run_ids),)):
             state, final = run_of_row(row[: len(RUN_COLUMNS)]), row[len(RUN_COLUMNS) :]
-            found = None if final[0] is None else final
+            number, *_ = final
+            found = None if number is None else final
             result = _result_in(state, found) if state.status is RunStatus.COMPLETED else None
             yield state, result, None if state.error is None else _error_in(state, found)
 
@@ -100,8 +101,11 @@ class Reading(ABC):
 
 def _intact(state: RunState, row: tuple[Any, ...] | None) -> Event | None:
     """The event in a row of ``final_event``, if it has its checksum."""
-    event = None if row is None else event_of_row(row[:-1])
-    return event if row is not None and event is not None and checksum(state.key, event) == row[-1] else None
+    if row is None:
+        return None
+    *columns, stored = row
+    event = event_of_row(columns)
+    return event if checksum(state.key, event) == stored else None
 
 
 def _result_in(state: RunState, row: tuple[Any, ...] | None) -> str | None:
@@ -126,7 +130,7 @@ def _read_value(rows: Rows, digest: str) -> bytes:
 def read_input(rows: Rows, key: int) -> bytes | None:
     """JSON of what a stored run was started with; None if the run is gone."""
     found = rows("events_of_run", (key, 0, 1))
-    return input_in(rows, event_of_row(found[0][2:-1])) if found else None
+    return input_in(rows, event_in_journal_row(found[0])) if found else None
 
 
 def input_in(rows: Rows, started: Event) -> bytes:

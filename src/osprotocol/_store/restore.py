@@ -8,6 +8,7 @@ from pathlib import Path
 from osprotocol._clock import to_iso
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
+from osprotocol._store.queries import scalar
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 
@@ -35,7 +36,7 @@ def hold_back(transaction: Transaction) -> bool:
     rows = transaction.rows("find_setting", MARK)
     if not rows:
         return False
-    told = decode(rows[0][0])
+    told = decode(scalar(rows))
     keys = [key for (key,) in transaction.rows("under_way", told["after"], told["at"], transaction.now, _AT_ONCE)]
     told["held"] += sum(_ask(transaction, key, told["of"], told["at"]) for key in keys)
     if keys:

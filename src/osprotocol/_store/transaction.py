@@ -54,7 +54,9 @@ _PART_BYTES = 262_144
 """Of a large value, in one row: who passes it on holds one at a time."""
 SHORT_JOURNAL_EVENTS = 100
 """A chapter up to this length is read in the transaction that claims its run, and replays quickly."""
-_OPEN_REQUESTS = RUN_COLUMNS.index("open_requests")
+RUN_KEY, RUN_OPEN_REQUESTS = RUN_COLUMNS.index("key"), RUN_COLUMNS.index("open_requests")
+"""Column numbers in a row of ``runs``, for code that must not pay for building a `RunState`."""
+_FIRST_COLUMN = 0
 STATUSES = {status.value: status for status in RunStatus}
 changed_row_of = reader_of((*MUTABLE_COLUMNS, "key"))
 """What a change may have left different in a row of ``runs``, and its key."""
@@ -131,6 +133,12 @@ def event_of_row(row: Sequence[Any]) -> Event:
     """The columns number to value of a row of ``journal`` as an event."""
     number, at, type, status, position, name, digest, started_at, value, title = row
     return made_of(Event, (number, at, type, STATUSES.get(status), position, name, digest, started_at, value, title))
+
+
+def event_in_journal_row(row: Sequence[Any]) -> Event:
+    """Return the event in a row of the query ``events_of_run``, without verifying its checksum."""
+    _id, _run, *columns, _checksum = row
+    return event_of_row(columns)
 
 
 class Change(NamedTuple):
@@ -338,7 +346,7 @@ class Transaction(ABC):
         """`prefetch` the states of some runs."""
         missing = ((key,) for key in keys if key not in self._runs and key not in self._loaded)
         rows = self.prefetch("load_run", missing)
-        self.prefetch("open_requests", ((row[0], None) for row in rows if row[_OPEN_REQUESTS]))
+        self.prefetch("open_requests", ((row[RUN_KEY], None) for row in rows if row[RUN_OPEN_REQUESTS]))
 
     def preload_journals(self, states: Iterable[RunState]) -> None:
         """`prefetch` the short journals of some runs that this transaction has changed, as far as they are stored."""
@@ -355,7 +363,7 @@ class Transaction(ABC):
 
     def keys(self, query: str, *arguments: object) -> list[int]:
         """The first column of a named query's rows."""
-        return [row[0] for row in self.rows(query, *arguments)]
+        return [row[_FIRST_COLUMN] for row in self.rows(query, *arguments)]
 
     def rare_keys(self, query: str, argument: str) -> list[int]:
         """As `keys`, for a query that seldom finds any. A store may assume none, and decide again if that was wrong."""
@@ -629,8 +637,7 @@ class Transaction(ABC):
 
     def _write_audit(self) -> tuple[int, str]:
         """Write the audit records behind those that are there; gives number and hash of the last."""
-        newest = self.rows("newest_audit", 1)
-        number, before = newest[0] if newest else (0, "")
+        number, before = next(iter(self.rows("newest_audit", 1)), (0, ""))
         rows = []
         for record in self._audit:
             number += 1

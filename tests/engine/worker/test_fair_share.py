@@ -45,7 +45,9 @@ async def workers(database, concurrencies, selected=None):
         def know_each_other():
             return all(
                 len(client._engine._membership._living) == len(clients)
-                and all(not selected or "shared-page" not in row[3] for row in client._engine._membership._living)
+                and all(
+                    not selected or "shared-page" not in peer.workflows for peer in client._engine._membership._living
+                )
                 and client._engine.worker.claims._is_drained
                 for client in clients
             )

@@ -18,6 +18,7 @@ from osprotocol._clock import US_PER_MS
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import Quota, parse_policy
 from osprotocol._lifecycle.state import OWN_LIMIT, RunState
+from osprotocol._store.queries import scalar
 from osprotocol._store.reader import Rows
 from osprotocol._store.transaction import Altered, Transaction
 from osprotocol._values.json import decode, digest, encode
@@ -67,7 +68,7 @@ def deployed_limit(rows: Rows, workflow: str) -> Deployed | None:
     found = rows("find_setting", (SETTING + workflow,))
     if not found:
         return None
-    stored = decode(found[0][0])
+    stored = decode(scalar(found))
     return Deployed(stored["source"], Quota(*stored["quota"]))
 
 
@@ -164,7 +165,7 @@ def _has_place(state: RunState | None, line: str) -> bool:
 
 def count_places(transaction: Transaction, line: str) -> int:
     """How many places are taken, as this transaction leaves it."""
-    stored: int = transaction.rows("count_places", line)[0][0]
+    stored: int = scalar(transaction.rows("count_places", line))
     altered = transaction.altered_in(line)
     return stored + sum(_has_place(one.state, line) - _has_place(one.before, line) for one in altered)
 
@@ -305,7 +306,9 @@ def remember_starts(transaction: Transaction, states: Iterable[RunState], quotas
         for state in states
         if state.line is not None and state.placed_at is not None
     ]
-    transaction.change_many("add_deleted_start", (start for start in starts if start[2] > transaction.now))
+    transaction.change_many(
+        "add_deleted_start", ((line, at, until) for line, at, until in starts if until > transaction.now)
+    )
 
 
 def line_below(transaction: Transaction, line: str | None, parent: int | None) -> str | None:

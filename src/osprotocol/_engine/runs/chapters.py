@@ -10,7 +10,7 @@ from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._lifecycle.state import Decision, Event, RunState
 from osprotocol._store.consumers import active_consumers, has_unread_events
 from osprotocol._store.message_scope import KEPT_US
-from osprotocol._store.transaction import Transaction, event_of_row
+from osprotocol._store.transaction import Transaction, event_in_journal_row
 from osprotocol._values.attachments import digests_in
 from osprotocol._values.json import decode
 from osprotocol._values.large import found_in
@@ -82,7 +82,7 @@ def first_input(transaction: Transaction, key: int, events: list[Event]) -> str 
     if events[0].type != CONTINUED:
         return events[0].value
     rows = transaction.rows("events_of_run", key, 0, 1)
-    first = event_of_row(rows[0][2:-1]) if rows else None
+    first = event_in_journal_row(rows[0]) if rows else None
     if first is None or first.number != 1:
         raise CorruptDatabaseError(f"journal of run {key}", "the record of its start is missing")
     return first.value

@@ -56,13 +56,13 @@ def start_due(
 def next_due(rows: Rows, now: int) -> int | None:
     """When the first schedule is or was due that this process can start."""
     due, later = _coming(rows, now)
-    return due[0][0] if due else later
+    return min((at for at, _ in due), default=later)
 
 
 def _coming(rows: Rows, now: int) -> tuple[list[tuple[int, str]], int | None]:
     """Of the workflows that this process knows: the due schedules with their times, and when another one is due."""
     found = rows("coming_schedules", (encode(list(known_workflows())), now))
-    return sorted(row for row in found if row[1] is not None), next(at for at, name in found if name is None)
+    return sorted((at, name) for at, name in found if name is not None), next(at for at, name in found if name is None)
 
 
 def _prefetch(transaction: Transaction, ticks: list[Tick]) -> None:
@@ -134,7 +134,7 @@ def _start(
 def _unfinished(transaction: Transaction, name: str, staged: list[RunState]) -> Iterator[tuple[int, str, str]]:
     """Key, id and seed of a schedule's runs that have not ended, with their retries and forks."""
     keys = {state.key for state in staged}
-    rows = [row for row in transaction.rows("unfinished_scheduled_runs", name) if row[0] not in keys]
+    rows = [(key, *rest) for key, *rest in transaction.rows("unfinished_scheduled_runs", name) if key not in keys]
     rows += [(state.key, state.id, state.seed, state.labels) for state in staged if not state.is_final]
     for key, run_id, seed, labels in rows:
         tick = tick_of(seed, labels)

@@ -20,7 +20,7 @@ from osprotocol._lifecycle.state import OWN_LIMIT, TITLE, RunState
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import Rows, read_input
 from osprotocol._store.reader_pool import Readers
-from osprotocol._store.transaction import Transaction
+from osprotocol._store.transaction import RUN_KEY, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES, opened, stand_in
@@ -161,7 +161,7 @@ def digest_under_key(rows: Rows, start: c.Start, known: RunState) -> str:
     if known.idempotency_key == start.idempotency_key:
         return known.input_digest
     joined = rows("find_joined_key", (start.workflow, start.idempotency_key))
-    return str(joined[0][1]) if joined else start.input_digest
+    return next((str(digest) for _run, digest in joined), start.input_digest)
 
 
 async def check_same_input(readers: Readers, workflow: Workflow[..., Any], start: c.Start, known: RunState) -> None:
@@ -230,7 +230,7 @@ def accept_many(transaction: Transaction, starts: Sequence[c.Start], who: Acting
     """
     ids, rows = [], places.rows_in(transaction)
     keyed = ((start.workflow, start.idempotency_key) for start in starts if start.idempotency_key is not None)
-    transaction.preload(row[0] for row in transaction.prefetch("load_run_by_key", keyed))
+    transaction.preload(row[RUN_KEY] for row in transaction.prefetch("load_run_by_key", keyed))
     for start in starts:
         known = None
         if start.idempotency_key is not None:

@@ -9,8 +9,9 @@ from osprotocol._error_log import ErrorLog
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._runtime.replay import NEAR_LIMIT
-from osprotocol._runtime.versions import codes_in
+from osprotocol._runtime.versions import Peer, codes_in
 from osprotocol._store.interface import Reading, Store
+from osprotocol._store.queries import scalar
 from osprotocol._store.quorum import Problem, Roster
 from osprotocol._store.reader_pool import Readers
 from osprotocol._store.transaction import Change
@@ -108,14 +109,14 @@ def _is_told(request: RequestState, events: list[Event]) -> bool:
 
 def _unknown(reading: Reading, me: int | None, since: int) -> dict[str, tuple[int, str]]:
     """How many runs of each such workflow wait, and the oldest; nothing unless `me` is the oldest worker."""
-    living = reading.shown("living_workers")
-    if not living or living[0][0] != me:
+    living = list(map(Peer._make, reading.shown("living_workers")))
+    if not living or living[0].key != me:
         return {}
-    known = {name for row in living for name in codes_in(row[3])}
+    known = {name for peer in living for name in codes_in(peer.workflows)}
     unknown, name = dict[str, tuple[int, str]](), ""
     while rows := reading.rows("next_ready_workflow", (name,)):
         name, run_id, ready_at = rows[0]
         run = reading.find(run_id) if name not in known and ready_at < since else None
         if run is not None and not has_worker(reading, run):
-            unknown[name] = reading.rows("count_ready", (name,))[0][0], run_id
+            unknown[name] = scalar(reading.rows("count_ready", (name,))), run_id
     return unknown

@@ -132,7 +132,7 @@ def _move_some(
     for key, name, stored in rows:
         if name in sources and stored not in (sources[name], OWN_LIMIT):
             _move(transaction, workflows[name], key)
-    return rows[-1][0] if len(rows) == _AT_ONCE else None
+    return max(key for key, _, _ in rows) if len(rows) == _AT_ONCE else None
 
 
 def _fill_some(transaction: Transaction, workflow: Workflow[..., Any], after: str) -> str | None:

@@ -43,7 +43,8 @@ def _rows(key: int, first: int, most: int, reading: Reading) -> list[tuple[Any, 
 
 
 def _checked(key: int, number: int, row: tuple[Any, ...]) -> Event:
-    event = event_of_row(row[2:-1])
-    if event.number != number or checksum(key, event) != row[-1]:
+    _id, _run, *columns, stored = row
+    event = event_of_row(columns)
+    if event.number != number or checksum(key, event) != stored:
         raise CorruptDatabaseError(f"journal of run {key}", f"record {event.number} is damaged")
     return event

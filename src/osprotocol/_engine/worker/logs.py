@@ -120,8 +120,8 @@ class RunLogs:
             if stored is None:
                 self._written.pop(run, None)
             elif run in self._written:
-                lines, size = self._written[run]
-                self._written[run] = lines + stored[0], size + stored[1]
+                (lines, size), (stored_lines, stored_size) = self._written[run], stored
+                self._written[run] = lines + stored_lines, size + stored_size
 
         self._written[run] = 0, 0
         if len(self._written) > _RUNS_COUNTED:

@@ -20,6 +20,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.versions import Definition, Peer
 from osprotocol._store import restore
 from osprotocol._store.interface import Store
+from osprotocol._store.queries import scalar
 from osprotocol._store.reader_pool import Readers
 from osprotocol._store.transaction import FunctionOperation, Transaction
 from osprotocol._store.writer import Writer
@@ -60,7 +61,7 @@ class Membership:
         self._abandoned = 0
         self._definitions: dict[str, Definition] = {}
         self._neighbours: list[Any] = []
-        self._living: list[tuple[Any, ...]] = []
+        self._living: list[Peer] = []
         self._revision: int | None = None
         self._is_looking = False
         self._limits = DeployedLimits(writer)
@@ -78,7 +79,7 @@ class Membership:
 
         def register(transaction: Transaction) -> int:
             transaction.change("forget_workers")
-            key = int(transaction.rows("add_worker", worker_id, name, now, now, names)[0][0])
+            key = int(scalar(transaction.rows("add_worker", worker_id, name, now, now, names)))
             transaction.change("describe_worker", key, names, accepts)
             transaction.change("touch_worker", key, now, abandoned)
             self._dismiss()
@@ -131,7 +132,7 @@ class Membership:
             self._describe()
             with self._worker.errors.guard("cannot take over the runs of dead workers"):
                 await self._bury_dead()
-            await self._on_look(bool(self._living) and self._living[0][0] == self._worker.key)
+            await self._on_look(bool(self._living) and self._living[0].key == self._worker.key)
         except Exception as error:  # noqa: BLE001 - we look again
             self._worker.errors.report("cannot look for other workers and schedules", error)
         finally:
@@ -166,11 +167,11 @@ class Membership:
             self._note_living(await bury_dead(self._store, self._writer, self._worker.key))
             self._revision = revision
         if self._worker.key is not None and not self._stopped:
-            await self._limits.update(self._worker.key, [(row[0], row[3]) for row in self._living])
+            await self._limits.update(self._worker.key, [(peer.key, peer.workflows) for peer in self._living])
 
-    def _note_living(self, living: list[tuple[Any, ...]]) -> None:
+    def _note_living(self, living: list[Peer]) -> None:
         self._living, now = living, self._clock.now()
-        peers = [peer for peer in map(Peer._make, living) if peer.key != self._worker.key]
+        peers = [peer for peer in living if peer.key != self._worker.key]
         neighbours = [(peer.key, peer.workflows, peer.accepts, peer.takes_runs(now)) for peer in peers]
         if neighbours != self._neighbours:
             self._neighbours = neighbours
@@ -223,18 +224,18 @@ async def _ask(store: Store, writer: Writer, query: str, *arguments: object) -> 
     return await writer.execute(lambda transaction: transaction.rows(query, *arguments))
 
 
-async def bury_dead(store: Store, writer: Writer, me: int | None) -> list[tuple[Any, ...]]:
+async def bury_dead(store: Store, writer: Writer, me: int | None) -> list[Peer]:
     """Find the workers whose process is gone, and make their runs claimable; `me` is this process's own.
 
     Gives the rows of those who live.
     """
     orphans, workers = await _ask(store, writer, "orphans"), await _ask(store, writer, "living_workers")
     living, dead = [], [(key, 0) for (key,) in orphans]
-    for row in workers:
-        if row[0] == me or store.living.is_alive(row[0]):
-            living.append(row)
+    for peer in map(Peer._make, workers):
+        if peer.key == me or store.living.is_alive(peer.key):
+            living.append(peer)
         else:
-            dead.append((row[0], row[2]))
+            dead.append((peer.key, peer.seen_at))
     for key, last_seen in dead:
         with writer.errors.guard(f"cannot take over the runs of the worker in row {key}", unless=is_outage):
             await writer.execute(partial(bury, key=key, last_seen=last_seen, status="dead"))
@@ -245,17 +246,17 @@ async def evict(store: Store, writer: Writer, readers: Readers, worker_id: str, 
     """Take all runs away from the worker with this id, which may be shortened. Gives how many they were."""
     rows = await readers.look(lambda reading: reading.rows("worker_by_id", (worker_id,)) if worker_id else [])
     if len(rows) > 1:
-        raise AmbiguousRunIdError(worker_id, tuple(row[1] for row in rows))
+        raise AmbiguousRunIdError(worker_id, tuple(full_id for _, full_id, _ in rows))
     if not rows:
         raise WorkerNotFoundError(worker_id)
-    key, _, seen_at = rows[0]
+    [(key, full_id, seen_at)] = rows
     who = acting.get()
 
     def take_away(transaction: Transaction) -> int:
         transaction.check_reply(who)
         count = bury(transaction, key, seen_at, "evicted")
         store.others_wrote = True  # it may be this process's own worker, which has to notice
-        transaction.note("worker.evict", who, None, {"worker": rows[0][1], "runs": count}, by=by)
+        transaction.note("worker.evict", who, None, {"worker": full_id, "runs": count}, by=by)
         return count
 
     return await writer.execute(take_away, human=True)
