@@ -2,26 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 
-from osprotocol._engine.worker.journal_loader import pages_of
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.host import Host
 from osprotocol._runtime.replay import read_journal
 from osprotocol.errors import CorruptDatabaseError, StoreError
 
+Pages = Callable[[int], AsyncIterator[list[Event]]]
+"""Returns the journal of the claimed run in pages, starting at an event number."""
+
 
 async def catch_up(
-    host: Host, attempt: Attempt, claimed: RunState, on_damaged: Callable[[RunState, str], None]
+    attempt: Attempt, claimed: RunState, pages_from: Pages, on_damaged: Callable[[RunState, str], None]
 ) -> list[Event]:
     """Read the events that an attempt does not know yet. Returns those that still have to be passed to it."""
     is_warm, missed = attempt.root is not None, list[Event]()
     try:
         if is_warm:
-            missed = await _read_missed(host, attempt, claimed)
+            missed = await _read_missed(attempt, pages_from)
         else:
-            await _read_all(host, attempt, claimed)
+            await _read_all(attempt, claimed, pages_from)
     except Exception as error:  # noqa: BLE001 - a damaged record may raise anything
         if isinstance(error, StoreError) and not isinstance(error, CorruptDatabaseError):
             attempt.refused(error)
@@ -32,21 +33,20 @@ async def catch_up(
     return missed
 
 
-async def _read_all(host: Host, attempt: Attempt, claimed: RunState) -> None:
-    async for page in pages_of(host.readers, claimed, claimed.chapter, is_near=host.store.is_near):
+async def _read_all(attempt: Attempt, claimed: RunState, pages_from: Pages) -> None:
+    async for page in pages_from(claimed.chapter):
         if attempt.unwinding:
             return
         read_journal(page, attempt.replay)
         attempt.last = page[-1]
 
 
-async def _read_missed(host: Host, attempt: Attempt, claimed: RunState) -> list[Event]:
+async def _read_missed(attempt: Attempt, pages_from: Pages) -> list[Event]:
     """The events behind the last that a copy knows. If the journal has another in its place, the run is replayed."""
     last = attempt.last
     assert last is not None, "only such attempts are kept"
-    pages = pages_of(host.readers, claimed, last.number, is_near=host.store.is_near)
-    events = [event async for page in pages for event in page]
+    events = [event async for page in pages_from(last.number) for event in page]
     if not events or (events[0].at, events[0].type) != (last.at, last.type):  # the database has lost commits
-        host.lost(attempt)
+        attempt.worker.lost(attempt)
         attempt.fence()
     return events[1:]

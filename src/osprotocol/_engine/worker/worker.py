@@ -8,6 +8,7 @@ import ctypes
 import logging
 from collections.abc import Callable
 from concurrent.futures import Future
+from functools import partial
 from typing import Any
 
 from osprotocol import _limits
@@ -18,6 +19,7 @@ from osprotocol._engine.worker.callbacks import Callbacks
 from osprotocol._engine.worker.catch_up import catch_up
 from osprotocol._engine.worker.claimer import Claims
 from osprotocol._engine.worker.completer import Completer
+from osprotocol._engine.worker.journal_loader import pages_of
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._engine.worker.warm_runs import WarmRuns
@@ -227,7 +229,8 @@ class Worker:
 
     async def _catch_up(self, attempt: Attempt, claimed: RunState) -> None:
         is_warm = attempt.root is not None
-        missed = await catch_up(self, attempt, claimed, self.hold_damaged)
+        pages_from = partial(pages_of, self.readers, claimed, is_near=self.store.is_near)
+        missed = await catch_up(attempt, claimed, pages_from, self.hold_damaged)
         attempt.unread = None
         attempt.runnable -= 1
         if not attempt.unwinding:
