@@ -7,7 +7,6 @@ import contextlib
 import ctypes
 import logging
 from collections.abc import Callable
-from concurrent.futures import Future
 from functools import partial
 from typing import Any
 
@@ -26,7 +25,7 @@ from osprotocol._engine.worker.warm_runs import WarmRuns
 from osprotocol._error_log import describe
 from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.state import Event, RequestState, RunState
+from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.driver import Stall
 from osprotocol._runtime.core.foreign_awaits import where
@@ -36,16 +35,13 @@ from osprotocol._runtime.core.running_steps import RunningSteps
 from osprotocol._runtime.core.threads import StepThreads
 from osprotocol._runtime.replay import Replay, read_journal
 from osprotocol._runtime.signals import Unwind
-from osprotocol._runtime.versions import Definition, definitions_elsewhere
-from osprotocol._store import callback_urls, messages
 from osprotocol._store.interface import Store
-from osprotocol._store.reader import newest_of, read_input
+from osprotocol._store.reader import newest_of
 from osprotocol._store.reader_pool import Readers
 from osprotocol._store.transaction import Change, FunctionOperation, Operation, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol.engine import Acting
 from osprotocol.errors import (
-    OSProtocolError,
     StoreError,
     UnknownWorkflowError,
 )
@@ -53,8 +49,6 @@ from osprotocol.protocol.run import RunOptions
 from osprotocol.workflow import Workflow, find_workflow
 
 _RETRY_S = 0.2
-_ANSWER_S = 10.0
-"""A step's thread waits no longer for the event loop, which may be about to end."""
 
 
 class Worker:
@@ -88,7 +82,6 @@ class Worker:
     ) -> None:
         self.store = store
         self.readers = readers
-        self.ask = readers.tell
         self.writer = writer
         self.clock = clock
         self.ids = ids
@@ -355,46 +348,6 @@ class Worker:
             self.loop.call_soon_threadsafe(function, *args)
 
     # ------------------------------------------------------ what an attempt asks
-
-    def callback_url(self, key: str, name: str) -> str:
-        """Where a service sends a message to the runs that wait for a key; asked by a step, on any thread."""
-        found: Future[str] = Future()
-
-        def ask() -> None:
-            try:
-                found.set_result(callback_urls.url_for(self.store.here, key, name))
-            except OSProtocolError as error:
-                found.set_exception(error)
-
-        self.on_loop(ask)
-        return found.result(_ANSWER_S)
-
-    def definitions_elsewhere(self, run: RunState) -> list[Definition]:
-        """The workflows with which other workers would execute a run now."""
-        here = self.store.here
-        return definitions_elsewhere(here.rows("living_workers"), self.key, run, here.load, self.clock.now())
-
-    def wait_for_message(self, transaction: Transaction, key: int, command: c.OpenRequest, after: int) -> bool:
-        """Let a run wait for a message later than `after`, or give it one that is there; whether it returned one."""
-        return messages.wait_for(transaction, key, command, after)
-
-    def stop_waiting(self, transaction: Transaction, key: int, command: c.Withdraw) -> bool:
-        """A run needs no message where it waited for one; one that it was given there is for a later wait."""
-        return messages.stop_waiting(transaction, key, command)
-
-    def pass_over(self, transaction: Transaction, key: int, request: RequestState, command: c.RefuseAnswer) -> None:
-        """A run cannot use the message that it was given, and waits for the next."""
-        messages.pass_over(transaction, key, request, command)
-
-    def value_of(self, digest: str) -> bytes:
-        """JSON of a large value, read on the spot."""
-        return self.store.here.value(digest)
-
-    def input_of(self, run_id: str) -> tuple[str, str] | None:
-        """JSON of what a run was started with, and its digest; None if it is gone."""
-        state = self.store.here.find(run_id)
-        data = None if state is None else read_input(self.store.here.rows, state.key)
-        return None if state is None or data is None else (data.decode(), state.input_digest)
 
     def newest_of(self, run_id: str) -> str:
         """The last of the runs that continue a run, one after the other; the run itself if there is none."""
