@@ -10,7 +10,7 @@ def keep_all_warm(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     park, reclaim, reclaimed = Attempt.park, Attempt.reclaim, list[str]()
 
     def park_once_asked(attempt):
-        if not attempt.looking:  # as after the linger time, its questions are stored
+        if not attempt.pending_lookups:  # as after the linger time, its questions are stored
             park(attempt)
 
     def note(attempt, state):

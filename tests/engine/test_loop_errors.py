@@ -196,7 +196,7 @@ async def test_a_stopped_run_with_a_bad_payload_does_not_stop_the_search(faults:
 
 
 async def test_steps_whose_parts_or_progress_fail_hide_nothing_of_others(faults: Faults, monkeypatch) -> None:
-    monkeypatch.setattr(running_steps, "_LOOK_S", 0.001)
+    monkeypatch.setattr(running_steps, "_CHECK_INTERVAL_S", 0.001)
     monkeypatch.setattr(running_steps, "_LONG_US", 0)
     done, calls = asyncio.Event(), itertools.count()
 

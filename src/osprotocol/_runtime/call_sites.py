@@ -16,7 +16,7 @@ def called(name: str) -> Call:
     return name, frame.f_code, frame.f_lasti
 
 
-def place_of(call: Call) -> str:
+def location_of(call: Call) -> str:
     """File and line of a call."""
     _, code, instruction = call
     lines = (line for start, end, line in code.co_lines() if start <= instruction < end and line is not None)

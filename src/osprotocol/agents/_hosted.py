@@ -175,7 +175,7 @@ def remembered(name: str, call: object, make: Callable[[], Any]) -> Any:
     """What a function gave when hosted code first came here, for callers that cannot await a step. Must be JSON."""
     hosted = _hosted()
     assert hosted is not None
-    position = hosted.place(called(name), call).next_position()
+    position = hosted.branch_for(called(name), call).next_position()
     return decode(recorded_value(hosted.attempt, position, name, lambda: encode(make())))
 
 

@@ -34,7 +34,7 @@ class _Activity:
         engine = self._engine
         parts = (engine.writer, engine.readers, engine.run_logs, self._people)
         attempts = engine.worker.attempts.values()
-        is_settled = not any(one.settling or (one.runnable > 0 and not one.unwinding) for one in attempts)
+        is_settled = not any(one.settle_timers or (one.runnable > 0 and not one.unwinding) for one in attempts)
         return is_settled and not engine.worker.processes.is_starting and all(one.is_idle for one in parts)
 
     @property

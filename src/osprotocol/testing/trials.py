@@ -260,7 +260,9 @@ class Trial:
         if not (engine.writer.is_idle and engine.readers.is_idle) or engine.worker._tasks or engine.callbacks._runners:
             return False
         is_foreign = any(branch.is_foreign for one in attempts for branch in one.branches.values())
-        return not is_foreign and not any(one.runnable or one.busy or one.settling or one.unwinding for one in attempts)
+        return not is_foreign and not any(
+            one.runnable or one.busy or one.settle_timers or one.unwinding for one in attempts
+        )
 
     async def _settle(self) -> None:
         """Wait until only time, people or messages can move the runs. For a step that takes long, time passes."""

@@ -10,7 +10,7 @@ from types import MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.call_sites import Call, place_of
+from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.mismatch import Difference
@@ -114,7 +114,7 @@ class Placed(Attempt):
         """Note the line of the operation that begins."""
         branch = super().enter(call)
         if owner_of(call[1].co_filename) != "ours":
-            self.last_place = self.places[Spot(self.run, f"{branch.prefix}{branch.count + 1}")] = place_of(call)
+            self.last_place = self.places[Spot(self.run, f"{branch.prefix}{branch.count + 1}")] = location_of(call)
         return branch
 
     def place_at(self, position: str) -> str:

@@ -248,7 +248,7 @@ async def hosted_code_that_changes_its_arguments_repeats_nothing(h: Harness) -> 
     async def flow(ctx: Context) -> None:
         await ctx.host(agent())
 
-    with patch.object(hosting, "_PATIENCE_S", 0.05):
+    with patch.object(hosting, "_REPLAY_TIMEOUT_S", 0.05):
         execution = await h.start(flow)
         await h.settle()
         await execution.pause()

@@ -122,12 +122,12 @@ async def test_a_store_that_hangs_is_not_given_more_and_more(tmp_path: Path, nam
         [running] = engine.worker.running.of(await engine._key_of(execution.id))
         with engine.store.lock:
             running.send("1")
-            while not sent._under_way:  # noqa: ASYNC110 - it has no event for that
+            while not sent._in_flight:  # noqa: ASYNC110 - it has no event for that
                 await asyncio.sleep(0)
             for number in range(2, 100):
                 running.send(str(number))
                 await asyncio.sleep(0)
-            assert (sent._under_way, sent._storing) == (1, None)
+            assert (sent._in_flight, sent._storing) == (1, None)
         assert [(await anext(parts)).data for _ in range(1, 100)] == [str(number) for number in range(1, 100)]
         _doors[name].set()
         await execution.result
@@ -166,8 +166,8 @@ async def test_nothing_is_left_of_what_steps_sent(tmp_path: Path, name: str) -> 
         await asyncio.sleep(0)  # that it has ended is stored after its result
         await writer.drain()
         assert stored(client) == 2
-        parts._tidy()
-        parts._tidy()
+        parts._delete_old()
+        parts._delete_old()
         await writer.drain()
         assert stored(client) == 0
 

@@ -98,7 +98,7 @@ async def test_a_long_step_is_told_of_less_and_less_often(door: str) -> None:
         async def count_after(seconds: float) -> int:
             running.report_progress(round(client.clock.now()))
             client.clock.set(client.clock.moment + timedelta(seconds=seconds))
-            engine.worker.running._look()
+            engine.worker.running._record_long_steps()
             await engine.writer.drain()
             return sum([event.type == STEPS_RUNNING for event in await engine.read_events(execution.id, 0, 1_000)])
 

@@ -20,10 +20,10 @@ if TYPE_CHECKING:
     from osprotocol._lifecycle.state import Event
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.branches import Branch
-    from osprotocol._runtime.core.groups import Group
+    from osprotocol._runtime.core.groups import BranchGroup
     from osprotocol._store.transaction import Operation
 
-_AT_ONCE = 200
+_BATCH_SIZE = 200
 """So many outcomes are recorded before the code gets them: a late worker may find thousands."""
 
 
@@ -72,7 +72,7 @@ class Agenda:
         self._timers: list[_Item] = []
         self._arrived: list[_Item] = []
         self._steps: set[Wait] = set()
-        self._withdrawn: dict[Wait, Group | None] = {}
+        self._withdrawn: dict[Wait, BranchGroup | None] = {}
         self._alarm: tuple[int, Timer] | None = None
         self._checked_at = 0
 
@@ -111,16 +111,16 @@ class Agenda:
             heapq.heapify(self._arrived)
             self.add(item.moment, branch, wait, item.entry, item.value)
 
-    async def await_turn(self, branch: Branch, race: Group, outcome: c.Entry) -> None:
+    async def await_turn(self, branch: Branch, race: BranchGroup, outcome: c.Entry) -> None:
         """A step has ended in a `ctx.first`: wait until what happened before that is in the journal."""
         attempt = self._attempt
-        if not (attempt.answers or attempt.looking or self._next()):
+        if not (attempt.answers or attempt.pending_lookups or self._next()):
             return
         event = race.event if race.lag else attempt.seen + 1
         try:
             await self._await(Moment(self._clock.now() - race.lag, event), branch)
         except BaseException:
-            attempt.out.late(outcome)
+            attempt.out.record_late(outcome)
             raise
 
     async def await_old_turn(self, branch: Branch, outcome: Event) -> None:
@@ -160,25 +160,25 @@ class Agenda:
             return arrived
         return timer if arrived is None else min(arrived, timer)
 
-    def hand_out(self) -> bool:
+    def deliver_next(self) -> bool:
         """Record what is next and queue it for the code; whether there was something. All branches stand still."""
         attempt, has_moved = self._attempt, False
         if attempt.is_held and not self._steps:
             return False  # but the outcome of a step has to get into the journal, behind all that came before it
-        left = _AT_ONCE
-        while not attempt.looking and (item := self._next()) is not None:
+        left = _BATCH_SIZE
+        while not attempt.pending_lookups and (item := self._next()) is not None:
             race = item.branch.race
             if race is not None and (has_moved or self._must_check(item) or self._must_wait(item, race)):
                 return has_moved
             heapq.heappop(self._arrived if self._arrived and self._arrived[0] is item else self._timers)
-            self._give(item, race)
+            self._deliver(item, race)
             has_moved, left = True, left - 1
             if race is not None or attempt.unwinding or not left:
                 return True
-        self._ring_at(None if attempt.looking else self.wake_at)
+        self._set_alarm(None if attempt.pending_lookups else self.wake_at)
         return has_moved
 
-    def _give(self, item: _Item, race: Group | None) -> None:
+    def _deliver(self, item: _Item, race: BranchGroup | None) -> None:
         attempt = self._attempt
         if self._withdrawn.pop(item.wait, None) is None and race is not None:
             self._note_lag(item, race)
@@ -191,7 +191,7 @@ class Agenda:
                 attempt.out.record_delivery(item.entry)
             attempt.queue(item.wait, item.value)
 
-    def _note_lag(self, item: _Item, race: Group) -> None:
+    def _note_lag(self, item: _Item, race: BranchGroup) -> None:
         """The code gets an outcome later than it happened: what follows from it in the race does not pay for that."""
         branch, (at, event, _, is_early) = item.branch, item.moment
         pauses = self._attempt.replay.pauses
@@ -214,18 +214,18 @@ class Agenda:
 
         def checked(operation: Operation) -> None:
             attempt.busy -= 1
-            attempt.looking -= 1
+            attempt.pending_lookups -= 1
             self._checked_at = max(at, now)
             if operation.error is not None:
                 attempt.refused(operation.error)
             attempt.pump()
 
         attempt.busy += 1
-        attempt.looking += 1
+        attempt.pending_lookups += 1
         attempt.out.send(c.TimerDue(), checked)
         return True
 
-    def _must_wait(self, item: _Item, race: Group) -> bool:
+    def _must_wait(self, item: _Item, race: BranchGroup) -> bool:
         """Whether steps of a race that is behind still have the time that they would have had before this outcome."""
         attempt, until = self._attempt, item.moment.at + race.lag
         if not race.lag or until < self._clock.now() or self._steps:
@@ -233,17 +233,17 @@ class Agenda:
         is_ending = any(its is race and not wait.done() for wait, its in self._withdrawn.items())
         if not is_ending and not (attempt.busy and any(one.works_in(race) for one in attempt.branches.values())):
             return False
-        self._ring_at(until + 1)
+        self._set_alarm(until + 1)
         return True
 
-    def _ring_at(self, at: int | None) -> None:
+    def _set_alarm(self, at: int | None) -> None:
         """Have the attempt look again then."""
         if self._alarm is None or self._alarm[0] != at:
             self.close()
             if at is not None:
-                self._alarm = at, self._clock.call_at(at, self._ring)
+                self._alarm = at, self._clock.call_at(at, self._on_alarm)
 
-    def _ring(self) -> None:
+    def _on_alarm(self) -> None:
         self._alarm = None
         self._attempt.pump()
 

@@ -18,13 +18,13 @@ from osprotocol._clock import loop_s
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._lifecycle.transition import timeout_at
-from osprotocol._runtime.call_sites import Call, place_of
+from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.core.agenda import Agenda
-from osprotocol._runtime.core.attention import damaged, stop_for
+from osprotocol._runtime.core.attention import stop_for, stop_for_damage
 from osprotocol._runtime.core.awaitables import hosting, not_awaited
-from osprotocol._runtime.core.branches import Branch, stands_before
+from osprotocol._runtime.core.branches import Branch, is_run_held
 from osprotocol._runtime.core.driver import Drive, Wait
-from osprotocol._runtime.core.map_progress import Tally
+from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.mismatch import Difference, unasked
 from osprotocol._runtime.core.pacing import FEW, SLICE_S, Pacer
 from osprotocol._runtime.core.write_buffer import Outbox
@@ -101,8 +101,8 @@ class Attempt:
         self.loop = worker.loop
         self.runnable = 0
         self.busy = 0
-        self.settling = 0
-        self.telling = 0
+        self.settle_timers = 0
+        self.spreading_cancels = 0
         self.branches: dict[asyncio.Task[Any], Branch] = {}
         self.moved: dict[Branch, Coroutine[Any, Any, Any]] = {}
         self.waits: dict[str, Wait] = {}
@@ -112,33 +112,33 @@ class Attempt:
         self.judging = False
         self.timing_out = False
         self.stopping = False
-        self._stood = stands_before(state)
+        self._is_run_held = is_run_held(state)
         self._paused_us = state.paused_us
         self.seen = state.event
         self.executing = True
         self.root: Branch | None = None
-        self.asking = 0
+        self.awaited_requests = 0
         self.draining: dict[str, Draining] = {}
         self.answers: dict[str, Callable[[Mapping[int, Change]], None]] = {}
-        self.looking = 0
+        self.pending_lookups = 0
         self._agenda: Agenda | None = None
-        self._tally: Tally | None = None
+        self._map_progress: MapProgress | None = None
         self._deliveries: deque[tuple[Wait, Any]] | None = None
-        self._gate: list[Wait] | None = None
+        self._gated_waits: list[Wait] | None = None
         self.out = Outbox(self)
         self._linger: asyncio.TimerHandle | None = None
         self._swallowed = 0
-        self.foreign_told = _NOTHING
-        self.unbegun: dict[int, Call] = {}
+        self.warned_locations = _NOTHING
+        self.unawaited: dict[int, Call] = {}
         self.misuse: UsageError | None = None
         self.replaced = _NOTHING
 
     @property
-    def tally(self) -> Tally:
+    def map_progress(self) -> MapProgress:
         """What its maps have done."""
-        if self._tally is None:
-            self._tally = Tally(self)
-        return self._tally
+        if self._map_progress is None:
+            self._map_progress = MapProgress(self)
+        return self._map_progress
 
     @property
     def agenda(self) -> Agenda:
@@ -175,7 +175,7 @@ class Attempt:
             # Not in a callback of the task: what the code returned shares a commit with its last step.
             self.has_ended(error, result)
             # Without cycles, all that the attempt holds is freed at once, and not by the garbage collector.
-            branch.task = self._agenda = self._tally = None
+            branch.task = self._agenda = self._map_progress = None
         if isinstance(error, Unwind):
             error.__traceback__ = None  # its frames have the wait that has it
         del error
@@ -222,10 +222,10 @@ class Attempt:
         if branch is None:
             hosted = hosting.get()
             if hosted is None or hosted.attempt is not self:
-                raise self.misused(WrongTaskError(call[0], place_of(call)))
-            branch = hosted.place(call)
+                raise self.misused(WrongTaskError(call[0], location_of(call)))
+            branch = hosted.branch_for(call)
         if branch.step is not None:
-            raise WrongTaskError(call[0], place_of(call), branch.step[0])
+            raise WrongTaskError(call[0], location_of(call), branch.step[0])
         if self.unwinding:
             self._swallowed += 1
             raise Unwind
@@ -234,7 +234,7 @@ class Attempt:
         return branch
 
     @property
-    def is_deaf(self) -> bool:
+    def ignores_unwind(self) -> bool:
         """The code swallows every signal that it is over."""
         return self.unwinding and self._swallowed >= _SIGNALS
 
@@ -246,13 +246,13 @@ class Attempt:
 
     def verdict(self, error: BaseException | None) -> BaseException | None:
         """What ends the attempt when its code does: what was lost comes before whatever the code made of it."""
-        if error is None and self.misuse is None and self.unbegun:
-            self.misuse = not_awaited(self.unbegun.popitem()[1])
+        if error is None and self.misuse is None and self.unawaited:
+            self.misuse = not_awaited(self.unawaited.popitem()[1])
         return self.misuse or error
 
-    def missed(self, operation: int) -> None:
+    def on_never_awaited(self, operation: int) -> None:
         """An operation that the code called is gone, and never began."""
-        call = self.unbegun.pop(operation, None)
+        call = self.unawaited.pop(operation, None)
         branch = self.branch_here()
         if call is not None and not self.unwinding and not (branch is not None and branch.is_stopped):
             self.misused(not_awaited(call))
@@ -266,14 +266,14 @@ class Attempt:
 
     # ------------------------------------------------------------------ waiting
 
-    def stands(self, branch: Branch, code: Coroutine[Any, Any, Any]) -> None:
+    def on_branch_suspended(self, branch: Branch, code: Coroutine[Any, Any, Any]) -> None:
         """A branch begins to wait. Called by the driver."""
         self.moved[branch] = code
         self.runnable -= 1
         if self.runnable == 0:
             self.pump()
 
-    def awaits_foreign(self, branch: Branch, awaits: bool) -> None:
+    def set_awaits_foreign(self, branch: Branch, awaits: bool) -> None:
         """A branch begins, or ends, to await what its context did not make. Called by the driver."""
         self._foreign += awaits - branch.is_foreign
         branch.is_foreign = awaits
@@ -315,9 +315,9 @@ class Attempt:
                 raise BranchStopped
             if self._is_gated(branch):
                 wait = Wait(loop=self.loop)
-                if self._gate is None:
-                    self._gate = []
-                self._gate.append(wait)
+                if self._gated_waits is None:
+                    self._gated_waits = []
+                self._gated_waits.append(wait)
                 await self.wait_on(branch, wait)
             elif durable and self._needs_sync():
                 await self._synced(branch)
@@ -332,7 +332,7 @@ class Attempt:
         must_wait = self._is_gated(branch) or self._needs_sync() or self.worker.is_late
         return not (must_wait or self.unwinding or (branch.group is not None and branch.is_stopped))
 
-    def is_barred(self, branch: Branch) -> bool:
+    def is_blocked(self, branch: Branch) -> bool:
         """Whether the branch may begin nothing now, even if all is committed."""
         return self.unwinding or branch.is_stopped or self._is_gated(branch)
 
@@ -340,8 +340,8 @@ class Attempt:
         # Each step asks this three times, so the usual answer takes no further call.
         return (
             self.stopping
-            or self._stood
-            or self.telling > 0
+            or self._is_run_held
+            or self.spreading_cancels > 0
             or (self.state.cancel != "none" and self._must_cancel())
             or (branch.group is not None and branch.may_be_stopped)
             or self.replay.cursor < len(self.replay.order)
@@ -399,7 +399,7 @@ class Attempt:
     @property
     def is_held(self) -> bool:
         """The run is paused, or a request stands in front of it: nothing new starts, no outcome is handed out."""
-        return self.stopping or self._stood
+        return self.stopping or self._is_run_held
 
     def begin_step(self, branch: Branch, step: RunningStep) -> None:
         """The branch executes a step now: its code stands still meanwhile, the others may go on."""
@@ -407,7 +407,7 @@ class Attempt:
         self.worker.running.begin(step)
         self.busy += 1
         self.runnable -= 1
-        if self.runnable == 0 and (self._deliveries or self._gate or self._agenda is not None):
+        if self.runnable == 0 and (self._deliveries or self._gated_waits or self._agenda is not None):
             self.loop.call_soon(self.pump)
 
     def end_step(self, branch: Branch, step: RunningStep) -> None:
@@ -421,7 +421,7 @@ class Attempt:
     def _is_alone(self) -> bool:
         """Whether the branch that runs now may see an outcome at once."""
         is_cancelled = self.state.cancel != "none" and self._must_cancel()
-        return self.runnable == 1 and not (self._deliveries or self.stopping or self._stood or is_cancelled)
+        return self.runnable == 1 and not (self._deliveries or self.stopping or self._is_run_held or is_cancelled)
 
     async def conclude(self, branch: Branch, entry: c.Entry) -> None:
         """Record the outcome of an operation, and come back when it is its turn to be seen by the code."""
@@ -446,14 +446,14 @@ class Attempt:
 
     def pump(self) -> None:
         """All branches stand still: hand out what is next."""
-        if self.runnable or self.unwinding or self.telling or self.is_parked:
+        if self.runnable or self.unwinding or self.spreading_cancels or self.is_parked:
             return
         if not self.replay.is_over:
             self._replay_next()
-        elif self.busy and not (self._deliveries or self._gate or self._agenda) and self.state.cancel == "none":
+        elif self.busy and not (self._deliveries or self._gated_waits or self._agenda) and self.state.cancel == "none":
             return  # it only waits for a step or a commit
         elif self.misuse is not None:
-            self._stand_still()
+            self._on_idle()
         elif self._deliveries and not self.is_held:
             wait, value = self._deliveries.popleft()
             if wait.done():
@@ -461,21 +461,21 @@ class Attempt:
                 return
             self.activate()
             self.resolve(wait, value)
-        elif self._gate and not (self.is_held or self._must_cancel()):
-            gate, self._gate = self._gate, None
-            if len(gate) > FEW and self.replay.recorded:
-                self.pace(partial(self.resolve, wait) for wait in gate)
+        elif self._gated_waits and not (self.is_held or self._must_cancel()):
+            waits, self._gated_waits = self._gated_waits, None
+            if len(waits) > FEW and self.replay.recorded:
+                self.pace(partial(self.resolve, wait) for wait in waits)
                 return
-            for wait in gate:
+            for wait in waits:
                 self.resolve(wait)
             self.pump()  # for the case that nobody waited there any more
-        elif self._agenda is not None and self._agenda.hand_out():
+        elif self._agenda is not None and self._agenda.deliver_next():
             self.pump()
         elif self._must_cancel():
             # After what is in the journal before it: replay hands out in that order.
             self._deliver_cancel(live=True)
         else:
-            self._stand_still()
+            self._on_idle()
 
     def _replay_next(self) -> None:
         replay = self.replay
@@ -498,7 +498,7 @@ class Attempt:
 
     def _deliver_cancel(self, *, live: bool) -> None:
         self.cancel_delivered = True
-        self.unbegun.clear()  # nobody misses what the code cannot come to any more
+        self.unawaited.clear()  # nobody misses what the code cannot come to any more
         if live:
             with contextlib.suppress(Unwind):
                 self.out.record(c.Entry(CANCEL))
@@ -515,7 +515,7 @@ class Attempt:
 
     # ------------------------------------------------------- standing and leaving
 
-    def _stand_still(self) -> None:
+    def _on_idle(self) -> None:
         """Nothing runs and nothing is to be handed out: the run waits for a person, a timer or another run."""
         if self.busy or self._foreign or self._must_cancel() or self.judging:
             return
@@ -526,17 +526,19 @@ class Attempt:
         due = min((at for at in (self._wake_at, timeout_at(state)) if at is not None), default=None)
         if not self.is_held and (self._has_more or (due is not None and due <= self.worker.clock.now())):
             return  # it is handed out, or judged, as soon as the loop gets to it
-        for_people = self.asking or state.open_requests or state.pause_at is not None or state.children_waiting
+        waits_for_people = (
+            self.awaited_requests or state.open_requests or state.pause_at is not None or state.children_waiting
+        )
         linger_s = self.worker.linger_s
         if self.stopping:
             self.park_now()
             return
         if linger_s <= 0:
             # Cleanup that sleeps, or is about to be refused a question, would be claimed again at once, for ever.
-            if state.cancel != "cancelling" or (self._wake_at is None and not self.looking):
+            if state.cancel != "cancelling" or (self._wake_at is None and not self.pending_lookups):
                 self.park()
             return
-        if self.executing and for_people:
+        if self.executing and waits_for_people:
             self.executing = False
             self.out.send(c.Yield(self.epoch, self.seen, self._wake_at, runnable=self._has_more))
         if self._linger is None:
@@ -550,7 +552,7 @@ class Attempt:
     @property
     def _has_more(self) -> bool:
         """Whether the code has something to go on with as soon as nothing holds it."""
-        return bool(self._gate or self._deliveries or (self._agenda is not None and self._agenda.has_arrived))
+        return bool(self._gated_waits or self._deliveries or (self._agenda is not None and self._agenda.has_arrived))
 
     @property
     def is_still(self) -> bool:
@@ -579,13 +581,13 @@ class Attempt:
         if self.unwinding or self.is_parked or not self.is_still or not self.replay.is_over:
             return
         is_ending = self.stopping or self.judging or self.timing_out or self.state.cancel != "none"
-        if is_ending or self.looking or self._foreign or not self.worker.keep(self):
+        if is_ending or self.pending_lookups or self._foreign or not self.worker.keep(self):
             self.park_now()
             return
         self.is_parked = True
         self.moved.clear()
-        if self._tally is not None:
-            self._tally.tell()
+        if self._map_progress is not None:
+            self._map_progress.flush()
         if self._agenda is not None:
             self._agenda.close()
         self.out.send(self._release())
@@ -612,8 +614,8 @@ class Attempt:
         if self.busy:
             self.worker.processes.kill_steps_of(self)  # first: the command lets another worker repeat them
         if command is not None:
-            if self._tally is not None:
-                self._tally.tell()
+            if self._map_progress is not None:
+                self._map_progress.flush()
             self.out.send(command, done)
         self.unwinding = True
         if self._linger is not None:
@@ -655,22 +657,22 @@ class Attempt:
             self.worker.lost(self)
         self.fence()
 
-    def read(self, question: Callable[..., T], *arguments: Any) -> T:
+    def read(self, query: Callable[..., T], *arguments: Any) -> T:
         """Ask the store one of the rare questions that are answered on the spot.
 
         Raises:
             Unwind: there is no answer.
         """
         try:
-            return question(*arguments)
+            return query(*arguments)
         except StoreError as error:
-            self.unanswered(error)
+            self.on_read_failed(error)
             raise Unwind from error
 
-    def unanswered(self, error: BaseException) -> None:
+    def on_read_failed(self, error: BaseException) -> None:
         """The store could not answer: the run is given back, or a person is asked if it is damaged."""
         if isinstance(error, CorruptDatabaseError):
-            damaged(self, error)
+            stop_for_damage(self, error)
         else:
             self.refused(error)
 
@@ -706,7 +708,7 @@ class Attempt:
         if state.executing and not self.executing:
             self.executing = True
             self._stop_lingering()
-        self._stood = stands_before(state)
+        self._is_run_held = is_run_held(state)
         for event in events:
             self.last, value = event, event.value or ""
             replay.counts[event.type] += 1

@@ -28,26 +28,26 @@ def stop_for(attempt: Attempt, difference: Difference) -> None:
     codes = {"code": workflow.code, "inputCode": workflow._input_code} if for_input else {"code": workflow.code}
     tried = {*attempt.replay.gave_up, *codes.values()}
     payload = encode({**difference.payload, "tried": sorted(tried)})
-    told = encode({**codes, "key": difference.key, "recorded": difference.recorded, "asked": difference.asked})
+    note = encode({**codes, "key": difference.key, "recorded": difference.recorded, "asked": difference.asked})
 
-    def give_up(transaction: Transaction) -> Any:
-        state = transaction.apply(key, c.Note(GAVE_UP, told)).state
-        living = transaction.rows("living_workers")
-        found = definitions_elsewhere(living, worker.key, state, transaction.state_if_any, transaction.now)
+    def record_mismatch(transaction: Transaction) -> Any:
+        state = transaction.apply(key, c.Note(GAVE_UP, note)).state
+        workers = transaction.rows("living_workers")
+        found = definitions_elsewhere(workers, worker.key, state, transaction.state_if_any, transaction.now)
         others = {one.input_code if for_input else one.code for one in found} - tried
-        if not others and not difference.gives_way:
-            return _ask(transaction, attempt, difference.prompt, payload)
+        if not others and not difference.may_replace:
+            return _open_attention_request(transaction, attempt, difference.prompt, payload)
         decision = transaction.apply(key, c.Yield(attempt.epoch, attempt.seen, release=True, runnable=True))
         if others:
             worker.left[key] = decision.state.event
         return decision
 
-    attempt.out.transact(give_up)
+    attempt.out.transact(record_mismatch)
     if not attempt.unwinding:
         attempt.leave(None)
 
 
-def damaged(attempt: Attempt, error: CorruptDatabaseError) -> None:
+def stop_for_damage(attempt: Attempt, error: CorruptDatabaseError) -> None:
     """What the code needs from another record, a child's result or an answer, is damaged: stop and ask a person."""
     prompt = f"A record that this run needs is damaged ({error}), so it was stopped. Cancel it, or restore a backup."
     attend(attempt, prompt, {"reason": "damaged"})
@@ -70,10 +70,10 @@ def check_length(attempt: Attempt) -> None:
         )
         attend(attempt, prompt, {"reason": "limit", "limit": "EVENTS_PER_RUN"})
         raise Unwind
-    if length >= most * 4 // 5 and not attempt.replay.knows_limit:
-        attempt.replay.knows_limit = True
-        told = encode({"events": length, "limit": most})
-        attempt.out.transact(lambda transaction: transaction.apply(attempt.key, c.Note(NEAR_LIMIT, told)))
+    if length >= most * 4 // 5 and not attempt.replay.is_limit_noted:
+        attempt.replay.is_limit_noted = True
+        note = encode({"events": length, "limit": most})
+        attempt.out.transact(lambda transaction: transaction.apply(attempt.key, c.Note(NEAR_LIMIT, note)))
         line = f"stops at EVENTS_PER_RUN = {most}; move part of its work to child runs, or call ctx.continue_with(...)"
         attempt.worker.log(attempt, "warning", f"this run has {length} events and {line}", None, {})
 
@@ -81,12 +81,12 @@ def check_length(attempt: Attempt) -> None:
 def attend(attempt: Attempt, prompt: str, payload: dict[str, Any]) -> None:
     """Give the run back and ask a person what to do with it."""
     text = encode(payload)
-    attempt.out.transact(lambda transaction: _ask(transaction, attempt, prompt, text))
+    attempt.out.transact(lambda transaction: _open_attention_request(transaction, attempt, prompt, text))
     if not attempt.unwinding:
         attempt.leave(None)
 
 
-def _ask(transaction: Transaction, attempt: Attempt, prompt: str, payload: str) -> Any:
+def _open_attention_request(transaction: Transaction, attempt: Attempt, prompt: str, payload: str) -> Any:
     digest = digest_of(payload.encode())
     command = c.OpenRequest(
         attempt.epoch, transaction.next_request_key(), "attention", None, prompt, payload, digest, release=True

@@ -12,7 +12,7 @@ from collections.abc import Callable, Coroutine, Generator, Iterable
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from osprotocol._runtime.call_sites import Call, place_of
+from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.core.driver import Abandoned
 from osprotocol.errors import NotAwaitedError
 
@@ -44,18 +44,18 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         self._arguments = arguments
         self._running: Any = None
         frame = sys._getframe(2)
-        self._call = attempt.unbegun[hash(self)] = name, frame.f_code, frame.f_lasti
+        self._call = attempt.unawaited[hash(self)] = name, frame.f_code, frame.f_lasti
 
     def __await__(self) -> Generator[Any, Any, Any]:
         body, self._body = self._body, None
         if body is None:
             raise RuntimeError(f"{self!r} was already awaited or closed; call {self._call[0]} again")
         attempt = self._attempt
-        attempt.unbegun.pop(hash(self), None)
+        attempt.unawaited.pop(hash(self), None)
         hosted = hosting.get()
         if hosted is not None and hosted.attempt is attempt and attempt.branch_here() is None:
             return hosted.perform(self._call, body, self._arguments).__await__()
-        if attempt.is_deaf:
+        if attempt.ignores_unwind:
             return Abandoned().__await__()
         try:
             branch = attempt.enter(self._call)
@@ -65,7 +65,7 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         return body(attempt, branch, *self._arguments).__await__()
 
     @property
-    def asked(self) -> tuple[str, tuple[Any, ...]]:
+    def name_and_arguments(self) -> tuple[str, tuple[Any, ...]]:
         """The name of the call, and its arguments."""
         return self._call[0], self._arguments
 
@@ -90,18 +90,18 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         """It will not begin, and nobody misses it."""
         if self._body is not None:
             self._body = None
-            self._attempt.unbegun.pop(hash(self), None)
+            self._attempt.unawaited.pop(hash(self), None)
             discard(self._arguments)
 
     def __del__(self) -> None:
         if self._body is not None:
-            self._attempt.missed(hash(self))
+            self._attempt.on_never_awaited(hash(self))
             discard(self._arguments)
 
     # What code does with it that takes it for its result.
 
     def __repr__(self) -> str:
-        return f"<{self._call[0]} at {place_of(self._call)}>"
+        return f"<{self._call[0]} at {location_of(self._call)}>"
 
     def _not_awaited(self) -> NoReturn:
         raise self._attempt.misused(not_awaited(self._call))
@@ -123,7 +123,7 @@ class ContextOperation(Coroutine[Any, Any, Any]):
 
 def not_awaited(call: Call) -> NotAwaitedError:
     """The error for a call that its code took for the result."""
-    return NotAwaitedError(call[0], place_of(call))
+    return NotAwaitedError(call[0], location_of(call))
 
 
 def discard(operations: Iterable[object]) -> None:

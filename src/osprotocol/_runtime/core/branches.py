@@ -12,7 +12,7 @@ from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.signals import ChapterEnded
 
 if TYPE_CHECKING:
-    from osprotocol._runtime.core.groups import Group
+    from osprotocol._runtime.core.groups import BranchGroup
     from osprotocol._runtime.core.host import Place
 
 
@@ -65,7 +65,7 @@ class Branch:
         return f"{self.prefix}{self.count}"
 
     @property
-    def race(self) -> Group | None:
+    def race(self) -> BranchGroup | None:
         """The outermost `ctx.first` in which it has rivals."""
         found, branch = None, self
         while branch.group is not None and branch.parent is not None:
@@ -79,12 +79,12 @@ class Branch:
         """In a `ctx.first`, when the wait ended that its current operation directly follows."""
         return self.last_wait[1] if self.last_wait is not None and self.last_wait[0] == self.count - 1 else None
 
-    def works_in(self, race: Group) -> bool:
+    def works_in(self, race: BranchGroup) -> bool:
         """Whether it is part of that race, and waits neither for an outcome nor for other branches."""
         return not self.is_joining and (self.wait is None or self.wait.position is None) and self.race is race
 
     @property
-    def is_standing(self) -> bool:
+    def is_suspended(self) -> bool:
         """It waits or executes a step, so a cancel can be raised there."""
         return self.step is not None or self.is_foreign or (self.wait is not None and not self.wait.done())
 
@@ -149,7 +149,7 @@ def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:
     return []
 
 
-def stands_before(state: RunState) -> bool:
+def is_run_held(state: RunState) -> bool:
     """Whether a pause or a request holds the run; a cancel goes past both."""
     held = state.pause_at is not None or (state.open_requests > 0 and any(one.holds for one in state.requests))
     return held and state.cancel != "cancelling"

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 WITHDRAWN = "another operation finished first"
 """Why a child run is cancelled that lost a `ctx.first`."""
-_ON_THE_SPOT = 200
+_INLINE_RUNS = 200
 """More runs than this are looked up beside the event loop."""
 
 
@@ -27,10 +27,10 @@ class ChildOutcomes:
     """The questions that the branches of an attempt ask until all of them stand still. The agenda waits for them."""
 
     def __init__(self, attempt: Attempt) -> None:
-        self.asked: list[tuple[str, Callable[[str | None], None]]] = []
+        self.pending: list[tuple[str, Callable[[str | None], None]]] = []
         self._attempt = attempt
         attempt.busy += 1
-        attempt.looking += 1
+        attempt.pending_lookups += 1
         attempt.loop.call_soon(self._send)
 
     def _send(self) -> None:
@@ -40,26 +40,26 @@ class ChildOutcomes:
             return
         attempt.child_outcomes = None
         if not attempt.unwinding:
-            ids = [run_id for run_id, _ in self.asked]
-            look_up(attempt, partial(read_outcomes, ids), self._tell, is_long=len(ids) > _ON_THE_SPOT)
+            ids = [run_id for run_id, _ in self.pending]
+            look_up(attempt, partial(read_outcomes, ids), self._deliver, is_long=len(ids) > _INLINE_RUNS)
         attempt.busy -= 1
-        attempt.looking -= 1
+        attempt.pending_lookups -= 1
         attempt.pump()
 
-    def _tell(self, outcomes: dict[str, str]) -> None:
-        if len(self.asked) > FEW:
-            self._attempt.pace(partial(then, outcomes.get(run_id)) for run_id, then in self.asked)
+    def _deliver(self, outcomes: dict[str, str]) -> None:
+        if len(self.pending) > FEW:
+            self._attempt.pace(partial(then, outcomes.get(run_id)) for run_id, then in self.pending)
             return
-        for run_id, then in self.asked:
+        for run_id, then in self.pending:
             if not self._attempt.unwinding:
                 then(outcomes.get(run_id))
 
 
-def ask_outcome(attempt: Attempt, run_id: str, then: Callable[[str | None], None]) -> None:
+def request_outcome(attempt: Attempt, run_id: str, then: Callable[[str | None], None]) -> None:
     """Call `then` in a later round of the loop, with JSON of how a run has ended, or with None if it has not."""
     if attempt.child_outcomes is None:
         attempt.child_outcomes = ChildOutcomes(attempt)
-    attempt.child_outcomes.asked.append((run_id, then))
+    attempt.child_outcomes.pending.append((run_id, then))
 
 
 def read_outcomes(run_ids: Sequence[str], reading: Reading) -> dict[str, str]:
@@ -71,5 +71,5 @@ def outcome_of(state: RunState, result: str | None, error: str | None) -> str:
     """JSON of how a child run has ended, as the journal of its parent has it."""
     if state.cancel_reason == WITHDRAWN:
         error = encode({"type": Withdrawn.__name__, "message": WITHDRAWN})
-    told = encode({"runId": state.id, "status": state.status.value})
-    return with_last(f'{told[:-1]},"error":{error or "null"},"result":', result or "null")
+    head = encode({"runId": state.id, "status": state.status.value})
+    return with_last(f'{head[:-1]},"error":{error or "null"},"result":', result or "null")

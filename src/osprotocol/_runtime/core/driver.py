@@ -62,12 +62,12 @@ class Drive:
                 attempt.worker.abandon(attempt, coroutine)
                 raise Unwind
             if isinstance(awaited, Wait):
-                attempt.stands(branch, coroutine)
+                attempt.on_branch_suspended(branch, coroutine)
             elif branch.step is None:
                 error = foreign_await(attempt, coroutine, awaited)
                 if error is not None:
                     continue
-                attempt.awaits_foreign(branch, True)
+                attempt.set_awaits_foreign(branch, True)
             try:
                 yield awaited
                 error = None
@@ -80,7 +80,7 @@ class Drive:
             elif is_cancelled:
                 error = foreign_await(attempt, coroutine, awaited) or error
             if branch.is_foreign or is_cancelled:
-                attempt.awaits_foreign(branch, False)
+                attempt.set_awaits_foreign(branch, False)
 
 
 class Stall:

@@ -18,12 +18,12 @@ def foreign_await(attempt: Attempt, coroutine: Any, awaited: Any) -> Exception |
     """The code awaits something that its context did not make: tell it, or give the error for a strict workflow."""
     if attempt.unwinding:
         return None
-    place, what = where(coroutine), name_of(awaited)
-    error = ForeignAwaitError(attempt.workflow.name, place, what)
+    location, what = where(coroutine), name_of(awaited)
+    error = ForeignAwaitError(attempt.workflow.name, location, what)
     if attempt.workflow.strict:
         return error
-    if place not in attempt.foreign_told:
-        attempt.foreign_told |= {place}
+    if location not in attempt.warned_locations:
+        attempt.warned_locations |= {location}
         warnings.warn(str(error), RuntimeWarning, stacklevel=2)
         attempt.worker.log(attempt, "warning", str(error), None, {})
     return None
@@ -39,13 +39,13 @@ def name_of(awaited: Any) -> str:
 
 def where(coroutine: Any) -> str:
     """File and line at which a suspended coroutine's own code waits."""
-    place = "unknown"
+    location = "unknown"
     while coroutine is not None:
         frame = getattr(coroutine, "cr_frame", None) or getattr(coroutine, "gi_frame", None)
         if frame is None:
             break
         if is_users(frame.f_code.co_filename):
-            place = f"{frame.f_code.co_filename}:{frame.f_lineno}"
+            location = f"{frame.f_code.co_filename}:{frame.f_lineno}"
         following = getattr(coroutine, "cr_await", None) or getattr(coroutine, "gi_yieldfrom", None)
         coroutine = following if isinstance(following, types.CoroutineType | types.GeneratorType) else None
-    return place
+    return location

@@ -11,10 +11,10 @@ from osprotocol._runtime.signals import BranchStopped
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.core.map_progress import Tally
+    from osprotocol._runtime.core.map_progress import MapProgress
 
 
-class Group:
+class BranchGroup:
     """The branches of one gather, map or first.
 
     Attributes:
@@ -25,14 +25,16 @@ class Group:
         event: the number of the event that told of that outcome.
     """
 
-    def __init__(self, size: int, stops: bool, tally: Tally | None = None, *, is_race: bool = False) -> None:
+    def __init__(
+        self, size: int, stops: bool, map_progress: MapProgress | None = None, *, is_race: bool = False
+    ) -> None:
         self.outcomes: list[Any] = [None] * size
         self.left = size
         self.stops = stops
         self.is_race = is_race
         self.winner: int | None = None
         self.lag = self.event = 0
-        self.tally = tally
+        self.map_progress = map_progress
         self.is_stopped = False
         self.is_closed = False
         self.failing = 0
@@ -41,7 +43,7 @@ class Group:
         self.wait: Wait | None = None
 
 
-def stop(attempt: Attempt, group: Group, only: Branch | None = None) -> None:
+def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> None:
     """End the branches of a group: what only waits ends now, what executes is finished first, or killed.
 
     Args:

@@ -13,11 +13,11 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._clock import monotonic_s
-from osprotocol._runtime.call_sites import Call, place_of
+from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.core.awaitables import discard, hosting
 from osprotocol._runtime.core.branches import Branch, Withdrawn
 from osprotocol._runtime.core.driver import Wait
-from osprotocol._runtime.core.groups import Group, stop
+from osprotocol._runtime.core.groups import BranchGroup, stop
 from osprotocol._runtime.core.lineage import lineage, tracing_tasks
 from osprotocol._runtime.core.mismatch import unasked
 from osprotocol._runtime.core.numbering import Numbering, subject_of_next
@@ -33,11 +33,11 @@ if TYPE_CHECKING:
 _QUIET_S = 0.01
 _QUIET_ROUNDS = 25
 """Tasks tell each other of an outcome within a few rounds of the loop, however busy the machine is."""
-_PATIENCE_S = 60.0
+_REPLAY_TIMEOUT_S = 60.0
 """How long the code may do something else before it asks for what the journal has."""
 _GRACE_S = 5.0
 _SIGNALS = 3
-_REFUSALS = 64
+_REJECTIONS = 64
 _PAUSE_S = 0.1
 
 
@@ -56,14 +56,14 @@ class Hosted:
         self._task: asyncio.Task[Any] | None = None
         self._wait: Wait | None = None
         self.numbering = Numbering(attempt, self._position)
-        self._open: dict[Branch, Group] = {}
+        self._open: dict[Branch, BranchGroup] = {}
         self._unclaimed: set[asyncio.Future[Any]] = set()
         self._is_over = False
-        self._moves, self._moved_at, self._is_moving = 0, 0.0, False
+        self._activity_count, self._active_at, self._is_active = 0, 0.0, False
         self._timer: asyncio.Handle | None = None
-        self._is_patient = False
+        self._awaits_replay = False
         self._chapter_end: ChapterEnded | None = None
-        self._refusals = 0
+        self._rejections = 0
         self._outer = hosting.get()
         self._exposed: set[asyncio.Future[None]] = set()
 
@@ -77,8 +77,8 @@ class Hosted:
         context.run(lineage.set, self.numbering.root)
         context.run(subject_of_next.set, None)
         self._task = task = self.attempt.loop.create_task(coroutine, context=context)
-        task.add_done_callback(self._went_on)
-        self._moved()
+        task.add_done_callback(self._wake)
+        self._note_activity()
         try:
             with tracing_tasks(self.attempt.loop):
                 signal = await self._ended(task)
@@ -86,7 +86,7 @@ class Hosted:
             self._is_over = True
             for outcome in self._unclaimed:
                 outcome.cancel()
-            self._rest()
+            self._mark_idle()
             self._disarm()
         if isinstance(signal, BranchStopped):
             raise signal
@@ -100,7 +100,7 @@ class Hosted:
         while not task.done() or self._open:
             if task.done() and (signal is not None or not self._exposed):
                 for branch, group in list(self._open.items()):
-                    self._give_up(branch, group)
+                    self._withdraw(branch, group)
             self._wait = Wait(loop=attempt.loop)
             try:
                 if attempt.unwinding:
@@ -112,17 +112,17 @@ class Hosted:
             except (asyncio.CancelledError, BranchStopped) as raised:
                 signal = raised
                 task.cancel(str(raised))
-                attempt.telling += 1
-                self._tell(_QUIET_ROUNDS)
+                attempt.spreading_cancels += 1
+                self._spread_cancel(_QUIET_ROUNDS)
         return signal
 
-    def _tell(self, rounds: int) -> None:
+    def _spread_cancel(self, rounds: int) -> None:
         """Let the tasks of the code tell each other that it is cancelled, before one of them begins something."""
         attempt = self.attempt
         if rounds:
-            attempt.loop.call_soon(self._tell, rounds - 1)
+            attempt.loop.call_soon(self._spread_cancel, rounds - 1)
             return
-        attempt.telling -= 1
+        attempt.spreading_cancels -= 1
         attempt.pump()
 
     async def _leave(self, task: asyncio.Task[Any]) -> None:
@@ -136,7 +136,7 @@ class Hosted:
         elif not task.cancelled():
             task.exception()  # whatever the code has made of its end: without this, asyncio complains
 
-    def _went_on(self, _: object = None) -> None:
+    def _wake(self, _: object = None) -> None:
         wait = self._wait
         if wait is not None and not self._is_over:
             self.attempt.resolve(wait)
@@ -151,34 +151,35 @@ class Hosted:
             WrongTaskError: a step asks for it.
         """
         attempt = self.attempt
-        if self._refusals >= _REFUSALS:  # the code swallows its cancellation: fewer catch this, and the others go on
+        if self._rejections >= _REJECTIONS:
+            # The code swallows its cancellation. Fewer handlers catch `Unwind`, and the pause lets other tasks run.
             discard(arguments)
             await asyncio.sleep(_PAUSE_S)
             raise Unwind
         try:
             if self._exposed and subject_of_next.get() is None and not isinstance(running.get(), RunningStep):
                 await self.wait_for_exposed()  # not the framework asks, but the code that reads its stream
-            self._check_place(call)
+            self._check_caller(call)
             prefix, mark = self.numbering.prefix_of(call[0], arguments)
         except BaseException:
             discard(arguments)
             raise
         outcome: asyncio.Future[Any] = attempt.loop.create_future()
-        group = Group(1, stops=True, is_race=True)
+        group = BranchGroup(1, stops=True, is_race=True)
         # In a task that begins here, so that a step sees the context variables of its caller.
-        branch = attempt.spawn(self._do(call, body, arguments, outcome), prefix, self._branch, group)
-        asking = self.numbering.asking
-        carried = tuple(asking.unstored)
+        branch = attempt.spawn(self._execute_operation(call, body, arguments, outcome), prefix, self._branch, group)
+        caller = self.numbering.caller
+        carried = tuple(caller.unstored)
         branch.marks += carried if mark is None else (*carried, mark)
         self._open[branch] = group
         if attempt.replay.unfinished:
             attempt.replay.unfinished.discard(f"{prefix}1")
-        self._moved()
+        self._note_activity()
         try:
             value = await outcome
             for one in carried if call[0] == "ctx.step" else ():
-                if one in asking.unstored:
-                    asking.unstored.remove(one)
+                if one in caller.unstored:
+                    caller.unstored.remove(one)
             return value
         except asyncio.CancelledError:
             if attempt.unwinding and (task := asyncio.current_task()) is not None and not task.cancelling():
@@ -188,8 +189,8 @@ class Hosted:
         finally:
             self._unclaimed.discard(outcome)
             if branch in self._open:
-                self._give_up(branch, group)
-            self._moved()
+                self._withdraw(branch, group)
+            self._note_activity()
 
     def expose(self, ended: asyncio.Future[None]) -> None:
         """The code gets parts of a step that has not `ended`, such as tokens. A replay has them only from its record.
@@ -198,7 +199,7 @@ class Hosted:
         """
         self._exposed.add(ended)
         ended.add_done_callback(self._exposed.discard)
-        ended.add_done_callback(self._went_on)
+        ended.add_done_callback(self._wake)
         if self._outer is not None:
             self._outer.expose(ended)
 
@@ -207,7 +208,7 @@ class Hosted:
         if self._exposed:
             await asyncio.wait(self._exposed)
 
-    async def _do(
+    async def _execute_operation(
         self, call: Call, body: Callable[..., Coroutine[Any, Any, Any]], arguments: Any, outcome: asyncio.Future[Any]
     ) -> None:
         attempt = self.attempt
@@ -236,16 +237,16 @@ class Hosted:
                 outcome.set_exception(error)
         finally:
             del self._open[branch]
-            self._moved()
-            self._went_on()
+            self._note_activity()
+            self._wake()
 
-    def _give_up(self, branch: Branch, group: Group) -> None:
+    def _withdraw(self, branch: Branch, group: BranchGroup) -> None:
         """Nobody waits for an operation any more. It is told once: its cleanup may take a while."""
         attempt = self.attempt
         if attempt.unwinding or group.is_closed or branch not in self._open:
             return
-        if attempt.cancel_delivered and not branch.is_standing:
-            attempt.loop.call_soon(self._give_up, branch, group)  # a cancel is raised where it waits next
+        if attempt.cancel_delivered and not branch.is_suspended:
+            attempt.loop.call_soon(self._withdraw, branch, group)  # a cancel is raised where it waits next
             return
         group.is_closed = True
         if attempt.cancel_delivered:
@@ -260,17 +261,17 @@ class Hosted:
         else:
             stop(attempt, group, None if branch.is_joining else branch)
 
-    def place(self, call: Call, *arguments: Any) -> Branch:
+    def branch_for(self, call: Call, *arguments: Any) -> Branch:
         """Where an operation that gives its result at once stands in the code."""
-        self._check_place(call)
+        self._check_caller(call)
         return Branch(self.numbering.prefix_of_value(call[0], arguments), self._branch, None)
 
-    def _check_place(self, call: Call) -> None:
+    def _check_caller(self, call: Call) -> None:
         here = running.get()
         if isinstance(here, RunningStep):
-            raise WrongTaskError(call[0], place_of(call), here.name)
+            raise WrongTaskError(call[0], location_of(call), here.name)
         if self._is_over or self.attempt.unwinding or self._branch.is_stopped:
-            self._refusals += 1
+            self._rejections += 1
             raise asyncio.CancelledError("the run no longer runs here")
 
     # ------------------------------------------------- whether it only waits now
@@ -278,63 +279,63 @@ class Hosted:
     async def settle(self) -> None:
         """Let the other tasks of the code do what they can do at once."""
         for _ in range(_QUIET_ROUNDS):
-            self._moved()
+            self._note_activity()
             await asyncio.sleep(0)
 
-    def _moved(self) -> None:
+    def _note_activity(self) -> None:
         """The code has something to go on with: the run is not left before it has asked for all that it can."""
         if self._is_over:
             return
-        self._moves += 1
-        self._moved_at = monotonic_s()
-        if not self._is_moving:
-            self._is_moving = True
+        self._activity_count += 1
+        self._active_at = monotonic_s()
+        if not self._is_active:
+            self._is_active = True
             self.attempt.busy += 1
-        if self._is_patient:
+        if self._awaits_replay:
             self._disarm()
         if self._timer is None:
-            self._look_again(_QUIET_S, self._moves, 0)
+            self._schedule_check(_QUIET_S, self._activity_count, 0)
 
-    def _look_again(self, after_s: float, moves: int, rounds: int) -> None:
-        self.attempt.settling += 1
-        self._timer = self.attempt.loop.call_later(after_s, self._look, moves, rounds)
+    def _schedule_check(self, after_s: float, activity_count: int, rounds: int) -> None:
+        self.attempt.settle_timers += 1
+        self._timer = self.attempt.loop.call_later(after_s, self._check_idle, activity_count, rounds)
 
     def _disarm(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
-            self._timer, self._is_patient = None, False
-            self.attempt.settling -= 1
+            self._timer, self._awaits_replay = None, False
+            self.attempt.settle_timers -= 1
 
-    def _look(self, moves: int, rounds: int) -> None:
+    def _check_idle(self, activity_count: int, rounds: int) -> None:
         attempt = self.attempt
         self._disarm()
         if attempt.unwinding or not self._open or self._unclaimed:
             return  # the code does something of its own, and its next operation tells of it
-        if moves != self._moves:
-            self._look_again(_QUIET_S, self._moves, 0)
+        if activity_count != self._activity_count:
+            self._schedule_check(_QUIET_S, self._activity_count, 0)
         elif rounds < _QUIET_ROUNDS:
-            self._look_again(0, moves, rounds + 1)
+            self._schedule_check(0, activity_count, rounds + 1)
         elif attempt.replay.is_over:
-            self._rest()
+            self._mark_idle()
             if attempt.runnable == 0:
                 attempt.pump()
-        elif monotonic_s() - self._moved_at < _PATIENCE_S:
-            self._is_patient = True
-            self._look_again(_PATIENCE_S / _QUIET_ROUNDS, moves, rounds)
+        elif monotonic_s() - self._active_at < _REPLAY_TIMEOUT_S:
+            self._awaits_replay = True
+            self._schedule_check(_REPLAY_TIMEOUT_S / _QUIET_ROUNDS, activity_count, rounds)
         else:
-            self._miss()
+            self._report_mismatch()
 
-    def _rest(self) -> None:
-        if self._is_moving:
-            self._is_moving = False
+    def _mark_idle(self) -> None:
+        if self._is_active:
+            self._is_active = False
             self.attempt.busy -= 1
 
-    def _miss(self) -> None:
+    def _report_mismatch(self) -> None:
         """The code waits for something new, and never asked for something that the journal has."""
         replay = self.attempt.replay
         position = replay.order[replay.cursor]
         if position.startswith(f"{self._position}."):
-            how = f"in {_PATIENCE_S:g} seconds, it did not ask for it, or it asked with other arguments"
+            how = f"in {_REPLAY_TIMEOUT_S:g} seconds, it did not ask for it, or it asked with other arguments"
             self.attempt.differs(unasked(position, replay.recorded[position], how))
 
 

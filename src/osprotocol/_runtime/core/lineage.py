@@ -45,12 +45,12 @@ class Lineage:
         unstored: the marks of its newest operations that have no record. Its next step carries them.
     """
 
-    __slots__ = ("_children", "_count", "asked", "birth", "born", "is_library", "kin", "task", "unstored")
+    __slots__ = ("_children", "_count", "birth", "born", "count_by_call", "is_library", "kin", "task", "unstored")
 
     def __init__(self, is_library: Callable[[str], bool], born: set[str]) -> None:
         self.is_library, self.born = is_library, born
         self.task = self.kin = self.birth = ""
-        self.asked: dict[str, int] = {}
+        self.count_by_call: dict[str, int] = {}
         self.unstored: deque[Callable[[], str]] = deque(maxlen=_UNSTORED)
         self._children: Counter[str] = Counter()
         self._count = 0
@@ -75,7 +75,7 @@ class Lineage:
         given: list[Any] = []
         closure: list[Any] = []
         if isinstance(coroutine, ContextOperation):
-            given += coroutine.asked[1]
+            given += coroutine.name_and_arguments[1]
         elif inspect.iscoroutine(coroutine):
             for name, value in inspect.getcoroutinelocals(coroutine).items():
                 (closure if name in coroutine.cr_code.co_freevars else given).append(value)

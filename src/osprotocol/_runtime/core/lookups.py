@@ -18,7 +18,7 @@ T = TypeVar("T")
 
 def look_up(
     attempt: Attempt,
-    question: Callable[[Reading], T],
+    query: Callable[[Reading], T],
     then: Callable[[T], None],
     *,
     is_long: bool = False,
@@ -31,25 +31,25 @@ def look_up(
     """
     is_late = False
 
-    def told(answer: Any, error: BaseException | None) -> None:
+    def on_result(answer: Any, error: BaseException | None) -> None:
         attempt.busy -= 1
-        attempt.looking -= for_outcome
+        attempt.pending_lookups -= for_outcome
         if attempt.unwinding:
             return
         if error is not None:
-            attempt.unanswered(error)
+            attempt.on_read_failed(error)
             return
         then(answer)
         if is_late and attempt.runnable == 0:
             attempt.pump()
 
     attempt.busy += 1
-    attempt.looking += for_outcome
-    attempt.worker.readers.tell(question, told, is_long=is_long)
+    attempt.pending_lookups += for_outcome
+    attempt.worker.readers.tell(query, on_result, is_long=is_long)
     is_late = True
 
 
-async def find(attempt: Attempt, branch: Branch, question: Callable[[Reading], T], *, for_outcome: bool = True) -> T:
+async def find(attempt: Attempt, branch: Branch, query: Callable[[Reading], T], *, for_outcome: bool = True) -> T:
     """As `look_up`, for a branch that waits for the answer, which is as new as all that the attempt was told.
 
     Raises:
@@ -63,7 +63,7 @@ async def find(attempt: Attempt, branch: Branch, question: Callable[[Reading], T
             if branch.wait is wait:
                 attempt.resolve(wait)
 
-        look_up(attempt, question, then, for_outcome=for_outcome)
+        look_up(attempt, query, then, for_outcome=for_outcome)
         if not found:
             if attempt.unwinding:
                 raise Unwind

@@ -18,7 +18,7 @@ _UNTHROTTLED_EVENTS = 100
 """Until a run has this many events, each report of a step is stored at once. Later ones must not fill the journal."""
 
 
-class Tally:
+class MapProgress:
     """Counts the items of all maps that go on at once in an attempt, and tells of them a few times a second.
 
     Attributes:
@@ -31,7 +31,7 @@ class Tally:
         self._maps = self._total = self._done = 0
         self._began_at = 0
         self._timer: Timer | None = None
-        self._is_told = False
+        self._is_reported = False
         self.is_replaced = False
         self._created_at = self._clock.now()
         self._reports = 0
@@ -42,7 +42,7 @@ class Tally:
         """A map over so many items begins."""
         if not self._maps:
             self._total = self._done = 0
-            self._began_at, self._is_told = self._clock.now(), False
+            self._began_at, self._is_reported = self._clock.now(), False
             self.flush_report()
         self._maps += 1
         self._total += items
@@ -55,7 +55,7 @@ class Tally:
         self._done += 1
         if self._timer is None and not self.is_replaced and attempt.replay.is_over:
             now = self._clock.now()
-            self._timer = self._clock.call_at(now + max(_PAUSE_US, (now - self._began_at) // _SHARE), self.tell)
+            self._timer = self._clock.call_at(now + max(_PAUSE_US, (now - self._began_at) // _SHARE), self.flush)
 
     def end(self) -> None:
         """A map has ended. If all were quick, nothing was ever told of them."""
@@ -63,8 +63,8 @@ class Tally:
         if self._maps:
             return
         shown = self._attempt.state  # an attempt before this one may have told of them
-        if self._is_told or (shown.progress_total == self._total and shown.progress_current < self._done):
-            self.tell()
+        if self._is_reported or (shown.progress_total == self._total and shown.progress_current < self._done):
+            self.flush()
         self._disarm()
 
     def step_reported(self, progress: Progress) -> None:
@@ -89,14 +89,14 @@ class Tally:
         if progress is not None and not self.is_replaced:
             self._attempt.worker.report_progress(self._attempt, *progress)
 
-    def tell(self) -> None:
+    def flush(self) -> None:
         """Tell now what is untold."""
         self.flush_report()
         if self._timer is None:
             return
         self._disarm()
         if not self.is_replaced:
-            self._is_told = True
+            self._is_reported = True
             self._attempt.worker.report_progress(self._attempt, self._done, self._total, None)
 
     def _disarm(self) -> None:

@@ -50,14 +50,14 @@ class Difference(NamedTuple):
     text: str
     values: dict[str, Any]
     accept: tuple[str, str | None] | None = None
-    gives_way: bool = False
-    is_own: bool = False
+    may_replace: bool = False
+    is_same_code: bool = False
 
     @property
     def prompt(self) -> str:
         """What a person is told, and can do."""
         advice = "The run continues when a worker has code that matches the journal"
-        if self.is_own:
+        if self.is_same_code:
             advice = (
                 "The code has not changed, so it is not deterministic: move the part that varies into a step, "
                 "or use ctx.now(), ctx.uuid() or ctx.random()"
@@ -70,13 +70,13 @@ class Difference(NamedTuple):
     @property
     def payload(self) -> dict[str, Any]:
         """What a person is shown of it, and what the answer ``accept`` needs."""
-        told = {"reason": "mismatch", "key": self.key, "recorded": self.recorded, "asked": self.asked, **self.values}
+        payload = {"reason": "mismatch", "key": self.key, "recorded": self.recorded, "asked": self.asked, **self.values}
         if self.accept is not None:
-            told["accept"] = {"name": self.accept[0], "digest": self.accept[1]}
-        return told
+            payload["accept"] = {"name": self.accept[0], "digest": self.accept[1]}
+        return payload
 
 
-class Asked:
+class OperationCall:
     """What the code asks for at a position. Steps, child runs and questions know more of it than this."""
 
     __slots__ = ("digest", "kind", "name")
@@ -87,7 +87,7 @@ class Asked:
         self.digest = digest
 
     @property
-    def words(self) -> str:
+    def description(self) -> str:
         """The operation as a person reads of it."""
         return describe(self.kind, self.name)
 
@@ -95,7 +95,7 @@ class Asked:
         """Those of its arguments that are not as they were recorded; None if all are."""
         return None
 
-    def takes(self, offered: Recorded) -> bool:
+    def can_reuse(self, offered: Recorded) -> bool:
         """Whether an outcome that lost its place may be given for it."""
         return self.differing(offered) is None
 
@@ -116,7 +116,7 @@ class Asked:
         return outcome
 
 
-def check_recorded(attempt: Attempt, position: str, asked: Asked) -> Recorded | None:
+def check_recorded(attempt: Attempt, position: str, asked: OperationCall) -> Recorded | None:
     """What the journal holds at a position, if it is what the code asks for; None if that is new there.
 
     Raises:
@@ -132,35 +132,35 @@ def check_recorded(attempt: Attempt, position: str, asked: Asked) -> Recorded | 
             return recorded
     if recorded.kind == asked.kind and asked.is_accepted(recorded):
         return recorded
-    gives_way = recorded.is_tentative and (recorded.kind != "request" or asked.kind == "request")
-    gives_way = gives_way and recorded.code != attempt.workflow.code
-    if gives_way and recorded.code not in attempt.codes_elsewhere():
+    may_replace = recorded.is_tentative and (recorded.kind != "request" or asked.kind == "request")
+    may_replace = may_replace and recorded.code != attempt.workflow.code
+    if may_replace and recorded.code not in attempt.codes_elsewhere():
         attempt.replaced |= {position}
         attempt.replay.displace(position)
         return None
-    is_own = recorded.code == attempt.workflow.code
+    is_same_code = recorded.code == attempt.workflow.code
     difference = _difference(attempt, position, recorded, asked, parts)
-    attempt.differs(difference._replace(gives_way=gives_way, is_own=is_own))
+    attempt.differs(difference._replace(may_replace=may_replace, is_same_code=is_same_code))
     raise Unwind
 
 
 def _difference(
-    attempt: Attempt, position: str, recorded: Recorded, asked: Asked, parts: dict[str, Any] | None
+    attempt: Attempt, position: str, recorded: Recorded, asked: OperationCall, parts: dict[str, Any] | None
 ) -> Difference:
-    holds, asks = recorded.words, asked.words
-    text = f"At position {position}, the journal has {holds}, but the code has {asks}"
-    if parts is not None and holds == asks:
-        asks = f"{asks} with other arguments ({', '.join(parts)})"
-        text = f"At position {position}, the code has {asks} than the journal"
+    in_journal, in_code = recorded.description, asked.description
+    text = f"At position {position}, the journal has {in_journal}, but the code has {in_code}"
+    if parts is not None and in_journal == in_code:
+        in_code = f"{in_code} with other arguments ({', '.join(parts)})"
+        text = f"At position {position}, the code has {in_code} than the journal"
     # A secret that is passed to a step is written nowhere.
     values = {"arguments": redact(asked.show() if parts is None else parts, fully=True)}
     if recorded.completed is not None and recorded.completed.type == "step.completed":
         values["result"] = preview(recorded.completed.value)[0]
-    accept = (asked.name, asked.digest) if _can_stand(attempt, recorded, asked) else None
-    return Difference(position, holds, asks, text, _shown(values), accept)
+    accept = (asked.name, asked.digest) if _can_substitute(attempt, recorded, asked) else None
+    return Difference(position, in_journal, in_code, text, _shown(values), accept)
 
 
-def _can_stand(attempt: Attempt, recorded: Recorded, asked: Asked) -> bool:
+def _can_substitute(attempt: Attempt, recorded: Recorded, asked: OperationCall) -> bool:
     """Whether what was recorded can be taken for what is asked: never a decision that somebody made."""
     if recorded.kind != asked.kind or (asked.kind == "request" and "approval" in (recorded.name, asked.name)):
         return False
@@ -183,8 +183,8 @@ def _shown(values: dict[str, Any]) -> dict[str, Any]:
 
 def unasked(position: str, recorded: Recorded, how: str) -> Difference:
     """The code never came to ask for what the journal holds; `how` tells what it did."""
-    text = f"At position {position}, the journal has {recorded.words}, but the code does not: {how}"
-    return Difference(position, recorded.words, f"nothing: {how}", text, {})
+    text = f"At position {position}, the journal has {recorded.description}, but the code does not: {how}"
+    return Difference(position, recorded.description, f"nothing: {how}", text, {})
 
 
 def load(attempt: Attempt, key: str, what: str, codec: Callable[[D], T], data: D) -> T:
@@ -199,8 +199,8 @@ def load(attempt: Attempt, key: str, what: str, codec: Callable[[D], T], data: D
         problems = [("$", f"{type(error).__name__}: {text_of(error)}")]
         if isinstance(error, InvalidValueError):
             problems = list(error.problems)
-        told = "; ".join(f"{path}: {message}" for path, message in problems[:_PROBLEMS])
+        details = "; ".join(f"{path}: {message}" for path, message in problems[:_PROBLEMS])
         values = {"problems": [{"path": path, "message": message} for path, message in problems[:_PROBLEMS]]}
-        text = f"The stored {what} no longer fits its type: {told}"
-        attempt.differs(Difference(key, f"the {what}", f"a value that fits: {told}", text, _shown(values)))
+        text = f"The stored {what} no longer fits its type: {details}"
+        attempt.differs(Difference(key, f"the {what}", f"a value that fits: {details}", text, _shown(values)))
         raise Unwind from None

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
 
 _NUMBER_BYTES = 5
-_TELLING = {
+_IDENTIFYING = {
     "ctx.wait_for_approval": (0, 2),
     "ctx.wait_for_input": (0,),
     "ctx.wait_for_message": (0, 2),
@@ -49,7 +49,7 @@ class Numbering:
         self.root = Lineage((attempt.replay.scope or Scope(attempt.workflow.function)).is_library, set())
 
     @property
-    def asking(self) -> Lineage:
+    def caller(self) -> Lineage:
         """The task that runs here."""
         return lineage.get() or self.root
 
@@ -64,25 +64,25 @@ class Numbering:
         """Where an operation stands that gives its result at once. The next step of its task carries its mark."""
         prefix, mark = self._prefix(name, arguments, Subject())
         if mark and name not in _TRACELESS:
-            self.asking.unstored.append(mark)
+            self.caller.unstored.append(mark)
         return prefix
 
     def label(self, kind: str, subject: Subject, proposed: str) -> str:
         """The label that something had in earlier passes, such as the id of an agent's run; else `proposed`."""
         label, mark = self._claim(f"label {kind}", subject, proposed)
         if mark:
-            self.asking.unstored.append(mark)
+            self.caller.unstored.append(mark)
         return label
 
     def knows(self, name: str, arguments: Any, content: Any = None) -> bool:
         """Whether the journal has something of the operation that this task would get if it asked now."""
-        asking, replay = self.asking, self._attempt.replay
+        caller, replay = self.caller, self._attempt.replay
         if not (replay.recorded or replay.offers or replay.undone):
             return False
-        told, subject = Arguments(_telling(name, arguments), {}), subject_of(content)
-        for asked in {f"{name} {digest}" for digest in (told.digest, told.old_digests[0])}:
-            label = self._twins_of(asked).peek(asking, asking.asked.get(asked, 0) + 1, subject)
-            prefix = self._numbered(asked, label)
+        identity, subject = Arguments(_identifying(name, arguments), {}), subject_of(content)
+        for call in {f"{name} {digest}" for digest in (identity.digest, identity.old_digests[0])}:
+            label = self._twins_of(call).peek(caller, caller.count_by_call.get(call, 0) + 1, subject)
+            prefix = self._numbered(call, label)
             if replay.knows_branch(prefix) and not replay.undone.at(f"{prefix}1"):
                 return True
         return False
@@ -105,22 +105,22 @@ class Numbering:
         return replay.has_passed(f"{branch}{dot}{int(number) + 1}") if is_old is None else is_old
 
     def _prefix(self, name: str, arguments: Any, subject: Subject) -> tuple[str, Callable[[], str] | None]:
-        told, replay = Arguments(_telling(name, arguments), {}), self._attempt.replay
-        asked = f"{name} {told.digest}"
-        label, mark = self._claim(asked, subject)
-        prefix = self._numbered(asked, label)
+        identity, replay = Arguments(_identifying(name, arguments), {}), self._attempt.replay
+        call = f"{name} {identity.digest}"
+        label, mark = self._claim(call, subject)
+        prefix = self._numbered(call, label)
         is_settled = not (replay.recorded or replay.offers or replay.undone) or replay.knows_branch(prefix)
-        if not is_settled and told.old_digests[0] != told.digest:  # 62416b8 may have given it another number
-            asked = f"{name} {told.old_digests[0]}"
-            old = self._numbered(asked, self._claim(asked, Subject())[0])
+        if not is_settled and identity.old_digests[0] != identity.digest:  # 62416b8 may have given it another number
+            call = f"{name} {identity.old_digests[0]}"
+            old = self._numbered(call, self._claim(call, Subject())[0])
             return (old, None) if replay.knows_branch(old) else (prefix, mark)
         return prefix, mark
 
-    def _claim(self, asked: str, subject: Subject, proposed: str | None = None) -> tuple[str, Callable[[], str] | None]:
-        asking = self.asking
-        asking.asked[asked] = turn = asking.asked.get(asked, 0) + 1
+    def _claim(self, call: str, subject: Subject, proposed: str | None = None) -> tuple[str, Callable[[], str] | None]:
+        caller = self.caller
+        caller.count_by_call[call] = turn = caller.count_by_call.get(call, 0) + 1
         try:
-            label = self._twins_of(asked).claim(asking, turn, subject, proposed)
+            label = self._twins_of(call).claim(caller, turn, subject, proposed)
         except MixedUpError:
             text = (
                 "Tasks in ctx.host ask for equal operations in another order than before, and cannot be told apart; "
@@ -128,51 +128,51 @@ class Numbering:
             )
             self._attempt.differs(Difference(self._position, "equal operations", "them in another order", text, {}))
             raise asyncio.CancelledError("the run no longer runs here") from None
-        if self._attempt.replay.offers and self._twins_of(asked).has_replaced(asking, turn, subject, label):
+        if self._attempt.replay.offers and self._twins_of(call).has_replaced(caller, turn, subject, label):
             self._attempt.replay.diverged.add(host_of(self._position) or self._position)
         if not (subject.exact or self.root.born):
             return label, None  # nothing runs beside it
         mark = Mark(
-            self._kind_of(asked),
+            self._kind_of(call),
             label,
-            asking.task,
-            asking.kin,
-            asking.birth,
+            caller.task,
+            caller.kin,
+            caller.birth,
             str(turn),
             subject.exact,
             subject.timeless,
         )
-        return label, partial(self._twins_of(asked).text_of, mark)
+        return label, partial(self._twins_of(call).text_of, mark)
 
-    def _twins_of(self, asked: str) -> Twins:
-        twins, replay = self._twins.get(asked), self._attempt.replay
+    def _twins_of(self, call: str) -> Twins:
+        twins, replay = self._twins.get(call), self._attempt.replay
         if twins is None:
-            marks = replay.marks.get(self._kind_of(asked), {}) if replay.marks else {}
-            twins = self._twins[asked] = Twins(marks.values(), replay.keeps)
+            marks = replay.marks.get(self._kind_of(call), {}) if replay.marks else {}
+            twins = self._twins[call] = Twins(marks.values(), replay.keeps)
         return twins
 
-    def _kind_of(self, asked: str) -> str:
-        return short_digest(f"{self._position} {asked}".encode())
+    def _kind_of(self, call: str) -> str:
+        return short_digest(f"{self._position} {call}".encode())
 
-    def _numbered(self, asked: str, label: str) -> str:
-        digest = hashlib.sha256(f"{asked} {label}".encode()).digest()
+    def _numbered(self, call: str, label: str) -> str:
+        digest = hashlib.sha256(f"{call} {label}".encode()).digest()
         return f"{self._position}.{HOSTED + int.from_bytes(digest[:_NUMBER_BYTES])}."
 
 
-def _telling(name: str, arguments: Any) -> tuple[Any, ...]:
+def _identifying(name: str, arguments: Any) -> tuple[Any, ...]:
     """What tells an operation from others."""
-    return tuple(map(_told, [arguments[at] for at in _TELLING[name]] if name in _TELLING else arguments))
+    return tuple(map(_identity_of, [arguments[at] for at in _IDENTIFYING[name]] if name in _IDENTIFYING else arguments))
 
 
-def _told(value: Any) -> Any:
+def _identity_of(value: Any) -> Any:
     """What of an argument tells a call from others, whichever code passes it."""
     if isinstance(value, partial):
-        return [_told(value.func), value.args, value.keywords]
+        return [_identity_of(value.func), value.args, value.keywords]
     if isinstance(value, Workflow):
         return value.name
     if isinstance(value, ContextOperation):
-        name, arguments = value.asked
-        return [name, *_telling(name, arguments)]
+        name, arguments = value.name_and_arguments
+        return [name, *_identifying(name, arguments)]
     if isinstance(value, Coroutine):
         return getattr(value, "__qualname__", type(value).__name__)
     if callable(value) and not isinstance(value, type):

@@ -91,22 +91,22 @@ class StepParts:
 
     def store(self, number: int, parts: int, size: int) -> int | None:
         """Some are stored from a number on; gives the number up to which older ones have to go for them."""
-        gone = None
+        delete_through = None
         self._stored.append((number, parts, size))
         self._stored_parts += parts
         self._stored_bytes += size
         while len(self._stored) > 1 and _is_too_much(self._stored_parts, self._stored_bytes):
-            gone, parts, size = self._stored.popleft()
+            delete_through, parts, size = self._stored.popleft()
             self._stored_parts -= parts
             self._stored_bytes -= size
-        return gone
+        return delete_through
 
 
 def _is_too_much(parts: int, size: int) -> bool:
     return parts > _limits.PARTS_PER_STEP or size > _limits.PART_BYTES_PER_STEP
 
 
-class Gone(NamedTuple):
+class Deletion(NamedTuple):
     """The parts of a step up to a number, which nobody needs any more."""
 
     run: int
@@ -117,18 +117,18 @@ class Gone(NamedTuple):
 class _Batch:
     """What one commit writes and deletes."""
 
-    __slots__ = ("began_at", "gone", "rows")
+    __slots__ = ("began_at", "deletions", "rows")
 
     def __init__(self, began_at: float) -> None:
         self.began_at = began_at
         self.rows: list[Row] = []
-        self.gone: list[Gone] = []
+        self.deletions: list[Deletion] = []
 
     def write(self, transaction: Transaction) -> None:
         if self.rows:
             transaction.change("add_parts", encode(self.rows))
-        if self.gone:
-            transaction.change("drop_parts", encode(self.gone))
+        if self.deletions:
+            transaction.change("drop_parts", encode(self.deletions))
 
 
 class LiveParts:
@@ -149,11 +149,11 @@ class LiveParts:
         self._storing: asyncio.TimerHandle | None = None
         self._free_at = 0.0
         self._batch: _Batch | None = None
-        self._round = self._under_way = 0
+        self._round = self._in_flight = 0
         self._ended: list[RunningStep] = []
-        self._old: list[Gone] = []
-        self._older: list[Gone] = []
-        self._tidying: asyncio.TimerHandle | None = None
+        self._old: list[Deletion] = []
+        self._older: list[Deletion] = []
+        self._deletion_timer: asyncio.TimerHandle | None = None
         self._errors = ErrorLog()
 
     def wait(self, step: RunningStep) -> None:
@@ -162,7 +162,7 @@ class LiveParts:
         self._store_soon()
 
     def _store_soon(self) -> None:
-        if self._sending and self._storing is None and not self._under_way:
+        if self._sending and self._storing is None and not self._in_flight:
             wait_s = max(0.0, self._free_at - loop_s(self._loop))
             self._storing = self._loop.call_later(wait_s, self._store)
 
@@ -181,9 +181,9 @@ class LiveParts:
             data = b"[%b]" % b",".join(parts)
             batch, row = self._next_batch(), self._row(step, before, len(parts), data.decode())
             batch.rows.append(row)
-            gone = step.parts.store(row.number, len(parts), len(data))
-            if gone is not None:
-                batch.gone.append(Gone(row.run, row.position, gone))
+            delete_through = step.parts.store(row.number, len(parts), len(data))
+            if delete_through is not None:
+                batch.deletions.append(Deletion(row.run, row.position, delete_through))
 
     def _row(self, step: RunningStep, before: int, parts: int, data: str | None) -> Row:
         run = step.run
@@ -197,33 +197,33 @@ class LiveParts:
         if step.run.unwinding:  # readers see that the run is not here any more
             assert step.parts is not None
             step.parts.take(is_over=True)
-            self._forget(self._row(step, 0, 1, None))
+            self._schedule_deletion(self._row(step, 0, 1, None))
             return
         self._take(step, is_over=True)
         if not self._ended:
-            self._loop.call_soon(self._tell_ended)
+            self._loop.call_soon(self._store_endings)
         self._ended.append(step)
 
-    def _tell_ended(self) -> None:
+    def _store_endings(self) -> None:
         self._batch = None  # the last one may come before the outcomes
         ended, self._ended = self._ended, []
         for step in ended:
             assert step.parts is not None
             row = self._row(step, step.parts.sent, 1, None)
             self._next_batch().rows.append(row)
-            self._forget(row)
+            self._schedule_deletion(row)
 
-    def _forget(self, last: Row) -> None:
+    def _schedule_deletion(self, last: Row) -> None:
         """Delete the parts of a try when its readers have had the time to get them."""
-        self._old.append(Gone(last.run, last.position, last.number))
-        if self._tidying is None:
-            self._tidying = self._loop.call_later(_KEPT_S, self._tidy)
+        self._old.append(Deletion(last.run, last.position, last.number))
+        if self._deletion_timer is None:
+            self._deletion_timer = self._loop.call_later(_KEPT_S, self._delete_old)
 
-    def _tidy(self) -> None:
+    def _delete_old(self) -> None:
         if self._older:
-            self._next_batch().gone += self._older
+            self._next_batch().deletions += self._older
         self._older, self._old = self._old, []
-        self._tidying = self._loop.call_later(_KEPT_S, self._tidy) if self._older else None
+        self._deletion_timer = self._loop.call_later(_KEPT_S, self._delete_old) if self._older else None
 
     def _next_batch(self) -> _Batch:
         """What the next commit writes; it may still be added to."""
@@ -232,16 +232,16 @@ class LiveParts:
             self._round = self._writer.round
             with suppress(EngineClosedError):
                 self._writer.put(FunctionOperation(batch.write, partial(self._written, batch)))
-                self._under_way += 1
+                self._in_flight += 1
         return self._batch
 
     def _written(self, batch: _Batch, operation: Operation) -> None:
-        self._under_way -= 1
+        self._in_flight -= 1
         now, size = loop_s(self._loop), sum(len(row.data or "") for row in batch.rows)
         if size:
             self._free_at = now + max(_ROUND_S, _FREE * (now - batch.began_at), size / _BYTES_PER_S)
         self._store_soon()
         runs = {row.run for row in batch.rows}
-        for bell, run in self.bells.items():
+        for wakeup, run in self.bells.items():
             if run in runs:
-                bell.set()
+                wakeup.set()

@@ -62,7 +62,7 @@ class StepProcesses:
         session = self.busy[branch] = self._idle.pop() if self._idle else Session()
         return session
 
-    def give_back(self, branch: Branch) -> None:
+    def release(self, branch: Branch) -> None:
         """The call has ended, or its process is dead."""
         session = self.busy.pop(branch)
         if session.is_killed or session.process.ended.done():

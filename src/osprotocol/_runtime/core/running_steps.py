@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 executing_attempt: ContextVar[Attempt | None] = ContextVar("osprotocol_attempt", default=None)
 """The attempt whose code, or a step of which, executes here."""
-_LOOK_S = 0.5
+_CHECK_INTERVAL_S = 0.5
 _LONG_US = US_PER_S // 2
 _SHARE = 200
 """A run tells of its steps' progress at most once in this part of the time that they take: bounded, however long."""
@@ -55,8 +55,8 @@ class Progress(NamedTuple):
     message: str | None = None
 
 
-_UNTOLD = Progress(-1)
-_beginning_to_send = threading.Lock()
+_UNRECORDED = Progress(-1)
+_creating_parts = threading.Lock()
 
 
 class RunningStep(CurrentStep):
@@ -71,8 +71,20 @@ class RunningStep(CurrentStep):
     """
 
     __slots__ = (
-        "_cancelled", "_is_over", "_is_reporting", "_key", "_spent", "attempt", "name", "parts", "position", "progress",
-        "run", "started_at", "title", "told",
+        "_cancelled",
+        "_is_over",
+        "_is_reporting",
+        "_key",
+        "_spent",
+        "attempt",
+        "name",
+        "parts",
+        "position",
+        "progress",
+        "recorded_progress",
+        "run",
+        "started_at",
+        "title",
     )  # fmt: skip
 
     def __init__(
@@ -93,7 +105,7 @@ class RunningStep(CurrentStep):
         self.attempt = attempt
         self.started_at = started_at
         self.progress: Progress | None = None
-        self.told: Progress | None = _UNTOLD
+        self.recorded_progress: Progress | None = _UNRECORDED
         self.parts: StepParts | None = None
         self._cancelled: threading.Event | None = None
         self._spent = (0, 0)
@@ -136,7 +148,7 @@ class RunningStep(CurrentStep):
     def _report_to_run(self) -> None:
         self._is_reporting = False
         if self.progress is not None and not self._is_over:
-            self.run.tally.step_reported(self.progress)
+            self.run.map_progress.step_reported(self.progress)
 
     def log(self, message: str = _compat.MISSING, /, **fields: Any) -> None:
         if message is _compat.MISSING:
@@ -152,7 +164,7 @@ class RunningStep(CurrentStep):
             if not self._is_over:
                 self._spent = self._spent[0] + more[0], self._spent[1] + more[1]
                 return
-        self.run.worker.on_loop(self._tell_late, more)
+        self.run.worker.on_loop(self._record_late, more)
 
     def end(self) -> None:
         """The try is over: the journal tells what it spent, before anything that came of it."""
@@ -161,12 +173,12 @@ class RunningStep(CurrentStep):
         if self._spent == (0, 0):
             return
         if self.run.unwinding:
-            self._tell_late(self._spent)
+            self._record_late(self._spent)
         else:
-            told = encode(amounts(*self._spent))
-            self.run.out.record(c.Entry(SPENT, self.position, self.name, None, None, told), is_seen=False)
+            value = encode(amounts(*self._spent))
+            self.run.out.record(c.Entry(SPENT, self.position, self.name, None, None, value), is_seen=False)
 
-    def _tell_late(self, spent: tuple[int, int]) -> None:
+    def _record_late(self, spent: tuple[int, int]) -> None:
         """Whoever has the run now, it was spent."""
         key, note = self.run.key, c.Note(SPENT, encode(amounts(*spent)), self.position, self.name)
         self.run.worker.put_quietly(lambda transaction: transaction.apply(key, note))
@@ -176,7 +188,7 @@ class RunningStep(CurrentStep):
 
     def send_part(self, part: bytes) -> None:
         """Send checked JSON."""
-        with _beginning_to_send:
+        with _creating_parts:
             parts = self.parts = self.parts or StepParts()
         if parts.add(part):
             self.run.worker.on_loop(self.run.worker.running.send, self)
@@ -209,7 +221,7 @@ class RunningSteps:
         self.steps: dict[RunningStep, None] = {}
         self.has_given_up = False
         self._timer: asyncio.TimerHandle | None = None
-        self._told_at: WeakKeyDictionary[Attempt, int] = WeakKeyDictionary()
+        self._recorded_at: WeakKeyDictionary[Attempt, int] = WeakKeyDictionary()
         self._errors = ErrorLog()
         self.parts = LiveParts(writer)
 
@@ -217,7 +229,7 @@ class RunningSteps:
         """It executes now."""
         self.steps[step] = None
         if self._timer is None:
-            self._timer = step.run.loop.call_later(_LOOK_S, self._look)
+            self._timer = step.run.loop.call_later(_CHECK_INTERVAL_S, self._record_long_steps)
 
     def end(self, step: RunningStep) -> None:
         """It no longer does."""
@@ -234,35 +246,36 @@ class RunningSteps:
         """Those of a run."""
         return [step for step in self.steps if step.run.key == run and not step.run.unwinding]
 
-    def _look(self) -> None:
+    def _record_long_steps(self) -> None:
         """Tell of steps that take a while, and of what they reported, in one commit for all runs."""
         self._timer = None
         now = self._clock.now()
-        news: dict[Attempt, list[RunningStep]] = {}
+        changed: dict[Attempt, list[RunningStep]] = {}
         since: dict[Attempt, int] = {}
         for step in self.steps:
             if now - step.started_at < _LONG_US:
                 break
             since.setdefault(step.run, step.started_at)
-            if step.told != step.progress and not step.run.unwinding:
-                news.setdefault(step.run, []).append(step)
+            if step.recorded_progress != step.progress and not step.run.unwinding:
+                changed.setdefault(step.run, []).append(step)
         commands: list[tuple[int, c.Record]] = []
-        for run, steps in news.items():
+        for run, steps in changed.items():
             pause_us = (now - since[run]) // _SHARE
-            if all(step.told is not _UNTOLD for step in steps) and now - self._told_at.get(run, 0) < pause_us:
+            is_known = all(step.recorded_progress is not _UNRECORDED for step in steps)
+            if is_known and now - self._recorded_at.get(run, 0) < pause_us:
                 continue
-            self._told_at[run] = now
+            self._recorded_at[run] = now
             with self._errors.guard(f"cannot record the running steps of run {run.id}"):
-                told = []
+                facts = []
                 for step in steps[:_STEPS_PER_EVENT]:
-                    step.told = step.progress
-                    told.append(step.facts)
-                entry = c.Entry(STEPS_RUNNING, value=encode({"steps": told}))
+                    step.recorded_progress = step.progress
+                    facts.append(step.facts)
+                entry = c.Entry(STEPS_RUNNING, value=encode({"steps": facts}))
                 commands.append((run.key, c.Record(run.epoch, (entry,))))
         if commands:
             self._writer.put(FunctionOperation(lambda transaction: _record(transaction, commands)))
         if self.steps:
-            self._timer = asyncio.get_running_loop().call_later(_LOOK_S, self._look)
+            self._timer = asyncio.get_running_loop().call_later(_CHECK_INTERVAL_S, self._record_long_steps)
 
 
 def _record(transaction: Transaction, commands: list[tuple[int, c.Record]]) -> None:

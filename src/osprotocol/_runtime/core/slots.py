@@ -34,7 +34,7 @@ class Slots:
         attempt.busy += 1
         try:
             await attempt.wait_on(branch, wait)
-            if attempt.is_barred(branch):
+            if attempt.is_blocked(branch):
                 return False
             if attempt.worker.is_late:
                 await attempt.pass_boundary(branch, durable=True)

@@ -30,7 +30,7 @@ class Twins:
         self._free = {mark.label: mark for mark in recorded}
         self._recorded, self._taken = dict(self._free), set(self._free)
         self._numbers = count(1)
-        self._by_place = {(mark.task, mark.turn): mark for mark in self._free.values()}
+        self._by_task = {(mark.task, mark.turn): mark for mark in self._free.values()}
         self._by_kin = {(mark.kin, mark.turn): mark for mark in self._free.values()}
         self._at_birth: dict[tuple[str, str], list[Mark]] = {}
         self._by_subject: dict[str, dict[str, Mark]] = {}
@@ -46,9 +46,9 @@ class Twins:
         self._vacancies = self._recorded_count - len(self._free)  # asked for earlier, and left without a record
         self._count = 0
 
-    def has_replaced(self, asking: Lineage, turn: int, subject: Subject, label: str) -> bool:
+    def has_replaced(self, caller: Lineage, turn: int, subject: Subject, label: str) -> bool:
         """Whether an operation is about something else than one that a retry is offered from its place."""
-        marks = self._at_birth.get((asking.birth, str(turn)), ())
+        marks = self._at_birth.get((caller.birth, str(turn)), ())
         is_new = label not in self._recorded or self._is_kept(self._recorded[label])
         return is_new and any(one.timeless != subject.timeless and not self._is_kept(one) for one in marks)
 
@@ -56,21 +56,21 @@ class Twins:
         """A mark as it is stored now."""
         return mark._replace(count_so_far=str(max(self._count, self._recorded_count))).text
 
-    def peek(self, asking: Lineage, turn: int, subject: Subject) -> str:
+    def peek(self, caller: Lineage, turn: int, subject: Subject) -> str:
         """The label that `claim` would give now."""
-        found = self._find(asking, turn, subject)
+        found = self._find(caller, turn, subject)
         return self._next if found is None else found.label
 
-    def claim(self, asking: Lineage, turn: int, subject: Subject, proposed: str | None = None) -> str:
+    def claim(self, caller: Lineage, turn: int, subject: Subject, proposed: str | None = None) -> str:
         """The label of an operation. A new one gets the next number, or a free label like the `proposed` one.
 
         Raises:
             MixedUpError: it was, or now would be, taken for one that another task asks for.
         """
-        found = self._find(asking, turn, subject) if self._free else None
-        if self._by_place:
-            self._check(asking.task, subject, found)
-            self._visited.add((asking.task, str(turn)))
+        found = self._find(caller, turn, subject) if self._free else None
+        if self._by_task:
+            self._check(caller.task, subject, found)
+            self._visited.add((caller.task, str(turn)))
         self._count += 1
         if found is not None:
             del self._free[found.label]
@@ -90,24 +90,24 @@ class Twins:
     def _number(self) -> str:
         return next(label for label in map(str, self._numbers) if label not in self._taken)
 
-    def _find(self, asking: Lineage, turn: int, subject: Subject) -> Mark | None:
-        here = self._by_place.get((asking.task, str(turn))) or self._inherited(asking, str(turn))
+    def _find(self, caller: Lineage, turn: int, subject: Subject) -> Mark | None:
+        here = self._by_task.get((caller.task, str(turn))) or self._inherited(caller, str(turn))
         own = here if here is not None and here.label in self._free else None
         is_alike = own is not None and own.timeless == subject.timeless
-        if own is not None and is_alike and (own.exact == subject.exact or (turn == 1 and own.task == asking.task)):
+        if own is not None and is_alike and (own.exact == subject.exact or (turn == 1 and own.task == caller.task)):
             return own
         is_replaced, is_expected = here is not None and not is_alike, self._vacancies > 0
         if not subject.exact:  # it has moved to this task, unless this task's own had no record
             return own or (None if is_expected else next(iter(self._free.values()), None))
 
-        def moved(digest: str, is_telling: bool) -> Iterator[Mark]:
+        def moved(digest: str, is_distinctive: bool) -> Iterator[Mark]:
             """Those about the same that their own task will not ask for."""
             for mark in self._by_subject.get(digest, {}).values():
                 is_left = is_replaced or (mark.task, mark.turn) in self._visited
-                may_move = mark.task != asking.task and (
-                    not is_expected or turn > 1 or asking.born.isdisjoint((mark.task, mark.kin))
+                may_move = mark.task != caller.task and (
+                    not is_expected or turn > 1 or caller.born.isdisjoint((mark.task, mark.kin))
                 )
-                if is_left or (is_telling and may_move):
+                if is_left or (is_distinctive and may_move):
                     yield mark
 
         found = next(moved(subject.exact, True), None)
@@ -115,12 +115,12 @@ class Twins:
             found = next(moved(f"~{subject.timeless}", subject.has_clock), None)
         return found or (own if own is not None and (is_alike or self._is_kept(own)) else None)
 
-    def _inherited(self, asking: Lineage, turn: str) -> Mark | None:
+    def _inherited(self, caller: Lineage, turn: str) -> Mark | None:
         """The record of a task that has other arguments now: another time, or anything else after a deploy."""
-        mark = self._by_kin.get((asking.kin, turn))
-        if mark is None and (marks := self._at_birth.get((asking.birth, turn))) and marks[-1].kin not in asking.born:
+        mark = self._by_kin.get((caller.kin, turn))
+        if mark is None and (marks := self._at_birth.get((caller.birth, turn))) and marks[-1].kin not in caller.born:
             mark = marks[-1]
-        return None if mark is None or mark.task in asking.born else mark
+        return None if mark is None or mark.task in caller.born else mark
 
     def _check(self, task: str, subject: Subject, found: Mark | None) -> None:
         """A record is guessed to be its task's if none has the caller's subject. A later caller may disprove that."""

@@ -28,46 +28,46 @@ class Sent(Operation):
         number: of the commit that an effect may have to wait for.
     """
 
-    __slots__ = ("attempt", "command", "done", "number", "outbox")
+    __slots__ = ("attempt", "buffer", "command", "done", "number")
 
-    def __init__(self, outbox: Outbox, command: Any, done: Callable[[Operation], None] | None = None) -> None:
-        self.outbox, self.command, self.done = outbox, command, done
-        self.attempt = outbox.attempt()  # it lives until it has heard what became of this
+    def __init__(self, buffer: Outbox, command: Any, done: Callable[[Operation], None] | None = None) -> None:
+        self.buffer, self.command, self.done = buffer, command, done
+        self.attempt = buffer.attempt()  # it lives until it has heard what became of this
         self.number = 0
 
     def run(self, transaction: Transaction) -> Any:
-        if self.outbox.is_broken:
+        if self.buffer.is_broken:
             raise FencedError(self.attempt.id)
         return self.apply(transaction)
 
     def apply(self, transaction: Transaction) -> Any:
         """Do it, as nothing that it stands on was lost."""
-        return transaction.apply(self.outbox.key, self.command)
+        return transaction.apply(self.buffer.key, self.command)
 
     def finished(self) -> None:
-        self.outbox.sent(self)
+        self.buffer.on_finished(self)
 
 
-class Recorded(Sent):
+class RecordsWrite(Sent):
     """Journal records on their way; more may come until the commit begins."""
 
     __slots__ = ()
 
     def apply(self, transaction: Transaction) -> Any:
-        return transaction.apply(self.outbox.key, c.Record(self.outbox.epoch, tuple(self.command)))
+        return transaction.apply(self.buffer.key, c.Record(self.buffer.epoch, tuple(self.command)))
 
 
-class Ending(Sent):
+class FinalWrite(Sent):
     """The last command of an attempt, with what it recorded right before."""
 
     __slots__ = ("entries",)
     entries: Sequence[c.Entry]
 
     def apply(self, transaction: Transaction) -> Any:
-        return transaction.apply(self.outbox.key, self.command, entries=self.entries)
+        return transaction.apply(self.buffer.key, self.command, entries=self.entries)
 
 
-class Done(Sent):
+class FunctionWrite(Sent):
     """Whatever else an attempt does in a transaction."""
 
     __slots__ = ()
@@ -92,7 +92,7 @@ class Outbox:
         self._writer = attempt.worker.writer
         self._sent = self.durable = self.seen = 0
         self._waits: deque[tuple[int, Wait]] | None = None
-        self._recorded: Recorded | None = None
+        self._recorded: RecordsWrite | None = None
         self._round = -1
         self._critical = True
         self.is_broken = False
@@ -123,7 +123,7 @@ class Outbox:
             self._recorded.command.append(entry)
             self.seen = max(self.seen, self._sent * is_seen)
             return self._sent
-        recorded = Recorded(self, [entry])
+        recorded = RecordsWrite(self, [entry])
         self._put(recorded, critical=critical, is_seen=is_seen)
         self._recorded, self._round, self._critical = recorded, self._writer.round, critical
         return self._sent
@@ -134,7 +134,7 @@ class Outbox:
 
     def end(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
         """Send the last command; what was recorded in this round goes with it, as one change."""
-        ending, recorded = Ending(self, command, done), self._recorded
+        ending, recorded = FinalWrite(self, command, done), self._recorded
         ending.entries = ()
         if recorded is not None and self._round == self._writer.round and self._critical:
             ending.entries, ending.number = recorded.command, recorded.number
@@ -145,7 +145,7 @@ class Outbox:
 
     def transact(self, run: Callable[[Transaction], Any], done: Callable[[Operation], None] | None = None) -> None:
         """Do something in a transaction, in order with everything else that is sent."""
-        self._put(Done(self, run, done))
+        self._put(FunctionWrite(self, run, done))
 
     def _put(self, operation: Sent, *, critical: bool = True, is_seen: bool = True) -> None:
         self._sent = operation.number = self._sent + critical
@@ -154,7 +154,7 @@ class Outbox:
         self._recorded = None  # what is recorded from here on comes after this
         self._writer.put(operation, lazy=not critical)
 
-    def sent(self, operation: Sent) -> None:
+    def on_finished(self, operation: Sent) -> None:
         """It was committed or refused."""
         attempt, error = operation.attempt, operation.error
         self.durable = operation.number
@@ -169,7 +169,7 @@ class Outbox:
         while self._waits and self._waits[0][0] <= operation.number and not attempt.unwinding:
             attempt.resolve(self._waits.popleft()[1])
 
-    def late(self, entry: c.Entry) -> None:
+    def record_late(self, entry: c.Entry) -> None:
         """A step ended after nobody waited for it any more: the journal tells it, the run does not use it."""
         # A note, never a record: this attempt may still own the run, and a record would become the step's outcome.
         attempt = self.attempt()

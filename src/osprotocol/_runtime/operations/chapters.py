@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from osprotocol._lifecycle import commands as c
-from osprotocol._runtime.core.mismatch import Asked, check_recorded
+from osprotocol._runtime.core.mismatch import OperationCall, check_recorded
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.signals import ChapterEnded
 from osprotocol._values.json import decode
@@ -28,7 +28,7 @@ async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], k
     """
     data, losses = attempt.workflow.parameters.dump_with_losses(args, kwargs)
     position = branch.next_position()
-    if check_recorded(attempt, position, Asked("value", _NAME)) is None:
+    if check_recorded(attempt, position, OperationCall("value", _NAME)) is None:
         if losses:  # not of what an earlier release has accepted
             report_losses(attempt, attempt.workflow.parameters.what, list(losses), is_input=True)
         # A cancel that came first is told here. The record keeps a replay from waiting for one that came later.
@@ -37,10 +37,10 @@ async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], k
     raise ChapterEnded(data)
 
 
-def take_carried(attempt: Attempt, asked: Asked) -> Recorded | None:
+def take_carried(attempt: Attempt, asked: OperationCall) -> Recorded | None:
     """The request of the chapter before that the code asks again, which is then offered no more."""
     replay = attempt.replay
-    found = next((one for one in replay.carried if one.name == asked.name and asked.takes(one)), None)
+    found = next((one for one in replay.carried if one.name == asked.name and asked.can_reuse(one)), None)
     if found is not None:
         replay.carried = tuple(one for one in replay.carried if one is not found)
     return found

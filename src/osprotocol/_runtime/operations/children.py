@@ -14,14 +14,14 @@ from osprotocol._runtime.arguments import MARK, WHOLE, arguments_digest
 from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Withdrawn
-from osprotocol._runtime.core.child_outcomes import WITHDRAWN, ask_outcome, outcome_of, read_outcomes
+from osprotocol._runtime.core.child_outcomes import WITHDRAWN, outcome_of, read_outcomes, request_outcome
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.lookups import find
-from osprotocol._runtime.core.mismatch import Asked, check_recorded, load
+from osprotocol._runtime.core.mismatch import OperationCall, check_recorded, load
 from osprotocol._runtime.operations import first_release
 from osprotocol._runtime.operations.large import fetch, fetched
 from osprotocol._runtime.operations.losses import report_losses
-from osprotocol._runtime.operations.reuse import take_offered
+from osprotocol._runtime.operations.reuse import take_reusable
 from osprotocol._runtime.replay import Recorded, is_decided
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.interface import Store
@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from osprotocol._store.transaction import Change, Transaction
 
 
-class _Child(Asked):
+class _Child(OperationCall):
     """One call of `ctx.run`.
 
     Attributes:
@@ -97,7 +97,7 @@ class _Child(Asked):
         if change is not None and change.events and change.events[-1].type == "run.completed":
             self.finish(outcome_of(change.state, change.events[-1].value, None))
         else:
-            ask_outcome(self.attempt, self.id, self.finish)
+            request_outcome(self.attempt, self.id, self.finish)
 
     def finish(self, outcome: str | None) -> None:
         """Hand out how it ended, if it did and the code still waits."""
@@ -142,7 +142,7 @@ class _Child(Asked):
             self.attempt.out.record(self.entry("child.started", encode({"runId": run_id})))
             self.finish(outcome)
 
-        ask_outcome(self.attempt, run_id, told)
+        request_outcome(self.attempt, run_id, told)
 
 
 def child_digest(workflow: Workflow[..., Any], data: bytes) -> str:
@@ -196,7 +196,7 @@ async def run_child(
         return _outcome(child, ended, recorded)
     if recorded is None and attempt.replay.offers:
         await _drop_withdrawn(child, branch)
-    offered = await take_offered(attempt, branch, position, child) if recorded is None else None
+    offered = await take_reusable(attempt, branch, position, child) if recorded is None else None
     if offered is not None and offered.completed is not None:
         return _outcome(child, offered.completed.value, offered)
     if recorded is None and offered is None:  # what an earlier release has started goes on

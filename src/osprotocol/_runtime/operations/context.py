@@ -25,10 +25,10 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation, discard, hosting
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.driver import Wait
-from osprotocol._runtime.core.groups import Group, stop
+from osprotocol._runtime.core.groups import BranchGroup, stop
 from osprotocol._runtime.core.hosting import host
-from osprotocol._runtime.core.map_progress import Tally
-from osprotocol._runtime.core.mismatch import Asked, check_recorded
+from osprotocol._runtime.core.map_progress import MapProgress
+from osprotocol._runtime.core.mismatch import OperationCall, check_recorded
 from osprotocol._runtime.core.pacing import FEW
 from osprotocol._runtime.core.running_steps import executing_attempt
 from osprotocol._runtime.operations.chapters import end_chapter
@@ -36,7 +36,7 @@ from osprotocol._runtime.operations.children import run_child
 from osprotocol._runtime.operations.large import fetched
 from osprotocol._runtime.operations.partial import check_finished
 from osprotocol._runtime.operations.requests import ask_approval, ask_input, ask_message
-from osprotocol._runtime.operations.reuse import take_offered
+from osprotocol._runtime.operations.reuse import take_reusable
 from osprotocol._runtime.operations.run_input import load_input
 from osprotocol._runtime.operations.set_order import journal_order
 from osprotocol._runtime.operations.steps import execute_step
@@ -95,13 +95,13 @@ class EmbeddedContext(Context):
     async def _sleep(self, attempt: Attempt, branch: Branch, duration: float | timedelta) -> None:
         length = duration_ms(given_span(duration, "ctx.sleep"), "ctx.sleep") or 0
         position = branch.next_position()
-        asked = Asked("sleep", "sleep")
+        asked = OperationCall("sleep", "sleep")
         recorded = check_recorded(attempt, position, asked)  # one that has begun keeps its end
         if recorded is not None and recorded.completed is not None:
             if not attempt.replayed(branch, position):
                 await attempt.outcome(branch, position)
             return
-        if recorded is None and await take_offered(attempt, branch, position, asked) is not None:
+        if recorded is None and await take_reusable(attempt, branch, position, asked) is not None:
             return
         await attempt.pass_boundary(branch, durable=False)
         if recorded is not None and recorded.begun is not None:
@@ -137,7 +137,7 @@ class EmbeddedContext(Context):
         return ContextOperation(self._attempt, "ctx.first", self._first, *operations)
 
     async def _first(self, attempt: Attempt, branch: Branch, *operations: Coroutine[Any, Any, Any]) -> tuple[int, Any]:
-        group = Group(len(operations), stops=True, is_race=True)
+        group = BranchGroup(len(operations), stops=True, is_race=True)
         try:
             if not all(map(asyncio.iscoroutine, operations)) or not operations:
                 raise InvalidOptionError("ctx.first", "needs one or more operations, such as ctx.sleep(60)")
@@ -186,13 +186,13 @@ class EmbeddedContext(Context):
             item = given[order[number]]
             return self.run(fn, item) if isinstance(fn, Workflow) else self.step(fn, item)
 
-        attempt.tally.begin(len(given))
+        attempt.map_progress.begin(len(given))
         try:
             outcomes = await self._branches(
-                branch, len(given), make, max_concurrency, return_exceptions or finish, attempt.tally
+                branch, len(given), make, max_concurrency, return_exceptions or finish, attempt.map_progress
             )
         finally:
-            attempt.tally.end()
+            attempt.map_progress.end()
         if isinstance(order, list):
             outcomes = [outcomes[number] for number in sorted(range(len(order)), key=order.__getitem__)]
         return check_finished(attempt.id, given, outcomes) if finish else outcomes
@@ -204,16 +204,16 @@ class EmbeddedContext(Context):
         make: Callable[[int], Coroutine[Any, Any, Any]],
         at_once: int | None,
         return_exceptions: bool,
-        tally: Tally | None = None,
+        map_progress: MapProgress | None = None,
     ) -> list[Any]:
-        group = Group(size, not return_exceptions, tally)
+        group = BranchGroup(size, not return_exceptions, map_progress)
         await self._execute(branch, group, make, at_once)
         if group.failure is not None:
             raise group.failure
         return group.outcomes
 
     async def _execute(
-        self, branch: Branch, group: Group, make: Callable[[int], Coroutine[Any, Any, Any]], at_once: int | None
+        self, branch: Branch, group: BranchGroup, make: Callable[[int], Coroutine[Any, Any, Any]], at_once: int | None
     ) -> None:
         """Make a branch for each operation of a group, and wait until all have ended."""
         attempt, size = self._attempt, group.left
@@ -260,7 +260,11 @@ class EmbeddedContext(Context):
             begin = None  # type: ignore[assignment]
 
     async def _in_group(
-        self, group: Group, number: int, make: Callable[[int], Coroutine[Any, Any, Any]], begin_next: Callable[[], None]
+        self,
+        group: BranchGroup,
+        number: int,
+        make: Callable[[int], Coroutine[Any, Any, Any]],
+        begin_next: Callable[[], None],
     ) -> None:
         attempt = self._attempt
         try:
@@ -285,8 +289,8 @@ class EmbeddedContext(Context):
                 stop(attempt, group)
         finally:
             group.left -= 1
-            if group.tally is not None:
-                group.tally.count()
+            if group.map_progress is not None:
+                group.map_progress.count()
             begin_next()
             if group.left == 0 and group.wait is not None:
                 if attempt.pacer is None:
@@ -294,7 +298,7 @@ class EmbeddedContext(Context):
                 else:  # behind the branches that were to begin before
                     attempt.pace([partial(attempt.resolve, group.wait)])
 
-    async def _joined(self, branch: Branch, group: Group) -> None:
+    async def _joined(self, branch: Branch, group: BranchGroup) -> None:
         attempt = self._attempt
         cancelled: BaseException | None = None
         while group.left:
@@ -419,7 +423,7 @@ class EmbeddedContext(Context):
 
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
         attempt = self._attempt
-        attempt.tally.is_replaced = True
+        attempt.map_progress.is_replaced = True
         if attempt.is_new(attempt.enter(called("ctx.report_progress"))):
             attempt.worker.report_progress(attempt, current, total, message)
 
@@ -451,7 +455,7 @@ class EmbeddedContext(Context):
 
 def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[], str]) -> str:
     """The JSON of a value that is made once and without waiting, such as the time."""
-    recorded = check_recorded(attempt, position, Asked("value", name))
+    recorded = check_recorded(attempt, position, OperationCall("value", name))
     if recorded is not None and recorded.completed is not None:
         return recorded.completed.value or "0"
     offered = attempt.replay.offers.take(position, "value", name, None)
@@ -481,5 +485,5 @@ async def execute(attempt: Attempt) -> Any:
     try:
         return await attempt.workflow.function(context, *args, **kwargs)
     finally:
-        if attempt._tally is not None:
-            attempt._tally.flush_report()
+        if attempt._map_progress is not None:
+            attempt._map_progress.flush_report()

@@ -35,11 +35,11 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.lookups import find, look_up
-from osprotocol._runtime.core.mismatch import Asked, check_recorded, load
+from osprotocol._runtime.core.mismatch import OperationCall, check_recorded, load
 from osprotocol._runtime.operations import first_release
 from osprotocol._runtime.operations.chapters import reuse, take_carried
 from osprotocol._runtime.operations.large import fetch, fetched
-from osprotocol._runtime.operations.reuse import take_offered
+from osprotocol._runtime.operations.reuse import take_reusable
 from osprotocol._runtime.replay import RUN, Recorded, describe
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store import messages
@@ -72,7 +72,7 @@ ACCEPT = "accept"
 _AS_GIVEN = "given"
 
 
-class _Question(Asked):
+class _Question(OperationCall):
     """What the code asks people, to be compared with what is open or was answered at its position.
 
     Attributes:
@@ -103,7 +103,7 @@ class _Question(Asked):
         self.is_from_first_release = False
 
     @property
-    def words(self) -> str:
+    def description(self) -> str:
         return describe(self.kind, self.name, self.text[0])
 
     def mark(self) -> str:
@@ -121,9 +121,9 @@ class _Question(Asked):
             return None if is_same else {"rules": list(self.rules)}
         return _named(parts)
 
-    def takes(self, offered: Recorded) -> bool:
+    def can_reuse(self, offered: Recorded) -> bool:
         rules = (offered.digest or "").partition(".")[2]  # none in version 0.1, whose one digest is of them too
-        return rules in ("", arguments_digest(self.rules, {})) and super().takes(offered)
+        return rules in ("", arguments_digest(self.rules, {})) and super().can_reuse(offered)
 
     def as_in_0_1(self) -> tuple[Any, ...]:
         return (*self.text, *self.rules)
@@ -344,8 +344,8 @@ class _Input(_Question):
 class _Message(_Input):
     """One call of `ctx.wait_for_message`."""
 
-    had: dict[str, int] | None = None
-    """`Replay.had` when it was opened: once a message was returned, nobody reads that one any more."""
+    message_cursors: dict[str, int] | None = None
+    """`Replay.message_cursors` when it was opened: once a message was returned, nobody reads that one any more."""
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         """A message without a key is addressed by the run's id, and a fork has those of its source."""
@@ -360,20 +360,20 @@ class _Message(_Input):
 
     def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
         attempt, replay = self.attempt, self.attempt.replay
-        if messages.wait_for(transaction, attempt.key, command, replay.had.get(command.topic or "", 0)):
-            replay.had = {}
-        self.had = replay.had
+        if messages.wait_for(transaction, attempt.key, command, replay.message_cursors.get(command.topic or "", 0)):
+            replay.message_cursors = {}
+        self.message_cursors = replay.message_cursors
 
     def given(self, request: RequestState, moment: Moment) -> None:
-        if self.had is not None and request.topic is not None and moment.message:
-            self.had[request.topic] = moment.message  # messages are given in their order
+        if self.message_cursors is not None and request.topic is not None and moment.message:
+            self.message_cursors[request.topic] = moment.message  # messages are given in their order
 
     def withdraw(self) -> None:
         attempt, command = self.attempt, c.Withdraw(self.attempt.epoch, self.position)
 
         def stop(transaction: Transaction) -> None:
             if messages.stop_waiting(transaction, attempt.key, command):
-                attempt.replay.had = {}
+                attempt.replay.message_cursors = {}
 
         attempt.out.transact(stop)
 
@@ -381,10 +381,10 @@ class _Message(_Input):
         attempt = self.attempt
 
         def passed(_: Operation) -> None:
-            attempt.looking -= 1
+            attempt.pending_lookups -= 1
             attempt.pump()
 
-        attempt.looking += 1  # the next message may be there
+        attempt.pending_lookups += 1  # the next message may be there
         attempt.out.transact(lambda transaction: messages.pass_over(transaction, attempt.key, request, command), passed)
 
 
@@ -460,7 +460,7 @@ async def _ask(branch: Branch, question: _Question) -> str:
             question.leave(branch)  # something else came first
         return outcome
     mark = (recorded and recorded.digest) or question.mark()
-    offered = await take_offered(attempt, branch, position, question) if recorded is None else None
+    offered = await take_reusable(attempt, branch, position, question) if recorded is None else None
     if offered is not None and offered.completed is not None:
         return offered.completed.value or "null"
     if position not in attempt.replay.recorded and question.config is not None:
@@ -535,7 +535,7 @@ async def _wait_for_answer(
     begin: Callable[[Transaction], Any],
 ) -> Any:
     def opened(operation: Operation) -> None:
-        attempt.looking -= 1
+        attempt.pending_lookups -= 1
         if isinstance(operation.error, StoreError | FencedError):
             attempt.refused(operation.error)
         elif isinstance(operation.error, InvalidTransitionError) and not attempt.cancel_delivered:
@@ -559,18 +559,19 @@ async def _wait_for_answer(
     if is_asked and (asked is None or asked.status != "open"):
         asked = await find(attempt, branch, newest)
     if not is_asked:
-        check_one_more(attempt.id, attempt.asking)  # here, where a refusal cannot come after the run has left memory
+        # Checked here, where the error cannot arrive after the run has left memory.
+        check_one_more(attempt.id, attempt.awaited_requests)
     attempt.answers[position] = closed
-    attempt.asking += 1
+    attempt.awaited_requests += 1
     try:
         if asked is None or asked.status == "cancelled":
-            attempt.looking += 1  # a message may be there
+            attempt.pending_lookups += 1  # a message may be there
             attempt.out.transact(begin, opened)
         else:
             answered(asked)
         return await attempt.outcome(branch, position, wait)
     finally:
-        attempt.asking -= 1
+        attempt.awaited_requests -= 1
 
 
 async def ask_attention(

@@ -21,8 +21,8 @@ from osprotocol.protocol.large import preview
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.branches import Branch
-    from osprotocol._runtime.core.mismatch import Asked
-    from osprotocol._runtime.replay import Offers, Recorded, Replay
+    from osprotocol._runtime.core.mismatch import OperationCall
+    from osprotocol._runtime.replay import Recorded, Replay, ReusableRecords
 
 
 class Match(NamedTuple):
@@ -41,7 +41,7 @@ def find_undone(replay: Replay, position: str, name: str, identity: Identity) ->
     return moved if moved is not None and moved.likeness >= Likeness.ALIKE else here
 
 
-def find_offer(replay: Replay, position: str, name: str, identity: Identity) -> Match | None:
+def find_reusable(replay: Replay, position: str, name: str, identity: Identity) -> Match | None:
     """The outcome that is, or may be, that of a call. None if the call is to be executed."""
     offers = replay.offers
     found = _best(chain(offers.at(position), _equal(offers, name, identity)), position, name, identity)
@@ -60,7 +60,7 @@ def find_offer(replay: Replay, position: str, name: str, identity: Identity) -> 
     return found if failure is None or failure.get("terminal") else None  # to repeat a failure is what a retry is for
 
 
-def _equal(offers: Offers, name: str, identity: Identity) -> Iterable[Recorded]:
+def _equal(offers: ReusableRecords, name: str, identity: Identity) -> Iterable[Recorded]:
     yield from offers.with_digest(name, identity.digest)
     if offers.has_old_steps:
         for whole in dict.fromkeys(identity.arguments.old_digests):
@@ -100,16 +100,16 @@ def question_about(match: Match, position: str, name: str) -> tuple[str, dict[st
     return prompt, payload
 
 
-async def take_offered(attempt: Attempt, branch: Branch, position: str, asked: Asked) -> Recorded | None:
+async def take_reusable(attempt: Attempt, branch: Branch, position: str, asked: OperationCall) -> Recorded | None:
     """What is offered to the operation that the code asks for; its outcome, if it had one, is recorded anew."""
     if not attempt.replay.offers:
         return None
     await attempt.pass_boundary(branch, durable=False)
     if asked.kind == "request" and host_of(position) in attempt.replay.diverged:
         return None  # the step that it allowed would be executed a second time
-    found = attempt.replay.offers.take(position, asked.kind, asked.name, asked.digest, asked.takes)
+    found = attempt.replay.offers.take(position, asked.kind, asked.name, asked.digest, asked.can_reuse)
     if found is not None:
-        await record_anew(attempt, branch, position, found)
+        await record_reused(attempt, branch, position, found)
     return found
 
 
@@ -119,7 +119,7 @@ def note_divergence(replay: Replay, position: str) -> None:
         replay.diverged.add(host)
 
 
-async def record_anew(attempt: Attempt, branch: Branch, position: str, taken: Recorded) -> None:
+async def record_reused(attempt: Attempt, branch: Branch, position: str, taken: Recorded) -> None:
     """Record at a position the outcome of an offer that was taken, if it has one."""
     if taken.completed is None:
         return

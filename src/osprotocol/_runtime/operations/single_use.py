@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol._runtime.core.mismatch import Difference
 from osprotocol._runtime.operations.surroundings import has_changed
-from osprotocol._runtime.replay import Reader
+from osprotocol._runtime.replay import IteratorUse
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.streams import bookmark, is_single_use, sources_of
 from osprotocol.errors import InvalidValueError
@@ -23,7 +23,7 @@ _ADVICE = "pass a list or bytes instead, or open it in the step"
 def note_replayed(attempt: Attempt, name: str, identity: Identity) -> None:
     """A step gets its result from the journal, and so reads nothing from its iterators."""
     for source in _sources(identity):
-        attempt.replay.readers[id(source)] = Reader(_reference(source), name, True)
+        attempt.replay.iterator_uses[id(source)] = IteratorUse(_reference(source), name, True)
 
 
 def hand_over(attempt: Attempt, name: str, position: str, identity: Identity) -> None:
@@ -33,10 +33,10 @@ def hand_over(attempt: Attempt, name: str, position: str, identity: Identity) ->
         Unwind: a replayed step has left items in one of them that it had read; a person is asked.
         InvalidValueError: that would be so after a replay, and the workflow is strict.
     """
-    readers = attempt.replay.readers
+    iterator_uses = attempt.replay.iterator_uses
     sources = _sources(identity)
-    again = [one for one in sources if id(one) in readers and readers[id(one)].iterator() is one]
-    known = [readers[id(one)] for one in again if not identity.is_shared(one)]
+    again = [one for one in sources if id(one) in iterator_uses and iterator_uses[id(one)].iterator() is one]
+    known = [iterator_uses[id(one)] for one in again if not identity.is_shared(one)]
     replayed = next((reader for reader in known if reader.is_replayed), None)
     if replayed is not None:
         text = (
@@ -52,7 +52,7 @@ def hand_over(attempt: Attempt, name: str, position: str, identity: Identity) ->
             raise error
         attempt.worker.warn_once(attempt, str(error))
     for source in sources:
-        readers[id(source)] = Reader(_reference(source), name, False)
+        iterator_uses[id(source)] = IteratorUse(_reference(source), name, False)
 
 
 class Bookmarks:
@@ -67,8 +67,8 @@ class Bookmarks:
         given = {id(one) for one in _in_arguments(self._identity)}
         for iterator, restore in self._marks:
             # One that the step finds outside the run is meant to go on, as a global would.
-            is_own = id(iterator) in given or not self._identity.is_shared(iterator)
-            if is_own and (is_still_reading or not restore()):
+            is_same_code = id(iterator) in given or not self._identity.is_shared(iterator)
+            if is_same_code and (is_still_reading or not restore()):
                 kind = type(iterator).__name__
                 return f"not tried again, because the last try may have read from its {kind} iterator; {_ADVICE}"
         return None

@@ -10,7 +10,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.arguments import MARK, Arguments, excerpt, named, shown
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.core.mismatch import Asked
+from osprotocol._runtime.core.mismatch import OperationCall
 from osprotocol._runtime.operations.identity import Identity, identify
 from osprotocol._runtime.operations.reuse import find_undone
 from osprotocol._runtime.operations.single_use import Bookmarks
@@ -26,7 +26,7 @@ from osprotocol.workflow import StepDefinition, step_definition
 Given: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
 
 
-class StepCall(Asked):
+class StepCall(OperationCall):
     """One call of `ctx.step`.
 
     Attributes:

@@ -50,7 +50,7 @@ async def execute_in_process(
                 session.kill()  # it may have half of a module
                 await asyncio.wrap_future(session.process.ended)
         finally:
-            attempt.worker.processes.give_back(branch)
+            attempt.worker.processes.release(branch)
         if event is not None:
             break
         if branch.has_lost:

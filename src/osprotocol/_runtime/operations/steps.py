@@ -28,7 +28,7 @@ from osprotocol._runtime.operations.interruption import is_ending, leave_to_next
 from osprotocol._runtime.operations.large import fetched_event
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.requests import ACCEPT, ask_attention
-from osprotocol._runtime.operations.reuse import Match, find_offer, note_divergence, question_about, record_anew
+from osprotocol._runtime.operations.reuse import Match, find_reusable, note_divergence, question_about, record_reused
 from osprotocol._runtime.operations.single_use import (
     Bookmarks,
     hand_over,
@@ -93,11 +93,11 @@ async def execute_step(
     doubt = None
     if recorded is None and replay.offers:
         await attempt.pass_boundary(branch, durable=False)
-        doubt = find_offer(replay, call.position, call.name, call.identify())
+        doubt = find_reusable(replay, call.position, call.name, call.identify())
         if doubt is not None and doubt.likeness is Likeness.SAME:
             recorded, doubt = doubt.recorded, None
             replay.offers.remove(recorded)
-            await record_anew(attempt, branch, call.position, recorded)
+            await record_reused(attempt, branch, call.position, recorded)
             if recorded.completed is not None:
                 return _replayed(call, recorded.completed)
         elif doubt is None:
@@ -178,7 +178,7 @@ async def _settled(call: StepCall, recorded: Recorded | None, doubt: Match | Non
     if accepted is None or accepted.completed is None:
         what = f"the outcome that was accepted for step {call.name!r}"
         raise InvalidValueError(what, (("$", "was given to another call meanwhile; retry the run"),))
-    await record_anew(attempt, branch, position, accepted)
+    await record_reused(attempt, branch, position, accepted)
     return accepted.completed
 
 
@@ -260,7 +260,7 @@ def _end_cancelled(call: StepCall, outcome: c.Entry) -> None:
     Raises:
         CancelledError: always.
     """
-    call.attempt.out.late(outcome)
+    call.attempt.out.record_late(outcome)
     task = call.branch.task
     if task is not None and task.cancelling():
         task.uncancel()
@@ -395,11 +395,11 @@ def _tell_late(call: StepCall, done: asyncio.Future[Any], started_at: int) -> No
     if error is None:
         try:
             data = call.definition.result.dump(done.result())[0]
-            call.attempt.out.late(call.entry("step.completed", _text_of(call.attempt, data), started_at))
+            call.attempt.out.record_late(call.entry("step.completed", _text_of(call.attempt, data), started_at))
             return
         except OSProtocolError as unfit:
             error = unfit
-    call.attempt.out.late(call.entry("step.failed", encode(error_info(error)), started_at))
+    call.attempt.out.record_late(call.entry("step.failed", encode(error_info(error)), started_at))
 
 
 async def _tries_again(call: StepCall, error: Exception, failures: int, trace: str | None) -> bool:
