@@ -128,7 +128,7 @@ def connect_hooked(
             linger_ms=linger_ms,
             grace_ms=grace_ms,
         )
-        engine.worker.selected = selected
+        engine.worker.claims.selected = selected
         if url is not None:
             engine.notices.command = f"osp --db {shlex.quote(shown)}"
         try:

@@ -40,7 +40,7 @@ class _Activity:
     @property
     def is_quiet(self) -> bool:
         worker, callbacks = self._engine.worker, self._engine.callbacks
-        return self.is_idle and not worker.executing and not worker._tasks and not callbacks._runners
+        return self.is_idle and not worker.executing and not worker.tasks.pending and not callbacks._runners
 
     @property
     def moves(self) -> int:
@@ -140,7 +140,7 @@ class VirtualClient(Client):
 
 async def drop(engine: Any) -> None:
     """Take an embedded engine out of this process without any of its goodbyes."""
-    engine._poll.stop()
+    engine.router.feed.stop()
     engine.timers.stop()
     engine.worker.accepts = False
     engine._on_group = engine.writer._on_group = lambda group: None
@@ -157,7 +157,7 @@ async def drop(engine: Any) -> None:
     engine.worker.warm.clear()
     for attempt in attempts:
         attempt.fence()
-    spawned = [*engine.worker._tasks, *engine.callbacks._runners.values()]
+    spawned = [*engine.worker.tasks.pending, *engine.callbacks._runners.values()]
     for task in spawned:
         task.cancel()
     await asyncio.gather(*tasks, *spawned, return_exceptions=True)

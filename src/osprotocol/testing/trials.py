@@ -257,7 +257,11 @@ class Trial:
         attempts = engine.worker.attempts.values()
         if self._is_frozen:
             return not any(branch.step is not None for one in attempts for branch in one.branches.values())
-        if not (engine.writer.is_idle and engine.readers.is_idle) or engine.worker._tasks or engine.callbacks._runners:
+        if (
+            not (engine.writer.is_idle and engine.readers.is_idle)
+            or engine.worker.tasks.pending
+            or engine.callbacks._runners
+        ):
             return False
         is_foreign = any(branch.is_foreign for one in attempts for branch in one.branches.values())
         return not is_foreign and not any(

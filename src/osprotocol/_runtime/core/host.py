@@ -100,9 +100,6 @@ class Host(Protocol):
     def on_loop(self, function: Callable[..., Any], *args: Any) -> None:
         """Call on the event loop, from whichever thread this is."""
 
-    def put_quietly(self, run: Callable[[Transaction], Any]) -> None:
-        """Do something in a transaction that nobody waits for."""
-
     # What it asks.
 
     async def should_retry(self, attempt: Attempt, retry: Retry, error: Exception) -> bool:
@@ -110,9 +107,6 @@ class Host(Protocol):
 
     async def call_back(self, key: int, name: str, function: Callable[..., Any], *args: Any) -> Any:
         """Call a user's function; its exception changes nothing."""
-
-    def newest_of(self, run_id: str) -> str:
-        """The last of the runs that continue a run."""
 
     # Child runs.
 

@@ -181,7 +181,7 @@ class RunningStep(CurrentStep):
     def _record_late(self, spent: tuple[int, int]) -> None:
         """Whoever has the run now, it was spent."""
         key, note = self.run.key, c.Note(SPENT, encode(amounts(*spent)), self.position, self.name)
-        self.run.worker.put_quietly(lambda transaction: transaction.apply(key, note))
+        self.run.worker.writer.put_quietly(lambda transaction: transaction.apply(key, note))
 
     def send(self, data: Any) -> None:
         self.send_part((payload_text(data, f"the data that step {self.name!r} sends") or "null").encode())

@@ -175,4 +175,4 @@ class Outbox:
         attempt = self.attempt()
         note = c.Note(LATE, told_late(entry, attempt.epoch), None, entry.name)
         key = attempt.key
-        attempt.worker.put_quietly(lambda transaction: transaction.apply(key, note))
+        attempt.worker.writer.put_quietly(lambda transaction: transaction.apply(key, note))

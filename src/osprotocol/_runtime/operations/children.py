@@ -25,7 +25,7 @@ from osprotocol._runtime.operations.reuse import take_reusable
 from osprotocol._runtime.replay import Recorded, is_decided
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.interface import Store
-from osprotocol._store.reader import read_input
+from osprotocol._store.reader import newest_of, read_input
 from osprotocol._store.transaction import Operation
 from osprotocol._values.annex import without_annex
 from osprotocol._values.content import Content
@@ -257,7 +257,8 @@ async def _find_begun(child: _Child, branch: Branch, recorded: Recorded) -> str 
     if child.position in attempt.replay.recorded:
         child.id = before
         return None
-    before = attempt.read(attempt.worker.newest_of, before)
+    newest = attempt.read(lambda run_id: newest_of(attempt.worker.store.here.find, run_id), before)
+    before = before if newest is None else newest.id
     ended = (await find(attempt, branch, partial(read_outcomes, [before]))).get(before)
     if ended is not None and decode(ended)["status"] == "completed":
         child.id = before  # somebody has continued it meanwhile
