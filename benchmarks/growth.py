@@ -28,7 +28,7 @@ from osprotocol._postgres.address import read_address
 from osprotocol._postgres.connection import Connection
 from osprotocol._postgres.queries import WORDS, Queries
 from osprotocol._postgres.reader import PostgresReading
-from osprotocol._postgres.watermark import Horizon
+from osprotocol._postgres.watermark import Watermark
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.protocol.run import RunStatus
 from tests.postgres.server import Server, find_binaries
@@ -125,7 +125,7 @@ class _Explaining(PostgresReading):
 def _explain(url: str) -> None:
     address = read_address(url)
     queries = Queries(address.schema)
-    reading = _Explaining(address.shown, lambda: Connection(address, queries), Horizon(), lambda: None)
+    reading = _Explaining(address.shown, lambda: Connection(address, queries), Watermark(), lambda: None)
     print("\nclaim:\n")
     reading.rows("ready_runs", ('["quick"]', 0, 0, "[]", 100))
     pages: dict[str, RunPage | RequestPage] = {

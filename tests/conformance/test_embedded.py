@@ -22,7 +22,7 @@ async def test_a_store_that_answers_late_keeps_the_sentence(
     scenario: Scenario, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """No answer is there at once, as from a database on another machine."""
-    monkeypatch.setattr(Store, "is_near", False)
+    monkeypatch.setattr(Store, "is_local", False)
     async with EmbeddedHarness(always_park=True) as harness:
         await scenario.check(harness)
 

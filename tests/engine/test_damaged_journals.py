@@ -202,7 +202,7 @@ async def test_a_claim_that_was_in_doubt_does_not_end_the_one_that_stands(tmp_pa
         await execution.approve()
         assert await execution.result == 1
         assert executed == [1]
-        assert not _engine(client).worker._giving_back
+        assert not _engine(client).worker._releasing
 
 
 async def test_a_run_whose_childs_result_is_damaged_awaits_attention(tmp_path: Path) -> None:

@@ -229,7 +229,7 @@ async def test_polling_survives_errors(faults: Faults, tmp_path, error) -> None:
         faults.inject(sqlite_store.Store, "poll", lambda _: faults.raised < 3, error)
         async with connect(tmp_path / "runs.db", worker=False, durability="off"):
             await until(lambda: faults.raised == 3)
-            poll: change_feed.Poll = engine_of(client).router.feed
+            poll: change_feed.ChangeFeed = engine_of(client).router.feed
             assert poll._handle is not None or poll._asleep
     assert faults.logged == 1
 
@@ -255,7 +255,7 @@ async def test_a_worker_that_cannot_be_buried_keeps_no_other_unburied(faults: Fa
     monkeypatch.setattr(membership, "_ALONE_S", 0.001)
     async with testing.connect(autojump=False) as client:
         engine, keys = engine_of(client), []
-        faults.inject(membership, "bury", lambda _, key=None, *rest, **more: key == keys[0])
+        faults.inject(membership, "reap", lambda _, key=None, *rest, **more: key == keys[0])
 
         def add(transaction: Transaction) -> None:
             keys.extend(transaction.keys("add_worker", name, name, 0, 0, "{}")[0] for name in ("bad", "good"))

@@ -18,7 +18,7 @@ from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs import retention, retry_fork
 from osprotocol._engine.worker import membership
 from osprotocol._engine.worker.callbacks import Callbacks
-from osprotocol._engine.worker.claimer import Claims
+from osprotocol._engine.worker.claimer import Claimer
 from osprotocol._engine.worker.completer import Completer
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.membership import Membership
@@ -55,13 +55,13 @@ class Call:
 CALLS = (
     # Opening
     Call("the schema is made or found", store, "upgrade"),
-    Call("a worker's lock is taken", FileLocks, "enlist"),
+    Call("a worker's lock is taken", FileLocks, "register"),
     Call("a worker joins", Membership, "join"),
     # Recovery
-    Call("the dead are looked for", Membership, "_bury_dead"),
-    Call("a worker is buried", membership, "bury"),
+    Call("the dead are looked for", Membership, "_reap_dead"),
+    Call("a worker is buried", membership, "reap"),
     # Claiming
-    Call("a run is claimed", Claims, "claim"),
+    Call("a run is claimed", Claimer, "claim"),
     Call("a claim is acted on", Worker, "begin"),
     Call("a run is taken over", Worker, "begin", lambda worker, claimed: any(state.epoch > 1 for state, _ in claimed)),
     Call("an attempt begins", Attempt, "start"),
@@ -101,7 +101,7 @@ CALLS = (
     Call("the worker stops", Shutdown, "finish"),
     Call("the callbacks end", Callbacks, "close"),
     Call("a worker leaves", Membership, "leave"),
-    Call("a worker's lock is given up", FileLocks, "dismiss"),
+    Call("a worker's lock is given up", FileLocks, "unregister"),
     Call("the writer ends", Writer, "close"),
     Call("the store closes", Store, "close"),
 )

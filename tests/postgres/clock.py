@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
-from osprotocol._postgres.notify_payload import News
+from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol.testing.clock import VirtualClock, Watched
 
 _LOOK_S = 0.000_5
@@ -46,7 +46,7 @@ class SharedClock(VirtualClock):
         for engine in engines:
             heard = {other: other.store.news for other in engines if other is not engine}
             if heard:
-                engine.store._neighbours.tell(News())
+                engine.store._listener.send(NotifyPayload())
             while any(not _has_heard(*one) for one in heard.items()):  # noqa: ASYNC110 - a thread brings it about
                 await asyncio.sleep(_LOOK_S)
 

@@ -55,7 +55,7 @@ def join(store: Store) -> int:
 
     def register(transaction: Transaction) -> int:
         key = int(transaction.rows("add_worker", f"worker-{id(store)}", "test", 0, 0, "{}")[0][0])
-        store.living.enlist(key)
+        store.living.register(key)
         return key
 
     store.owner = commit(store, register).operations[0].result

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import psycopg
 import pytest
 
-from osprotocol._postgres.listener import Neighbours
+from osprotocol._postgres.listener import NotificationListener
 from osprotocol._postgres.store import Store
 from osprotocol._postgres.transaction import PostgresTransaction
 from tests.postgres.harness import new_schema
@@ -70,28 +70,28 @@ def test_numbers_that_a_crash_took_back_are_waited_for_again(server: Server, sto
 
 async def test_what_happens_before_a_process_listens_is_found(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     """A client may read a run and wait for its end before its connection for notifications is there."""
-    url, may_listen, work = f"{server.url}?schema={new_schema()}", threading.Event(), Neighbours._work
+    url, may_listen, work = f"{server.url}?schema={new_schema()}", threading.Event(), NotificationListener._work
     with stores(url, 1) as [one]:
-        monkeypatch.setattr(Neighbours, "_work", lambda self: (may_listen.wait(), work(self)))
+        monkeypatch.setattr(NotificationListener, "_work", lambda self: (may_listen.wait(), work(self)))
         key = start(one, "watched")
         with stores(url, 1) as [late]:
             commit(one, noting(key))
             may_listen.set()
             await until(lambda: late.is_behind())
-            assert [event.type for event in late.inbox.take()[key].events] == ["callback.error"]
+            assert [event.type for event in late.change_queue.take()[key].events] == ["callback.error"]
 
 
 async def test_what_a_process_did_not_live_to_tell_is_found(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     """It was killed between its commit and the notification: a watched run changed, and another waits for a worker."""
     with stores(f"{server.url}?schema={new_schema()}", 2) as [killed, other]:
         key = start(killed, "watched")
-        await until(lambda: key in other.inbox.take())
+        await until(lambda: key in other.change_queue.take())
         monkeypatch.setattr(PostgresTransaction, "news", lambda self, me: None)
         other.ready = 0
 
         def is_found() -> bool:
             commit(killed, noting(key))
-            return key in other.inbox.take()
+            return key in other.change_queue.take()
 
         await until(is_found)
         assert other.ready

@@ -20,7 +20,7 @@ async def test_a_worker_hears_others_after_errors_and_foreign_notifications(
     monkeypatch.setattr(listener, "_AGAIN_S", 0)
     schema = new_schema()
     url = f"{server.url}?schema={schema}"
-    faults.inject(listener.Neighbours, "_listen", lambda *_: faults.raised < 3)
+    faults.inject(listener.NotificationListener, "_listen", lambda *_: faults.raised < 3)
     async with connect(url) as client:
         await until(lambda: faults.raised == 3)
         with psycopg.connect(server.url, autocommit=True) as other:
@@ -38,7 +38,7 @@ async def test_a_worker_hears_others_after_errors_and_foreign_notifications(
 
 async def test_the_watch_for_a_failover_survives_errors(faults: Faults, monkeypatch) -> None:
     monkeypatch.setattr(failover, "_LOOK_S", 0.001)
-    watch = failover.Patience(faults.fail, lambda _: False)
+    watch = failover.Failover(faults.fail, lambda _: False)
     watch._connections = [type("Hanging", (), {"asked_at": -1e9})()]
     await until(lambda: faults.raised > 2)
     watch.end()

@@ -15,7 +15,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._postgres import heartbeat, listener
 from osprotocol._postgres.address import read_address
 from osprotocol._postgres.connection import Connection
-from osprotocol._postgres.notify_payload import News, read_news
+from osprotocol._postgres.notify_payload import NotifyPayload, parse_payloads
 from osprotocol._postgres.pipeline import Call, Pipeline
 from osprotocol._postgres.queries import Queries
 from osprotocol._store.queries import ALL_ROWS
@@ -102,8 +102,8 @@ async def test_an_idle_worker_has_two_connections_and_sends_under_two_statements
         await engine.writer.drain()
         membership.rest()
         store.beat(store._writer)
-        await membership._look_once()
-        await until(lambda: engine.writer.is_idle and not engine.worker.tasks.pending and not store.horizon.is_behind)
+        await membership._check_once()
+        await until(lambda: engine.writer.is_idle and not engine.worker.tasks.pending and not store.watermark.is_behind)
 
         def statements():
             return sum(map(len, trips.pop("idle", [])))
@@ -112,7 +112,7 @@ async def test_an_idle_worker_has_two_connections_and_sends_under_two_statements
         store.beat(store._writer)
         per_beat = statements()
         store.look(store._writer, None)
-        await membership._look_once()
+        await membership._check_once()
         await engine.writer.drain()
         per_check = statements()
         with psycopg.connect(server.url) as owner:
@@ -201,7 +201,9 @@ async def test_the_steps_of_a_run_that_goes_on_reach_those_who_watch(url):
 
             def has_heard(count=count):
                 with watcher.lock:
-                    events.extend(event.number for change in watcher.inbox.take().values() for event in change.events)
+                    events.extend(
+                        event.number for change in watcher.change_queue.take().values() for event in change.events
+                    )
                 return len(events) == count
 
             await until(has_heard)
@@ -213,11 +215,11 @@ async def test_a_commit_tells_of_all_changes_of_others_before_it_whether_they_we
     with stores(url, 2) as [first, second]:
         key = start(first, "run")
         commit(second, noting(key))
-        await until(lambda: first._told[key] == 2)
+        await until(lambda: first._seen_event_by_run[key] == 2)
         monkeypatch.setattr(first, "_take", lambda state, events: None)  # the next notification is late
         commit(second, noting(key))
         group = commit(first, noting(key))
-    assert [event.number for event in group.changed_elsewhere[key].events] == [2, 3]
+    assert [event.number for event in group.external_changes[key].events] == [2, 3]
 
 
 async def test_a_run_that_ends_with_an_unread_message_ends_once_and_logs_it(url):
@@ -261,11 +263,11 @@ def test_a_command_without_effect_undoes_nothing_that_another_process_commits(ur
 
 
 def test_the_notifications_of_62416b8_count_their_runs_as_ready():
-    assert read_news(["[true,null,false,false,[[1,1],[2,1]]]", "[false,null,false,false,[[3,1]]]"]).ready == 2
+    assert parse_payloads(["[true,null,false,false,[[1,1],[2,1]]]", "[false,null,false,false,[[3,1]]]"]).ready == 2
 
 
 def test_a_long_notification_counts_its_ready_runs_once():
-    assert read_news(News(dict.fromkeys(range(600), 1), ready=600).texts()).ready == 600
+    assert parse_payloads(NotifyPayload(dict.fromkeys(range(600), 1), ready=600).texts()).ready == 600
 
 
 @pytest.fixture
@@ -314,5 +316,5 @@ async def test_each_worker_takes_about_its_share(url, batch, monkeypatch):
 
 
 async def test_workers_without_notifications_share_children_too(url, monkeypatch):
-    monkeypatch.setattr(listener, "_LOOK_EVERY_S", 0.05)
+    monkeypatch.setattr(listener, "_POLL_EVERY_S", 0.05)
     await check_shares(f"{url}&listen=off", children, monkeypatch)

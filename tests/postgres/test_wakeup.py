@@ -4,17 +4,17 @@ import os
 
 import pytest
 
-from osprotocol._postgres.wakeup import Bell
+from osprotocol._postgres.wakeup import Wakeup
 
 pytestmark = pytest.mark.postgres
 
 
 def test_a_closed_bell_writes_into_no_other_file() -> None:
     """The system gives its descriptors to the files that are opened next."""
-    bell = Bell()
+    bell = Wakeup()
     bell.close()
     readable, writable = os.pipe2(os.O_NONBLOCK)
-    bell.ring()
+    bell.set()
     with pytest.raises(BlockingIOError):
         os.read(readable, 1)
     os.close(readable)

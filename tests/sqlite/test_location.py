@@ -91,7 +91,7 @@ def test_what_root_does_on_a_services_database_leaves_it_to_the_service() -> Non
         assert as_ordinary_user(path) == "opened\n"
         store = open_store(path)
         commit(store, starting("a"))
-        store.locks.enlist(1)
+        store.locks.register(1)
         assert {file.name: file.stat().st_uid for file in path.parent.iterdir()} == dict.fromkeys(
             ("runs.db", "runs.db-wal", "runs.db-shm"), NOBODY
         )

@@ -170,20 +170,20 @@ def test_stores_of_one_process_write_in_turn(store: Store) -> None:
 
 
 def test_a_worker_lives_until_it_is_dismissed(store: Store, other: FileLocks) -> None:
-    store.locks.enlist(7)
+    store.locks.register(7)
     read_files(store)
     assert [locks.is_alive(7) for locks in (store.locks, other)] == [True, True]
-    store.locks.dismiss(7)
+    store.locks.unregister(7)
     assert [locks.is_alive(7) for locks in (store.locks, other)] == [False, False]
 
 
 def test_a_worker_lives_on_when_another_one_with_its_number_could_not_be_stored(store: Store, other: FileLocks) -> None:
     """What was rolled back frees its number, and the next one of this process gets it before the first one hears."""
-    store.living.enlist(7)
-    store.living.enlist(7)
-    store.living.dismiss(7)
+    store.living.register(7)
+    store.living.register(7)
+    store.living.unregister(7)
     assert other.is_alive(7)
-    store.living.dismiss(7)
+    store.living.unregister(7)
     assert not other.is_alive(7)
 
 
@@ -193,7 +193,7 @@ def test_a_forked_child_does_not_keep_a_dead_worker_alive(store: Store) -> None:
         "import os, pathlib, sys, time\n"
         "from tests.store.stores import open_store\n"
         "store = open_store(pathlib.Path(sys.argv[1]))\n"
-        "store.locks.enlist(7)\n"
+        "store.locks.register(7)\n"
         "if not os.fork(): print(os.getpid(), flush=True)\n"
         "time.sleep(600)"
     )

@@ -10,7 +10,7 @@ from osprotocol._engine.views.snapshots import StoredUpdate
 from osprotocol._engine.worker.membership import Membership
 from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
-from osprotocol._store.change_feed import Poll
+from osprotocol._store.change_feed import ChangeFeed
 from osprotocol._store.interface import Notice, Reading, Store
 from osprotocol._store.reader_pool import Readers
 from osprotocol._store.transaction import Change
@@ -51,12 +51,12 @@ class ChangeRouter:
         self._deletions = self._news = 0
         self.listeners = Listeners()
         self.membership: Membership | None = None
-        self.feed = Poll(store, self._is_interested, lambda: writer.is_settled, self.distribute, watch)
+        self.feed = ChangeFeed(store, self._is_interested, lambda: writer.is_settled, self.distribute, watch)
 
     def _is_interested(self) -> bool:
         if self.membership is not None:
             return True
-        return bool(self.listeners) or bool(self._subscribers) or self._worker.callbacks.has_started_runs
+        return bool(self.listeners) or bool(self._subscribers) or self._worker.callbacks.has_runs_with_functions
 
     def watch(self, key: int, listener: Listener | None) -> None:
         """Call a listener with each update of a run, and start following other processes' commits."""

@@ -17,7 +17,7 @@ from osprotocol._clock import Clock, SystemClock, from_datetime, to_datetime
 from osprotocol._engine.backend import Machine
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.runs import overflow, retention, retry_fork, schedules
-from osprotocol._engine.runs.request_files import brings_files, read_file
+from osprotocol._engine.runs.request_files import read_file, writes_files
 from osprotocol._engine.runs.start import (
     accept_many,
     accept_within,
@@ -35,10 +35,10 @@ from osprotocol._engine.views.snapshots import StoredUpdate, shown_request, whol
 from osprotocol._engine.views.statistics import count
 from osprotocol._engine.views.steps import read_steps, with_running
 from osprotocol._engine.views.workers import worker_info
-from osprotocol._engine.worker.alerts import Reporter
-from osprotocol._engine.worker.callbacks import refuse_functions
+from osprotocol._engine.worker.alerts import AlertReporter
+from osprotocol._engine.worker.callbacks import reject_functions
 from osprotocol._engine.worker.logs import RunLogs
-from osprotocol._engine.worker.membership import Membership, bury_dead, evict
+from osprotocol._engine.worker.membership import Membership, evict, reap_dead
 from osprotocol._engine.worker.shutdown import Shutdown
 from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
@@ -165,7 +165,7 @@ class EmbeddedEngine:
         self.callbacks = self.worker.callbacks
         self.timers = DueTimers(self.worker, self.writer, self.clock)
         self.notices = Notices()
-        self._reporter = Reporter(self.store, self.readers, self.clock, self.notices)
+        self._reporter = AlertReporter(self.store, self.readers, self.clock, self.notices)
         self._membership: Membership | None = None
         self._unattend: Callable[[], None] = lambda: None
         self.router: ChangeRouter = ChangeRouter(
@@ -179,7 +179,7 @@ class EmbeddedEngine:
         )
         self._poll = self.router.feed
         self.ring, self.wake_readers = self.router.subscribe, self.router.wake_subscribers
-        self.store.concerned = self.router.watched_among
+        self.store.watched_among = self.router.watched_among
         self.database = Database(
             self.store,
             self.readers,
@@ -192,7 +192,7 @@ class EmbeddedEngine:
 
     async def begin(self, *, worker: bool, log_level: int) -> None:
         """Start working (or only listening)."""
-        admit = self.worker.claims.claim_touched if worker else overflow.let_in
+        admit = self.worker.claims.claim_touched if worker else overflow.admit_queued_runs
         self.store.after = partial(self._before_commit, admit)
         if worker:
             self._unattend = self._machine.attend(self.worker, log_level)
@@ -203,7 +203,7 @@ class EmbeddedEngine:
             await self._membership.join()
         else:
             with contextlib.suppress(OSProtocolError):  # who only reads may not be able to write
-                await bury_dead(self.store, self.writer, None)
+                await reap_dead(self.store, self.writer, None)
         self.router.feed.ensure()
 
     def _before_commit(self, admit: Callable[[Transaction], None], transaction: Transaction) -> None:
@@ -216,7 +216,7 @@ class EmbeddedEngine:
         for state in group.doubtful:
             self.worker.give_back(state)
         self.worker.claims.committed(group)
-        self.router.distribute(group.changed_elsewhere)
+        self.router.distribute(group.external_changes)
         self.router.distribute(group.changes)
         self._reporter.on_changes(group.changes)
         if group.claimed:
@@ -261,7 +261,7 @@ class EmbeddedEngine:
         self._check_open()
         defined = find_workflow(workflow) if isinstance(workflow, str) else workflow
         if self._membership is None:
-            refuse_functions(options)
+            reject_functions(options)
         else:
             self._membership.before_start(defined.name)
         who = acting.get()
@@ -313,7 +313,7 @@ class EmbeddedEngine:
         self, workflow: Workflow[..., Any], inputs: Sequence[bytes], options: RunOptions | None, first: int = 0
     ) -> list[str]:
         self._check_open()
-        refuse_functions(options)
+        reject_functions(options)
         refuse_connection(options)
         if self._membership is not None:
             self._membership.before_start(workflow.name)
@@ -369,7 +369,7 @@ class EmbeddedEngine:
         key = await self._key_of(run_id)
         request_id, who = getattr(command, "request_id", None), acting.get()
         refused: list[Exception] = []
-        if (isinstance(command, c.Respond) and is_large(command.answer)) or brings_files(command):
+        if (isinstance(command, c.Respond) and is_large(command.answer)) or writes_files(command):
             self.writer.has_large = True
 
         def do(transaction: Transaction) -> tuple[RunState, Any]:
@@ -383,7 +383,7 @@ class EmbeddedEngine:
                 decision = transaction.apply(key, asked, request_id, who)
             except (RequestNotFoundError, InvalidTransitionError):
                 if isinstance(command, c.Vote | c.Respond | c.Delegate) and request_id is None:
-                    retention.tell_winner(transaction, key, command)
+                    retention.raise_if_decided(transaction, key, command)
                 raise
             if decision.error is not None:
                 refused.append(decision.error)
@@ -602,7 +602,7 @@ class EmbeddedEngine:
             count, after = await self.writer.execute(some, human=True)
             removed += count
         self.router.notify_deleted()
-        await retention.give_space_back(self.store, self._machine.new_thread())
+        await retention.reclaim_space(self.store, self._machine.new_thread())
         return removed
 
     async def backup(self, target: Path) -> None:

@@ -7,7 +7,7 @@ from pathlib import Path
 from osprotocol._clock import Clock
 from osprotocol._engine.backend import Machine
 from osprotocol._postgres.address import Address
-from osprotocol._postgres.change_queue import Inbox
+from osprotocol._postgres.change_queue import ChangeQueue
 from osprotocol._postgres.store import Save, Store
 
 
@@ -28,5 +28,5 @@ class PostgresMachine(Machine):
         self._store = Store(self._address, clock, durability, self._save)
         return self._store
 
-    def watch_file(self, path: Path) -> Inbox | None:
-        return None if self._store is None else self._store.inbox
+    def watch_file(self, path: Path) -> ChangeQueue | None:
+        return None if self._store is None else self._store.change_queue

@@ -15,7 +15,7 @@ from osprotocol._engine.runs.admission import SIDE
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.policy import Quota, parse_policy, with_starters
 from osprotocol._lifecycle.state import RUN_COLUMNS, Decision, Event, row_of
-from osprotocol._postgres.notify_payload import News
+from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._store.queries import read_queries, scalar
 from osprotocol._store.transaction import checksum
 from osprotocol.errors import InvalidOptionError
@@ -65,7 +65,7 @@ async def store_start(ask: Ask, decision: Decision, channel: str) -> int | None:
 
     Gives the row of the run, which may have been there; None when its key belongs to another run.
     """
-    state, news = decision.state, News()
+    state, news = decision.state, NotifyPayload()
     news.note(state, 1)
     events = [(state.key, *event, checksum(state.key, event)) for event in decision.events]
     # As ASCII, which every client_encoding can carry: the caller's settings are not ours to change.

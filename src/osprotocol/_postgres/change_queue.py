@@ -1,12 +1,12 @@
-"""`Inbox`: what other processes did, until the event loop takes it."""
+"""`ChangeQueue`: what other processes did, until the event loop takes it."""
 
 from __future__ import annotations
 
-from osprotocol._postgres.wakeup import Bell
+from osprotocol._postgres.wakeup import Wakeup
 from osprotocol._store.transaction import Change
 
 
-class Inbox(Bell):
+class ChangeQueue(Wakeup):
     """Changes by run. Its descriptor becomes readable when there is something to look at.
 
     Attributes:
@@ -26,10 +26,10 @@ class Inbox(Bell):
         events = change.events if before is None else [*before.events, *change.events]
         self._changes[key] = Change(change.state, events)
 
-    def tell(self) -> None:
+    def notify(self) -> None:
         """There is something to look at."""
         self.has_news = True
-        self.ring()
+        self.set()
 
     def take(self) -> dict[int, Change]:
         """All of it."""

@@ -1,4 +1,4 @@
-"""`Patience`: how long a process waits for a server that is gone, or that hangs while another has taken its place."""
+"""`Failover`: how long a process waits for a server that is gone, or that hangs while another has taken its place."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _BEHIND_S: Final = 10.0
 """So long a server is refused that lacks what this process was told. Then it has lost that, and leads all the same."""
 
 
-class Patience:
+class Failover:
     """Opens a connection again where one was cut, and cuts those that hang at a server that does not lead any more.
 
     Args:
@@ -82,7 +82,7 @@ class Patience:
                     raise
             self._ended.wait(_AGAIN_S)
 
-    def hurry(self, seconds: float) -> None:
+    def set_close_timeout(self, seconds: float) -> None:
         """Wait no longer than that from now on."""
         self._until = monotonic_s() + seconds
 

@@ -1,4 +1,4 @@
-"""`Pulse`: signs of life of the workers, measured by whoever looks at them."""
+"""`Heartbeat`: signs of life of the workers, measured by whoever looks at them."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ GONE: Final = 0
 """What a worker counts that says itself that it is no more."""
 
 
-class Pulse:
+class Heartbeat:
     """Which workers live. Each watcher measures with its own clock how long a count stands still.
 
     No clocks are compared, and time in which nobody looked does not count: after a failover, or when a machine wakes
@@ -41,12 +41,12 @@ class Pulse:
         self.beaten_at = monotonic_s()
         self.on_leaving: Callable[[], None] = lambda: None
 
-    def enlist(self, worker: int) -> None:
+    def register(self, worker: int) -> None:
         with self._lock:
             self._own.add(worker)
             self.beaten_at = monotonic_s()
 
-    def dismiss(self, worker: int) -> None:
+    def unregister(self, worker: int) -> None:
         """It is no longer; others hear it with the next beat, which comes at once."""
         with self._lock:
             if worker not in self._own:

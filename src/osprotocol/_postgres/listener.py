@@ -1,4 +1,4 @@
-"""`Neighbours`: what this process and the others tell each other, on a thread and a connection of its own.
+"""`NotificationListener`: what this process and the others tell each other, on a thread and a connection of its own.
 
 A notification is never part of a commit: it would make the server sync one commit after another. It is a doorbell.
 What has happened is read from the journal, by the numbers of events that are known; and where no bell can be heard,
@@ -18,15 +18,15 @@ from osprotocol._clock import monotonic_s
 from osprotocol._error_log import ErrorLog
 from osprotocol._postgres.address import Address
 from osprotocol._postgres.connection import Connection, failure_of
-from osprotocol._postgres.heartbeat import BEAT_S, Pulse
-from osprotocol._postgres.notify_payload import News, read_news
-from osprotocol._postgres.wakeup import Bell
-from osprotocol._postgres.watermark import Horizon
+from osprotocol._postgres.heartbeat import BEAT_S, Heartbeat
+from osprotocol._postgres.notify_payload import NotifyPayload, parse_payloads
+from osprotocol._postgres.wakeup import Wakeup
+from osprotocol._postgres.watermark import Watermark
 
-_RING_EVERY_S: Final = 0.002
+_SEND_EVERY_S: Final = 0.002
 _GATHER_S: Final = 0.02
 """What is not urgent is told so often. A quick run ends before, and those who watch it read it once."""
-_LOOK_EVERY_S: Final = 0.5
+_POLL_EVERY_S: Final = 0.5
 """Without a bell."""
 _CHECK_EVERY_S: Final = 5.0
 """With one: whoever commits may be killed before it rings."""
@@ -35,7 +35,7 @@ _FOLLOW_EVERY_S: Final = 0.005
 _AGAIN_S: Final = 0.5
 
 
-class Neighbours:
+class NotificationListener:
     """Rings, listens, beats and looks until it is closed.
 
     Args:
@@ -57,73 +57,73 @@ class Neighbours:
     def __init__(
         self,
         address: Address,
-        horizon: Horizon,
-        pulse: Pulse,
+        watermark: Watermark,
+        heartbeat: Heartbeat,
         connect: Callable[[], Connection],
         channel: str,
         *,
         may_listen: bool,
-        on_changes: Callable[[Connection, News | None, bool], None],
+        on_changes: Callable[[Connection, NotifyPayload | None, bool], None],
         on_beat: Callable[[Connection], None],
         on_readable: Callable[[], None],
     ) -> None:
         self._address = address
-        self._horizon = horizon
-        self._pulse = pulse
+        self._watermark = watermark
+        self._heartbeat = heartbeat
         self._on_changes = on_changes
         self._on_beat = on_beat
         self._on_readable = on_readable
-        self.ringing_backend = 0
+        self.writer_backend = 0
         self._connect = connect
         self._channel = channel
         self._may_listen = may_listen
         self._lock = threading.Lock()
-        self._untold: News | None = None
+        self._unsent: NotifyPayload | None = None
         self._connection: Connection | None = None
-        self._hears = False
+        self._is_listening = False
         self._closing = False
         self._errors = ErrorLog()
-        self._bell = Bell()
-        self._rung_at = self._looked_at = self._beaten_at = self._told_at = 0.0
+        self._wakeup = Wakeup()
+        self._sent_at = self._polled_at = self._beaten_at = self._queued_at = 0.0
         self._followed_at, self._follow_s = 0.0, _FOLLOW_EVERY_S
         self._gather_until: float | None = None
-        pulse.on_leaving = self._bell.ring
+        heartbeat.on_leaving = self._wakeup.set
         self._thread = threading.Thread(target=self._work, name="osprotocol-neighbours", daemon=True)
         self._thread.start()
 
     # -------------------------------------------------------------- any thread
 
-    def tell(self, news: News) -> None:
+    def send(self, payload: NotifyPayload) -> None:
         """Let the others know what the writer has not told them itself."""
         with self._lock:
-            if self._untold is None:
-                self._untold = news
+            if self._unsent is None:
+                self._unsent = payload
             else:
-                self._untold.add(news)
-            now = self._told_at = monotonic_s()
-            must_wake = news.is_urgent or self._gather_until is None
+                self._unsent.add(payload)
+            now = self._queued_at = monotonic_s()
+            must_wake = payload.is_urgent or self._gather_until is None
             if self._gather_until is None:
                 self._gather_until = now + _GATHER_S
         if must_wake:
-            self._bell.ring()
+            self._wakeup.set()
 
-    def take_untold(self) -> News | None:
+    def take_unsent(self) -> NotifyPayload | None:
         """What has not been told yet, for somebody who rings now."""
         with self._lock:
-            news, self._untold = self._untold, None
-        return news
+            payload, self._unsent = self._unsent, None
+        return payload
 
     @property
     def lag_s(self) -> float:
         """The time between two looks if no bell can be heard; else zero."""
-        return 0.0 if self._hears else _LOOK_EVERY_S
+        return 0.0 if self._is_listening else _POLL_EVERY_S
 
     def close(self) -> None:
         """Tell what is left, and end the thread."""
         self._closing = True
-        self._bell.ring()
+        self._wakeup.set()
         self._thread.join()
-        self._bell.close()
+        self._wakeup.close()
 
     # -------------------------------------------------------------- its own thread
 
@@ -131,105 +131,105 @@ class Neighbours:
         while True:
             is_last = self._closing
             try:
-                self._attend()
+                self._run_once()
             except Exception as error:  # noqa: BLE001 - without this thread, the others take the worker for dead
                 if is_last:
                     break
-                told = failure_of(error, self._address.shown) if isinstance(error, psycopg.Error) else error
-                self._errors.report("no notifications from other processes, trying again", told)
+                failure = failure_of(error, self._address.shown) if isinstance(error, psycopg.Error) else error
+                self._errors.report("no notifications from other processes, trying again", failure)
                 if self._connection is not None:
                     self._connection.close()
-                self._wait((self._bell.fileno(),), _AGAIN_S)
+                self._wait((self._wakeup.fileno(),), _AGAIN_S)
             if is_last:
                 break
         if self._connection is not None:
             self._connection.close()
 
-    def _attend(self) -> None:
+    def _run_once(self) -> None:
         connection = self._connection
         if connection is None or connection.is_lost:
             connection = self._open()
         now = monotonic_s()
-        pulse, horizon = self._pulse, self._horizon
-        if now - self._beaten_at >= BEAT_S or pulse.is_leaving:
+        heartbeat, watermark = self._heartbeat, self._watermark
+        if now - self._beaten_at >= BEAT_S or heartbeat.is_leaving:
             self._beaten_at = now
-            if pulse.is_leaving:
-                self.tell(News(has_workers=True))
+            if heartbeat.is_leaving:
+                self.send(NotifyPayload(has_workers=True))
             self._on_beat(connection)
-        self._ring(connection, now)
-        if now - self._looked_at >= self._look_every_s:
-            self._looked_at = now
-            self._on_changes(connection, None, not self._hears)
-        if not horizon.is_behind:
+        self._send_due(connection, now)
+        if now - self._polled_at >= self._poll_every_s:
+            self._polled_at = now
+            self._on_changes(connection, None, not self._is_listening)
+        if not watermark.is_behind:
             self._follow_s = _FOLLOW_EVERY_S
         elif now - self._followed_at >= self._follow_s:
-            before, self._followed_at = horizon.event, now
-            has_moved = horizon.look(connection) != before
-            self._follow_s = _FOLLOW_EVERY_S if has_moved else min(2 * self._follow_s, _LOOK_EVERY_S)
+            before, self._followed_at = watermark.event, now
+            has_moved = watermark.look(connection) != before
+            self._follow_s = _FOLLOW_EVERY_S if has_moved else min(2 * self._follow_s, _POLL_EVERY_S)
             if has_moved:
                 self._on_readable()
         # Last, because any statement takes notifications off the socket.
-        news = self._listen(connection)
-        if news is None:
-            self._wait((self._bell.fileno(), connection.session.fileno()), self._pause_s())
+        payload = self._listen(connection)
+        if payload is None:
+            self._wait((self._wakeup.fileno(), connection.session.fileno()), self._pause_s())
             return
-        if news.has_workers:
+        if payload.has_workers:
             self._beaten_at = 0.0
-        self._on_changes(connection, news, False)
+        self._on_changes(connection, payload, False)
 
     def _open(self) -> Connection:
         connection = self._connection = self._connect()
         connection.keep_plans()
-        self._hears = self._may_listen and not connection.is_pooled
-        if self._hears:
+        self._is_listening = self._may_listen and not connection.is_pooled
+        if self._is_listening:
             connection.execute(f'LISTEN "{self._channel}"')
-        self._looked_at = monotonic_s()
+        self._polled_at = monotonic_s()
         self._on_changes(connection, None, False)  # what was rung before
         return connection
 
-    def _listen(self, connection: Connection) -> News | None:
+    def _listen(self, connection: Connection) -> NotifyPayload | None:
         """What others rang since the last time."""
-        own = connection.backend, self.ringing_backend
-        heard = [text for backend, text in connection.notifications() if backend not in own]
-        if not heard:
+        own = connection.backend, self.writer_backend
+        received = [text for backend, text in connection.notifications() if backend not in own]
+        if not received:
             return None
-        news = News()
-        for text in heard:
+        payload = NotifyPayload()
+        for text in received:
             with self._errors.guard("ignoring a notification that is not from osprotocol"):
-                news.add(read_news([text]))
-        return news
+                payload.add(parse_payloads([text]))
+        return payload
 
-    def _ring(self, connection: Connection, now: float) -> None:
+    def _send_due(self, connection: Connection, now: float) -> None:
         with self._lock:
             is_time = self._gather_until is not None and now >= self._gather_until
             if is_time:  # while commits keep coming, none has to wake this thread
-                self._gather_until = now + _GATHER_S if now - self._told_at < _GATHER_S else None
-            news = self._untold
-            is_urgent = news is not None and news.is_urgent and now - self._rung_at >= _RING_EVERY_S
-            if news is None or not (is_time or is_urgent or self._closing):
+                self._gather_until = now + _GATHER_S if now - self._queued_at < _GATHER_S else None
+            payload = self._unsent
+            is_urgent = payload is not None and payload.is_urgent and now - self._sent_at >= _SEND_EVERY_S
+            if payload is None or not (is_time or is_urgent or self._closing):
                 return
-            self._untold = None
-        self._rung_at = now
+            self._unsent = None
+        self._sent_at = now
         try:
-            connection.rows("ring", (self._channel, list(news.texts())))
+            connection.rows("ring", (self._channel, list(payload.texts())))
         except psycopg.Error:
-            self.tell(news)  # over the next connection
+            self.send(payload)  # over the next connection
             raise
 
     @property
-    def _look_every_s(self) -> float:
-        return _CHECK_EVERY_S if self._hears else _LOOK_EVERY_S
+    def _poll_every_s(self) -> float:
+        return _CHECK_EVERY_S if self._is_listening else _POLL_EVERY_S
 
     def _pause_s(self) -> float:
         """How long nothing has to be done unless something happens."""
         now = monotonic_s()
-        pauses = [self._beaten_at + BEAT_S - now, self._looked_at + self._look_every_s - now]
+        pauses = [self._beaten_at + BEAT_S - now, self._polled_at + self._poll_every_s - now]
         with self._lock:
             if self._gather_until is not None:
                 pauses.append(self._gather_until - now)
-            if self._untold is not None and self._untold.is_urgent:
-                pauses.append(self._rung_at + _RING_EVERY_S - now)
-        if self._horizon.is_behind:
+            if self._unsent is not None and self._unsent.is_urgent:
+                pauses.append(self._sent_at + _SEND_EVERY_S - now)
+        if self._watermark.is_behind:
             pauses.append(self._followed_at + self._follow_s - now)
         return max(0.0, min(pauses))
 
@@ -239,4 +239,4 @@ class Neighbours:
             for descriptor in descriptors:
                 waiting.register(descriptor, select.POLLIN)
             waiting.poll(1_000 * seconds)
-        self._bell.drain()
+        self._wakeup.drain()

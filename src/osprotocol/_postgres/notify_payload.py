@@ -1,4 +1,4 @@
-"""`News`: what a process tells the others of its commits."""
+"""`NotifyPayload`: what a process tells the others of its commits."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _RUNS_AT_ONCE = 250
 
 
 @dataclass(slots=True)
-class News:
+class NotifyPayload:
     """What happened in one or several commits.
 
     Attributes:
@@ -42,7 +42,7 @@ class News:
         if at is not None:
             self.due_at = at if self.due_at is None else min(at, self.due_at)
 
-    def add(self, more: News) -> None:
+    def add(self, more: NotifyPayload) -> None:
         """Tell both at once."""
         for run, first in more.first_by_run.items():
             self.first_by_run[run] = min(first, self.first_by_run.get(run, first))
@@ -60,11 +60,11 @@ class News:
             yield encode([0 if start else self.ready, *facts, runs[start : start + _RUNS_AT_ONCE]])
 
 
-def read_news(texts: Iterable[str]) -> News:
+def parse_payloads(texts: Iterable[str]) -> NotifyPayload:
     """What several notifications say together."""
-    heard = News()
+    merged = NotifyPayload()
     for text in texts:
         ready, due_at, has_deleted, has_workers, runs = decode(text)
         ready = len(runs) if ready is True else int(ready)  # 62416b8 tells only whether there are any
-        heard.add(News(dict(runs), ready, due_at, has_deleted, has_workers))
-    return heard
+        merged.add(NotifyPayload(dict(runs), ready, due_at, has_deleted, has_workers))
+    return merged

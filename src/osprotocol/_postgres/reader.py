@@ -12,7 +12,7 @@ import psycopg
 from osprotocol._clock import monotonic_s
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RequestState, RunState
 from osprotocol._postgres.connection import Connection, translated
-from osprotocol._postgres.watermark import Horizon
+from osprotocol._postgres.watermark import Watermark
 from osprotocol._store.reader import Reading
 from osprotocol._store.transaction import RUN_KEY, RUN_OPEN_REQUESTS, run_of_row
 
@@ -34,11 +34,11 @@ class PostgresReading(Reading):
     """
 
     def __init__(
-        self, shown: str, connect: Callable[[], Connection], horizon: Horizon, check: Callable[[], None]
+        self, shown: str, connect: Callable[[], Connection], watermark: Watermark, check: Callable[[], None]
     ) -> None:
         self._shown = shown
         self._connect = connect
-        self._horizon = horizon
+        self._watermark = watermark
         self._check = check
         self._reader: Connection | None = None
         self._as_of: int | None = None
@@ -75,7 +75,7 @@ class PostgresReading(Reading):
     def _ask(self, query: str, arguments: tuple[object, ...]) -> list[tuple[Any, ...]]:
         reader = self._connected()
         if query in _IN_ORDER:
-            arguments = (*arguments, self._horizon.look(reader) if self._as_of is None else self._as_of)
+            arguments = (*arguments, self._watermark.look(reader) if self._as_of is None else self._as_of)
         return reader.rows(query, arguments)
 
     def shown(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
@@ -104,7 +104,7 @@ class PostgresReading(Reading):
         self._check()
         with self._in_use, translated(self._shown):
             # Looked at before the snapshot, which then has all events up to there.
-            [(self._as_of,)] = self._again_if_cut(lambda: [(self._horizon.look(self._connected()),)])
+            [(self._as_of,)] = self._again_if_cut(lambda: [(self._watermark.look(self._connected()),)])
             reader = self._connected()
             try:
                 reader.begin_long(is_snapshot=True)

@@ -20,21 +20,21 @@ from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._postgres.address import Address
 from osprotocol._postgres.arrays import numbers, texts
 from osprotocol._postgres.caller_transaction import add_starters, asking, find_joined, store_start
-from osprotocol._postgres.change_queue import Inbox
+from osprotocol._postgres.change_queue import ChangeQueue
 from osprotocol._postgres.connection import CANCELLED, Connection, failure_of, log_repeat
-from osprotocol._postgres.failover import Patience
-from osprotocol._postgres.heartbeat import Pulse
+from osprotocol._postgres.failover import Failover
+from osprotocol._postgres.heartbeat import Heartbeat
 from osprotocol._postgres.keys import Keys
-from osprotocol._postgres.listener import Neighbours
+from osprotocol._postgres.listener import NotificationListener
 from osprotocol._postgres.migrations import migrate
-from osprotocol._postgres.notify_payload import News
+from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._postgres.pipeline import Call, Result
 from osprotocol._postgres.queries import WORDS, Queries
 from osprotocol._postgres.reader import PostgresReading, with_requests
 from osprotocol._postgres.transaction import OutdatedError, PostgresTransaction, WrongAssumptionError
-from osprotocol._postgres.watermark import Horizon, newest_event
-from osprotocol._store.fork_guard import OneProcess
-from osprotocol._store.interface import Group, add_changes
+from osprotocol._postgres.watermark import Watermark, newest_event
+from osprotocol._store.fork_guard import ForkGuard
+from osprotocol._store.interface import Group, merge_changes
 from osprotocol._store.transaction import Change, Operation, Transaction, event_of_row
 from osprotocol.errors import EngineClosedError, OSProtocolError, StoreError
 
@@ -63,7 +63,7 @@ class Store:
 
     path = None
     words = WORDS
-    is_near = False
+    is_local = False
 
     def __init__(self, address: Address, clock: Clock, durability: str = "full", save: Save | None = None) -> None:
         self.address = address
@@ -72,73 +72,73 @@ class Store:
         self.owned: dict[int, RunState] = {}
         self.owner: int | None = None
         self.after: Callable[[Transaction], None] = lambda transaction: None
-        self.concerned: Callable[[set[int]], set[int]] = lambda runs: runs
-        self.others_wrote = True
+        self.watched_among: Callable[[set[int]], set[int]] = lambda runs: runs
+        self.has_external_commits = True
         self.ready = 0
         self.due_at: int | None = None
         self.news = self.deletions = self.commits = 0
-        self.pulse = Pulse()
-        self.horizon = Horizon()
-        self.inbox = Inbox()
+        self.heartbeat = Heartbeat()
+        self.watermark = Watermark()
+        self.change_queue = ChangeQueue()
         self._is_synced = durability != "off"
         self._save = save
-        self._process = OneProcess()
+        self._process = ForkGuard()
         self._queries = Queries(address.schema)
         self._channel = f"osprotocol {address.schema}"
         self._closed = False
-        self._told: dict[int, int] = {}
-        self._newest_told = 0, 0
+        self._seen_event_by_run: dict[int, int] = {}
+        self._newest_seen = 0, 0
         self._readings: list[PostgresReading] = []
         self._writer: Connection | None = self._new_connection()
         try:
             migrate(self._writer, address)
             self._keys = Keys(self._writer.backend)
-            self.pulse.beat(self._writer, clock)  # whoever joins takes over at once what nobody holds any more
-            self._looked_to = newest_event(self._writer)  # what happens before we listen is looked for from here
+            self.heartbeat.beat(self._writer, clock)  # whoever joins takes over at once what nobody holds any more
+            self._scanned_to = newest_event(self._writer)  # what happens before we listen is looked for from here
             if address.bell not in ("", "off"):
-                self._new_bell().close()  # a wrong URL is told now
+                self._new_listener_connection().close()  # a wrong URL is told now
         except BaseException:
             self._writer.close()
             raise
-        self._patience = Patience(self._new_connection, self._is_behind)
-        self._patience.watched(self._writer)
-        self.here = self._new_reading(self._patience.connect)
-        self._neighbours = Neighbours(
+        self._failover = Failover(self._new_connection, self._is_behind)
+        self._failover.watched(self._writer)
+        self.here = self._new_reading(self._failover.connect)
+        self._listener = NotificationListener(
             address,
-            self.horizon,
-            self.pulse,
-            lambda: self._patience.watched(self._new_bell()),
+            self.watermark,
+            self.heartbeat,
+            lambda: self._failover.watched(self._new_listener_connection()),
             self._channel,
             may_listen=address.bell != "off",
             on_changes=self.look,
             on_beat=self.beat,
-            on_readable=self.tell_readers,
+            on_readable=self.wake_readers,
         )
 
     def _new_connection(self) -> Connection:
         return Connection(self.address, self._queries)
 
-    def _new_bell(self) -> Connection:
+    def _new_listener_connection(self) -> Connection:
         bell = self.address.bell
         url = None if bell in ("", "off") else bell
         return Connection(self.address, self._queries, url=url)
 
     def _is_behind(self, connection: Connection) -> bool:
         """Whether a server does not know what this process was told last: it is not the primary any more."""
-        run, event = self._newest_told
+        run, event = self._newest_seen
         return event > 0 and dict(connection.rows("latest_events", ([run],))).get(run, 0) < event
 
-    def hurry(self, seconds: float) -> None:
+    def set_close_timeout(self, seconds: float) -> None:
         """Wait for a server that does not answer no longer than that from now on."""
-        self._patience.hurry(seconds)
+        self._failover.set_close_timeout(seconds)
 
     @property
     def lag_s(self) -> float:
-        return self._neighbours.lag_s
+        return self._listener.lag_s
 
     @property
-    def living(self) -> Pulse:
-        return self.pulse
+    def living(self) -> Heartbeat:
+        return self.heartbeat
 
     def check_usable(self) -> None:
         """Refuse a closed store, and one that a fork inherited.
@@ -161,12 +161,12 @@ class Store:
             if self._closed:
                 return
             self._closed = True
-        self._neighbours.close()
+        self._listener.close()
         for reading in self._readings:
             reading.release()
         if self._writer is not None:
             self._writer.close()
-        self._patience.end()
+        self._failover.end()
 
     # ------------------------------------------------------------------ writing
 
@@ -181,7 +181,7 @@ class Store:
         writes, it becomes several commits, so that one mistake keeps nobody else from going on.
         """
         group = Group(operations)
-        group.changed_elsewhere = self.inbox.take()
+        group.external_changes = self.change_queue.take()
         failure = self._try(group)
         cause = None if failure is None else failure.__cause__
         is_refused = isinstance(cause, psycopg.Error) and not isinstance(cause, psycopg.OperationalError)
@@ -215,12 +215,12 @@ class Store:
                     if committed is not None:
                         connection.end("ROLLBACK")
                         transaction = committed.restored()
-                        gaps, untold = self._read_gaps(connection, transaction), transaction.news(self.owner)
+                        gaps, unsent = self._read_gaps(connection, transaction), transaction.news(self.owner)
                     else:
                         self._check_proven(connection, transaction)
                         gaps = self._read_gaps(connection, transaction)
                         is_sent = True
-                        untold = self._send(connection, transaction)
+                        unsent = self._send(connection, transaction)
                 except WrongAssumptionError:
                     may_assume = False
                 except (*_COLLISIONS, *CANCELLED) as error:
@@ -240,43 +240,47 @@ class Store:
                         doubtful.append(_Sent(transaction, operations))
                     self.owned.clear()
                 else:
-                    add_changes(group.changed_elsewhere, gaps)  # behind those that were heard of
-                    self._succeed(group, transaction, untold)
+                    merge_changes(group.external_changes, gaps)  # behind those that were heard of
+                    self._succeed(group, transaction, unsent)
                     return None
             raise StoreError(self.address.shown, f"{_TRIES} tries in a row conflicted with other processes")
         except Exception as error:  # noqa: BLE001 - whatever fails fails this group, never the thread that commits
             return self._fail(group, transaction, error)
 
-    def _send(self, connection: Connection, transaction: PostgresTransaction) -> News | None:
+    def _send(self, connection: Connection, transaction: PostgresTransaction) -> NotifyPayload | None:
         """Commit, and tell the others in the same round trip. Returns what remains to be told."""
         if transaction.has_rows():
             transaction.write()
         news, last = transaction.news(self.owner), transaction.last_statement(is_synced=self._is_synced)
         # Behind a pooler we could not tell our own notifications from those of others.
         if news is None or not news.is_urgent or connection.is_pooled:
-            written, is_told = connection.commit(last)
+            written, is_notified = connection.commit(last)
         else:
-            written, is_told = self._commit_and_ring(connection, last, news)
+            written, is_notified = self._commit_and_notify(connection, last, news)
         if written is not None and not written.rows:
             raise WrongAssumptionError()
-        return None if is_told else news
+        return None if is_notified else news
 
-    def _commit_and_ring(self, connection: Connection, last: Call | None, news: News) -> tuple[Result | None, bool]:
-        self._neighbours.ringing_backend = connection.backend
-        earlier, is_told = self._neighbours.take_untold(), False
+    def _commit_and_notify(
+        self, connection: Connection, last: Call | None, news: NotifyPayload
+    ) -> tuple[Result | None, bool]:
+        self._listener.writer_backend = connection.backend
+        earlier, is_notified = self._listener.take_unsent(), False
         try:
             if earlier is not None:
                 news.add(earlier)
-            written, is_told = connection.commit(last, connection.call("ring", self._channel, texts([*news.texts()])))
+            written, is_notified = connection.commit(
+                last, connection.call("ring", self._channel, texts([*news.texts()]))
+            )
         finally:
-            if earlier is not None and not is_told:
-                self._neighbours.tell(earlier)
-        return written, is_told
+            if earlier is not None and not is_notified:
+                self._listener.send(earlier)
+        return written, is_notified
 
     def _connected(self) -> Connection:
         self.check_usable()
         if self._writer is None or self._writer.is_lost:
-            self._writer = self._patience.reconnect()
+            self._writer = self._failover.reconnect()
         return self._writer
 
     def _check_proven(self, connection: Connection, transaction: PostgresTransaction) -> None:
@@ -297,36 +301,40 @@ class Store:
             operation.error = failure
         return failure
 
-    def _succeed(self, group: Group, transaction: PostgresTransaction, untold: News | None) -> None:
+    def _succeed(self, group: Group, transaction: PostgresTransaction, unsent: NotifyPayload | None) -> None:
         self.commits += 1
         group.changes = transaction.committed()
-        group.claimed = transaction.claims()
+        group.claimed = transaction.claimed_runs()
         for key, (state, events) in group.changes.items():
             if state.owner is not None and state.owner == self.owner:
                 self.owned[key] = state
             else:
                 self.owned.pop(key, None)
-            if events or key in group.changed_elsewhere:
+            if events or key in group.external_changes:
                 self._remember(state)
         if transaction.has_deleted:
-            self._newest_told = 0, 0
-        if untold is not None:
-            self._neighbours.tell(untold)
+            self._newest_seen = 0, 0
+        if unsent is not None:
+            self._listener.send(unsent)
 
     def _remember(self, state: RunState) -> None:
         """Everything up to this event of the run is told here."""
-        self._told.pop(state.key, None)
-        self._told[state.key] = state.event
-        self._newest_told = state.key, state.event
-        if len(self._told) > _REMEMBERED:
-            del self._told[next(iter(self._told))]
+        self._seen_event_by_run.pop(state.key, None)
+        self._seen_event_by_run[state.key] = state.event
+        self._newest_seen = state.key, state.event
+        if len(self._seen_event_by_run) > _REMEMBERED:
+            del self._seen_event_by_run[next(iter(self._seen_event_by_run))]
 
     def _read_gaps(self, connection: Connection, transaction: PostgresTransaction) -> dict[int, Change]:
         """What others did to the runs of a transaction right before it, if nobody here has heard of that yet."""
         # A change without events, such as a repeated vote, may also have seen newer ones.
         firsts = {run.state.key: run.state.event - len(run.events) + 1 for run in transaction.altered}
-        gaps = {key: self._told[key] for key, first in firsts.items() if self._told.get(key, first) < first - 1}
-        missed = self.concerned(set(gaps)) | (gaps.keys() & self.owned.keys()) if gaps else set[int]()
+        gaps = {
+            key: self._seen_event_by_run[key]
+            for key, first in firsts.items()
+            if self._seen_event_by_run.get(key, first) < first - 1
+        }
+        missed = self.watched_among(set(gaps)) | (gaps.keys() & self.owned.keys()) if gaps else set[int]()
         rows = connection.rows("events_beyond", (list(missed), [gaps[key] for key in missed])) if missed else []
         return {
             key: Change(before, [event for event in events if event.number < firsts[key]])
@@ -354,22 +362,24 @@ class Store:
 
     # ------------------------------------------------------------------ others
 
-    def look(self, connection: Connection, news: News | None, is_deaf: bool = False) -> None:
+    def look(self, connection: Connection, news: NotifyPayload | None, is_polling: bool = False) -> None:
         """Find out what others did. Called by the neighbours' thread.
 
         Args:
             connection: of that thread.
             news: what they told; None to look for what nobody told.
-            is_deaf: no notification reaches this process.
+            is_polling: no notification reaches this process.
         """
-        settled = self._looked_to if news is not None else self.horizon.look(connection)
+        settled = self._scanned_to if news is not None else self.watermark.look(connection)
         touched = self._missed(connection) if news is None else news.first_by_run
         if news is not None and news.has_deleted:
-            self._newest_told = 0, 0  # it may be gone
-        wanted = self.concerned(set(touched)) | (touched.keys() & self.owned.keys())
-        states, events = self._read_on(connection, {key: self._told.get(key, touched[key] - 1) for key in wanted})
+            self._newest_seen = 0, 0  # it may be gone
+        wanted = self.watched_among(set(touched)) | (touched.keys() & self.owned.keys())
+        states, events = self._read_on(
+            connection, {key: self._seen_event_by_run.get(key, touched[key] - 1) for key in wanted}
+        )
         ready, due = connection.rows("work_left")[0] if news is None else (news.ready, news.due_at)
-        if ready and news is None and is_deaf:
+        if ready and news is None and is_polling:
             ready = max(1, sum(first == 1 for first in touched.values()))  # nobody tells how many: count the new
         with self.lock:
             for key, state in states.items():
@@ -377,9 +387,9 @@ class Store:
             self.ready += ready
             self.due_at = min((at for at in (self.due_at, due) if at is not None), default=None)
             self.deletions += (news is not None and news.has_deleted) or len(states) < len(wanted)
-            self.others_wrote = self.others_wrote or news is None or news.has_workers
-        self._looked_to = max(settled, self._looked_to)
-        self.tell_readers()
+            self.has_external_commits = self.has_external_commits or news is None or news.has_workers
+        self._scanned_to = max(settled, self._scanned_to)
+        self.wake_readers()
 
     def _read_on(
         self, connection: Connection, known: dict[int, int]
@@ -395,16 +405,16 @@ class Store:
 
     def _missed(self, connection: Connection) -> dict[int, int]:
         """The runs that changed since the last look and were not told here, each with its first new event."""
-        rows = connection.rows("runs_changed_after", (self._looked_to,))
-        return {run: first for run, first, last in rows if self._told.get(run, 0) < last}
+        rows = connection.rows("runs_changed_after", (self._scanned_to,))
+        return {run: first for run, first, last in rows if self._seen_event_by_run.get(run, 0) < last}
 
     def _take(self, state: RunState, events: list[Event]) -> None:
         """Somebody else changed a run, unless it is known already."""
-        known = self._told.get(state.key, 0)
+        known = self._seen_event_by_run.get(state.key, 0)
         fresh = [event for event in events if known < event.number <= state.event]
         if not fresh:
             return
-        self.inbox.add(state.key, Change(state, fresh))
+        self.change_queue.add(state.key, Change(state, fresh))
         self._remember(state)
         if state.key in self.owned:
             if state.owner != self.owner:
@@ -412,18 +422,18 @@ class Store:
             else:
                 self.owned[state.key] = state
 
-    def tell_readers(self) -> None:
+    def wake_readers(self) -> None:
         """Something can be read that could not be before."""
         self.news += 1
-        self.inbox.tell()
+        self.change_queue.notify()
 
     def beat(self, connection: Connection) -> None:
         """Give a sign of life, see who else lives, and close idle connections. Called by the neighbours' thread."""
-        revision = self.pulse.revision
-        if not self.pulse.beat(connection, self.clock):
-            self.others_wrote = True
-        if self.pulse.revision != revision and self.owner is not None:
-            self.tell_readers()
+        revision = self.heartbeat.revision
+        if not self.heartbeat.beat(connection, self.clock):
+            self.has_external_commits = True
+        if self.heartbeat.revision != revision and self.owner is not None:
+            self.wake_readers()
         used = sorted((one for one in self._readings if one is not self.here), key=attrgetter("used_at"))
         for reading in used[:-1]:
             reading.release_if_idle()
@@ -434,23 +444,23 @@ class Store:
         if not self.lock.acquire(blocking=False):
             return None
         try:
-            return self.inbox.take()
+            return self.change_queue.take()
         finally:
             self.lock.release()
 
     def is_behind(self) -> bool:
         """Whether something was told since we looked last."""
-        return self.inbox.has_news
+        return self.change_queue.has_news
 
     # ------------------------------------------------------------------ reading
 
-    def open_reading(self, is_unwanted: Callable[[], bool]) -> PostgresReading:
+    def open_reading(self, is_abandoned: Callable[[], bool]) -> PostgresReading:
         """One more connection for questions, for any thread; it is closed with the store."""
         self.check_usable()
-        return self._new_reading(self._patience.reconnect)
+        return self._new_reading(self._failover.reconnect)
 
     def _new_reading(self, connect: Callable[[], Connection]) -> PostgresReading:
-        reading = PostgresReading(self.address.shown, connect, self.horizon, self.check_usable)
+        reading = PostgresReading(self.address.shown, connect, self.watermark, self.check_usable)
         self._readings.append(reading)
         return reading
 

@@ -1,4 +1,4 @@
-"""`Bell`: wakes a thread or an event loop that waits for its descriptor."""
+"""`Wakeup`: wakes a thread or an event loop that waits for its descriptor."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import os
 import threading
 
 
-class Bell:
+class Wakeup:
     """A pipe to oneself. Any thread may ring it, also when it is closed: then nobody hears it."""
 
     def __init__(self) -> None:
@@ -15,7 +15,7 @@ class Bell:
         self._lock = threading.Lock()
         self._is_closed = False
 
-    def ring(self) -> None:
+    def set(self) -> None:
         """Make the descriptor readable."""
         with self._lock, contextlib.suppress(BlockingIOError):
             if not self._is_closed:  # from then on its number may be that of another file

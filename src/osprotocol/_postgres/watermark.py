@@ -1,4 +1,4 @@
-"""`Horizon`: up to which event everybody's commits are visible.
+"""`Watermark`: up to which event everybody's commits are visible.
 
 Events get their numbers before they are committed, so a lower one may appear after a higher one. Whoever reads all
 events in order has to know how far nothing can be missing any more.
@@ -24,7 +24,7 @@ class _Mark(NamedTuple):
     event: int
 
 
-class Horizon:
+class Watermark:
     """The highest event up to which the order is final.
 
     A transaction has its own number before its events have theirs. So when we first look at the last event and then

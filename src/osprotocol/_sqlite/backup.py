@@ -12,7 +12,7 @@ import apsw
 
 from osprotocol._sqlite.database import sync_folder, translated
 from osprotocol._sqlite.queries import QUERIES
-from osprotocol._store.restore import MARK, OFF, told_of
+from osprotocol._store.restore import MARK, OFF, marker_for
 from osprotocol.errors import ReadOnlyError
 
 Using = Callable[[], AbstractContextManager[None]]
@@ -40,7 +40,7 @@ def backup(source: Path, target: Path, now: int, reading: Using = contextlib.nul
         raise ReadOnlyError(str(target), error.strerror or str(error)) from None
     with translated(source), contextlib.closing(apsw.Connection(str(partial))) as writing:
         copy_into(writing, source, reading)
-        writing.execute(QUERIES["put_setting"], (MARK, told_of(source, now)))
+        writing.execute(QUERIES["put_setting"], (MARK, marker_for(source, now)))
         writing.execute(QUERIES["stop_webhooks"], (now, OFF))
         writing.execute("PRAGMA journal_mode = DELETE")
     partial.rename(target)

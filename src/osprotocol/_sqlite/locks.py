@@ -109,7 +109,7 @@ class FileLocks:
 
     # ------------------------------------------------------------------ workers
 
-    def enlist(self, worker: int) -> None:
+    def register(self, worker: int) -> None:
         """A worker of this process lives, until `dismiss` or the end of the process.
 
         Two may do so with one number: the first could not be stored, and has yet to hear of it.
@@ -118,7 +118,7 @@ class FileLocks:
             self._take(self._file, fcntl.F_WRLCK, _WRITING + worker, 1)
         self._workers[worker] += 1
 
-    def dismiss(self, worker: int) -> None:
+    def unregister(self, worker: int) -> None:
         """It does not live any more."""
         if self._workers[worker] > 1:
             self._workers[worker] -= 1

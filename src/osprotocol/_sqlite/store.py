@@ -44,7 +44,7 @@ from osprotocol._sqlite.reader import SqliteReading, load_run
 from osprotocol._sqlite.space import free_some
 from osprotocol._sqlite.transaction import Ids, SqliteTransaction
 from osprotocol._sqlite.upgrade import upgrade, warn_of_restate_copy
-from osprotocol._store.fork_guard import OneProcess
+from osprotocol._store.fork_guard import ForkGuard
 from osprotocol._store.interface import Group
 from osprotocol._store.transaction import Change, Operation, Transaction, event_of_row
 from osprotocol._values.json import encode
@@ -72,7 +72,7 @@ class Store:
     """
 
     words = WORDS
-    is_near = True
+    is_local = True
     lag_s = 0.0
 
     def __init__(
@@ -94,7 +94,7 @@ class Store:
         self.owned: dict[int, RunState] = {}
         self._durability = durability
         self._vfs = vfs
-        self._process = OneProcess()
+        self._process = ForkGuard()
         self._writer: apsw.Connection | None = None
         self._data_version = -1
         self._synchronous = durability
@@ -102,12 +102,12 @@ class Store:
         self._opened = False
         self._has_turn = False
         self._is_lost = False
-        self.others_wrote = True
+        self.has_external_commits = True
         self._errors = ErrorLog()
         self.ready = 0
         self.due_at: int | None = None
         self.news = 0
-        self.concerned: Callable[[set[int]], set[int]] = lambda runs: runs
+        self.watched_among: Callable[[set[int]], set[int]] = lambda runs: runs
         self.commits = 0
         self.deletions = 0
         self.owner: int | None = None
@@ -192,7 +192,7 @@ class Store:
             return None
         return found.st_dev, found.st_ino, found.st_mtime_ns
 
-    def hurry(self, seconds: float) -> None:
+    def set_close_timeout(self, seconds: float) -> None:
         """Nothing to do: no wait for a file is long."""
 
     def close(self) -> None:
@@ -235,7 +235,7 @@ class Store:
         try:
             connection = self._connected()
             self._begin(connection, operations)
-            group.changed_elsewhere = self._notice(connection)
+            group.external_changes = self._notice(connection)
             last_seen = self.ids.journal
             transaction = SqliteTransaction(connection, self.ids, self.owned, self.clock.now())
             for operation in operations:
@@ -260,7 +260,7 @@ class Store:
         assert transaction is not None
         self.commits += 1
         group.changes = transaction.committed()
-        group.claimed = transaction.claims()
+        group.claimed = transaction.claimed_runs()
         self._remember(transaction)
         return None
 
@@ -366,14 +366,14 @@ class Store:
         # Only now: what could not be read is looked for again.
         self.ids.journal, self.ids.run, self.ids.request, self.ids.log = newest
         self._data_version = version
-        self.others_wrote = self._opened = True
+        self.has_external_commits = self._opened = True
         return changes
 
     def _changed_since(self, connection: apsw.Connection, since: int) -> dict[int, Change]:
         touched: set[Any] = {key for (key,) in connection.execute(QUERIES["runs_since"], (since,))}
         self.news += 1
         self.deletions += 0 in touched
-        mine = self.concerned(touched) | (touched & self.owned.keys())
+        mine = self.watched_among(touched) | (touched & self.owned.keys())
         ready, due_at = connection.execute(QUERIES["left_to_do"], (encode(list(touched)),)).get
         self.ready += ready
         self.due_at = min((at for at in (self.due_at, due_at) if at is not None), default=None)
@@ -435,10 +435,10 @@ class Store:
 
     # ------------------------------------------------------------------ reading
 
-    def open_reading(self, is_unwanted: Callable[[], bool]) -> SqliteReading:
+    def open_reading(self, is_abandoned: Callable[[], bool]) -> SqliteReading:
         """One more connection for questions, for any thread; it is closed with the store."""
         self.check_usable()
         reading = SqliteReading(self.path, open_reader(self.path, vfs=self._vfs), self.locks)
-        reading.reader.set_progress_handler(is_unwanted, _LOOK_UP_AFTER)
+        reading.reader.set_progress_handler(is_abandoned, _LOOK_UP_AFTER)
         self.readings.append(reading)
         return reading

@@ -17,7 +17,7 @@ _AWAKE_S = 0.5
 _WRITTEN_S = 10.0
 
 
-class Poll:
+class ChangeFeed:
     """Notices what other processes commit, as long as anybody here would want to know.
 
     The system tells when the log is written; from then on we look every few milliseconds for a while, because a commit

@@ -1,4 +1,4 @@
-"""`OneProcess`: what was opened here must not be used by a forked copy of this process."""
+"""`ForkGuard`: what was opened here must not be used by a forked copy of this process."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ os.register_at_fork(after_in_child=_forked)
 """So that no call has to ask the system whether this is still the process that opened it."""
 
 
-class OneProcess:
+class ForkGuard:
     """The process in which this is made."""
 
     def __init__(self) -> None:

@@ -18,30 +18,30 @@ from osprotocol._store.transaction import Change, Operation, Transaction
 class Group:
     """A finished group: every operation with its outcome, what they changed, and what others had changed before."""
 
-    __slots__ = ("changed_elsewhere", "changes", "claimed", "doubtful", "operations")
+    __slots__ = ("changes", "claimed", "doubtful", "external_changes", "operations")
 
     def __init__(self, operations: list[Operation]) -> None:
         self.operations = operations
         self.changes: dict[int, Change] = {}
         self.claimed: list[tuple[RunState, list[Event]]] = []
         self.doubtful: list[RunState] = []
-        self.changed_elsewhere: dict[int, Change] = {}
+        self.external_changes: dict[int, Change] = {}
 
     def add(self, later: Group) -> None:
         """Add what was committed right after it, for those who are told both at once."""
-        for changes in (later.changed_elsewhere, later.changes):
+        for changes in (later.external_changes, later.changes):
             for number, (state, events) in enumerate(self.claimed):
                 change = changes.get(state.key)
                 if change is not None:
                     self.claimed[number] = change.state, [*events, *change.events]
-            add_changes(self.changes, changes)
+            merge_changes(self.changes, changes)
         # Whoever could be claimed later had not been claimed by what failed.
         claimed = {state.key for state, _ in later.claimed}
         self.doubtful = [state for state in self.doubtful if state.key not in claimed] + later.doubtful
         self.claimed += later.claimed
 
 
-def add_changes(known: dict[int, Change], more: dict[int, Change]) -> None:
+def merge_changes(known: dict[int, Change], more: dict[int, Change]) -> None:
     """Add later changes to earlier ones of the same runs."""
     for key, change in more.items():
         before = known.get(key)
@@ -63,10 +63,10 @@ class Living(Protocol):
     def revision(self) -> int | None:
         """Changes when workers have come, changed or died. None where only a look at their rows tells."""
 
-    def enlist(self, worker: int) -> None:
+    def register(self, worker: int) -> None:
         """This process is that worker, until it ends or says otherwise."""
 
-    def dismiss(self, worker: int) -> None:
+    def unregister(self, worker: int) -> None:
         """It is no longer."""
 
     def is_alive(self, worker: int) -> bool:
@@ -94,8 +94,8 @@ class Store(Protocol):
     owner: int | None
     owned: dict[int, RunState]
     after: Callable[[Transaction], None]
-    concerned: Callable[[set[int]], set[int]]
-    others_wrote: bool
+    watched_among: Callable[[set[int]], set[int]]
+    has_external_commits: bool
     ready: int
     due_at: int | None
     news: int
@@ -111,7 +111,7 @@ class Store(Protocol):
         """Answers the event loop's own questions."""
 
     @property
-    def is_near(self) -> bool:
+    def is_local(self) -> bool:
         """Whether that takes microseconds; else only rare questions are asked `here`."""
 
     @property
@@ -149,8 +149,8 @@ class Store(Protocol):
     def is_behind(self) -> bool:
         """Whether somebody committed since we looked last."""
 
-    def open_reading(self, is_unwanted: Callable[[], bool]) -> Reading:
-        """One more way to ask, for any thread; an answer that `is_unwanted` is given up."""
+    def open_reading(self, is_abandoned: Callable[[], bool]) -> Reading:
+        """One more way to ask, for any thread; an answer that `is_abandoned` is given up."""
 
     def backup(self, target: Path, now: int) -> None:
         """Copy everything into a new file, as of one commit."""
@@ -158,7 +158,7 @@ class Store(Protocol):
     def shrink(self) -> bool:
         """Give some of the space of deleted rows back to the file system. Returns whether there is more."""
 
-    def hurry(self, seconds: float) -> None:
+    def set_close_timeout(self, seconds: float) -> None:
         """The client closes: wait no longer than that for a store that does not answer."""
 
     def close(self) -> None:

@@ -47,7 +47,7 @@ class Readers:
 
     async def look(self, question: Callable[[Reading], T]) -> T:
         """As `ask`, for a question about a few rows: where that takes microseconds, it is answered at once."""
-        if self._store.is_near:
+        if self._store.is_local:
             return question(self._store.here)
         return await self._put_in_line(question)
 
@@ -75,7 +75,7 @@ class Readers:
             else:
                 failed(error)
 
-        if is_long or not self._store.is_near:
+        if is_long or not self._store.is_local:
             self._put_in_line(question).add_done_callback(done)
             return
         try:
@@ -115,9 +115,9 @@ class Readers:
         try:
             return self._free.pop()
         except IndexError:
-            return self._store.open_reading(self._is_unwanted)
+            return self._store.open_reading(self._is_abandoned)
 
-    def _is_unwanted(self) -> bool:
+    def _is_abandoned(self) -> bool:
         """Whether nobody waits any more for what this thread reads."""
         answer = getattr(self._own, "answer", None)
         return answer is not None and answer.done()

@@ -23,12 +23,12 @@ _AT_ONCE = 500
 _log = logging.getLogger("osprotocol")
 
 
-def told_of(source: Path | str, now: int) -> str:
+def marker_for(source: Path | str, now: int) -> str:
     """What the settings of a copy say under `MARK`."""
     return encode({"of": str(source), "at": now, "held": 0, "after": 0})
 
 
-def hold_back(transaction: Transaction) -> bool:
+def hold_unfinished_runs(transaction: Transaction) -> bool:
     """Ask about some of the runs that were under way when the backup was made; False when none is left.
 
     Those that wait for a person, or for an instant that is still to come, go on as always.

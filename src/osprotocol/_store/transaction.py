@@ -206,10 +206,10 @@ class Transaction(ABC):
         self._staged_audit: list[AuditRecord] = []
         self._replies: dict[str, tuple[str, str | None]] = {}
         self._staged_replies: dict[str, tuple[str, str | None]] = {}
-        self.lines: dict[str, None] = {}
+        self.changed_queues: dict[str, None] = {}
         self.rated_claims: list[int] = []  # made at the end of the commit, when all its lines can be locked in order
         self.stored_starts: dict[tuple[object, ...], list[int]] = {}  # read once for all runs in a line
-        self._keys_by_line: dict[str, dict[int, None]] = {}
+        self._keys_by_queue: dict[str, dict[int, None]] = {}
         self._has_large = False
         self.item_errors: list[tuple[str, Exception]] = []
 
@@ -308,7 +308,7 @@ class Transaction(ABC):
     def _stored_journal(self, key: int, first: int) -> list[Event]:
         events: list[Event] = []
         try:
-            for _, run, *columns, stored in self.look("events_of_run", key, first - 1, ALL_ROWS):
+            for _, run, *columns, stored in self.iter_rows("events_of_run", key, first - 1, ALL_ROWS):
                 event = event_of_row(columns)
                 if checksum(run, event) != stored or event.number != first + len(events):
                     raise CorruptDatabaseError(f"journal of run {key}", f"record {event.number} is damaged")
@@ -320,7 +320,7 @@ class Transaction(ABC):
         return events
 
     @abstractmethod
-    def look(self, query: str, *arguments: object) -> Iterator[tuple[Any, ...]]:
+    def iter_rows(self, query: str, *arguments: object) -> Iterator[tuple[Any, ...]]:
         """The rows of a named query, one after the other."""
 
     @abstractmethod
@@ -359,7 +359,7 @@ class Transaction(ABC):
 
     def rows(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
         """The rows of a named query."""
-        return list(self.look(query, *arguments))
+        return list(self.iter_rows(query, *arguments))
 
     def keys(self, query: str, *arguments: object) -> list[int]:
         """The first column of a named query's rows."""
@@ -493,12 +493,12 @@ class Transaction(ABC):
         if not light or (before is not None and state.policy is not before.policy):  # which has what was spent
             altered.is_rewritten = True
             if state.line is not None:
-                self._keys_by_line.setdefault(state.line, {})[key] = None
+                self._keys_by_queue.setdefault(state.line, {})[key] = None
             if state.line is not None and (state.placed_at is None or state.ended_at is not None):
-                self.lines[state.line] = None  # it was joined or left
+                self.changed_queues[state.line] = None  # it was joined or left
             if before is not None and before.line is not None and before.line != state.line:
-                self._keys_by_line.setdefault(before.line, {})[key] = None
-                self.lines[before.line] = None
+                self._keys_by_queue.setdefault(before.line, {})[key] = None
+                self.changed_queues[before.line] = None
         for event in events:
             altered.events.append(event)
             self._rows.append((key, event))
@@ -531,12 +531,12 @@ class Transaction(ABC):
         else:
             self.keep()
 
-    def fails_all_items(self, error: Exception) -> bool:
+    def fails_whole_batch(self, error: Exception) -> bool:
         """Whether an error is one of the `failures`, other than damage to the item at hand."""
         return isinstance(error, self.failures) and not isinstance(error, CorruptDatabaseError)
 
     def _drop_item(self, problem: str, error: Exception) -> None:
-        if self.fails_all_items(error):
+        if self.fails_whole_batch(error):
             raise error
         self.drop()
         if not is_refusal(error):
@@ -587,9 +587,9 @@ class Transaction(ABC):
         """The runs that the transaction has changed so far."""
         return self._runs.values()
 
-    def altered_in(self, *lines: str) -> list[Altered]:
+    def altered_in_queues(self, *lines: str) -> list[Altered]:
         """The runs whose rows the transaction has changed so far, and that are or were in one of some lines."""
-        keys = {key: None for line in lines for key in self._keys_by_line.get(line, ())}
+        keys = {key: None for line in lines for key in self._keys_by_queue.get(line, ())}
         return [self._runs[key] for key in keys if key in self._runs]
 
     @property
@@ -650,7 +650,7 @@ class Transaction(ABC):
         """What happened to each run, for those who listen."""
         return {key: made_of(Change, (altered.state, altered.events)) for key, altered in self._runs.items()}
 
-    def claims(self) -> list[tuple[RunState, list[Event]]]:
+    def claimed_runs(self) -> list[tuple[RunState, list[Event]]]:
         """The claimed runs with their events, as the whole transaction left them: more may follow a claim in it."""
         found = []
         for claimed, events in self.claimed:

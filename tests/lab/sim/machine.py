@@ -95,10 +95,10 @@ class SimLocks(FileLocks):
     released = reading
     revision = None
 
-    def enlist(self, worker: int) -> None:
+    def register(self, worker: int) -> None:
         self._alive[worker] += 1
 
-    def dismiss(self, worker: int) -> None:
+    def unregister(self, worker: int) -> None:
         self._alive[worker] -= 1
 
     def is_alive(self, worker: int) -> bool:

@@ -209,7 +209,7 @@ async def test_books_share_the_database_of_an_engine(tmp_path: Path) -> None:
 async def test_a_store_elsewhere_holds_up_no_event_loop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Its answers come from threads, for each question that the books ask."""
     async with opened(tmp_path) as books:
-        monkeypatch.setattr(Store, "is_near", False)
+        monkeypatch.setattr(Store, "is_local", False)
         readers = books._engine.readers
         before = readers.answered
         assert (await books.users(), await books.audit(), await books.audit_head()) == ([], [], (0, ""))

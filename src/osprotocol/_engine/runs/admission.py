@@ -48,12 +48,12 @@ class Deployed(NamedTuple):
     quota: Quota = Quota()
 
 
-def line_of(workflow: Workflow[..., Any], data: bytes, limit: Limit) -> str:
+def queue_of(workflow: Workflow[..., Any], data: bytes, limit: Limit) -> str:
     """What a run shares its limit with."""
     return encode([limit.name or workflow.name, workflow._key_of(limit, data)])
 
 
-def main_line(line: str) -> str:
+def main_queue(line: str) -> str:
     """The line to which a side line belongs; any other line itself."""
     return line.removesuffix(SIDE)
 
@@ -97,12 +97,12 @@ def rows_in(transaction: Transaction) -> Rows:
 
 def lock(transaction: Transaction, line: str) -> None:
     """Keep other processes from changing who has a place in a line until the transaction ends."""
-    transaction.lock(f"line {main_line(line)}")
+    transaction.lock(f"line {main_queue(line)}")
 
 
 def lock_all(transaction: Transaction, lines: Iterable[str]) -> list[str]:
     """Lock lines in the order that all processes use. Returns them in that order, without side lines."""
-    ordered = sorted(set(map(main_line, lines)))
+    ordered = sorted(set(map(main_queue, lines)))
     transaction.lock(*(f"line {line}" for line in ordered))
     return ordered
 
@@ -116,10 +116,10 @@ def prefetch(transaction: Transaction, lines: Sequence[str], quotas: Quotas) -> 
             key
             for line in lines
             for key in transaction.keys("next_in_line", *_head_of(transaction, line))[
-                : 2 * len(transaction.altered_in(line)) + 1
+                : 2 * len(transaction.altered_in_queues(line)) + 1
             ]
         )
-    rates = ((line, quotas.of(one.state)) for line in lines for one in transaction.altered_in(line)[:1])
+    rates = ((line, quotas.of(one.state)) for line in lines for one in transaction.altered_in_queues(line)[:1])
     _prefetch_starts(transaction, "starts_in_line", rates)
 
 
@@ -135,7 +135,7 @@ def fill(transaction: Transaction, line: str, quotas: Quotas) -> None:
         for state in main:
             runs = quotas.of(state).runs
             if runs is not None:
-                taken = count_places(transaction, line) if taken is None else taken
+                taken = count_taken_slots(transaction, line) if taken is None else taken
                 if taken >= runs:
                     return
             yield state
@@ -163,21 +163,21 @@ def _has_place(state: RunState | None, line: str) -> bool:
     return state is not None and state.line == line and state.placed_at is not None and not state.is_final
 
 
-def count_places(transaction: Transaction, line: str) -> int:
+def count_taken_slots(transaction: Transaction, line: str) -> int:
     """How many places are taken, as this transaction leaves it."""
     stored: int = scalar(transaction.rows("count_places", line))
-    altered = transaction.altered_in(line)
+    altered = transaction.altered_in_queues(line)
     return stored + sum(_has_place(one.state, line) - _has_place(one.before, line) for one in altered)
 
 
 def _head_of(transaction: Transaction, line: str) -> tuple[str, int]:
     """The arguments of ``next_in_line``."""
-    return line, _AT_ONCE + 1 + len(transaction.altered_in(line))
+    return line, _AT_ONCE + 1 + len(transaction.altered_in_queues(line))
 
 
 def _waiting(transaction: Transaction, line: str) -> Iterator[RunState]:
     """Those who wait in a line, whose turn it is next first."""
-    altered = {one.state.key: one.state for one in transaction.altered_in(line)}
+    altered = {one.state.key: one.state for one in transaction.altered_in_queues(line)}
     stored = [key for key in transaction.keys("next_in_line", *_head_of(transaction, line)) if key not in altered]
     joined = (
         one
@@ -211,7 +211,7 @@ class RecentStarts:
         def start_of(state: RunState | None) -> int:
             return since if state is None or state.line not in lines or state.placed_at is None else state.placed_at
 
-        moves = [(start_of(one.before), start_of(one.state)) for one in transaction.altered_in(*lines)]
+        moves = [(start_of(one.before), start_of(one.state)) for one in transaction.altered_in_queues(*lines)]
         self._removed = sorted((old for old, new in moves if since < old != new), reverse=True)
         self._added = sorted(new for old, new in moves if since < new != old)
 
@@ -254,14 +254,14 @@ def _period_start(transaction: Transaction, quota: Quota) -> int:
     return transaction.now - quota.per_ms * US_PER_MS
 
 
-def prefetch_claims(transaction: Transaction, states: Iterable[RunState]) -> None:
-    """Lock the lines of those among some runs that are under a rate, and read together what `hold_back` asks."""
+def prefetch_for_claims(transaction: Transaction, states: Iterable[RunState]) -> None:
+    """Lock the queues of the rate-limited runs among `states`, and prefetch what `requeue_if_over_rate` reads."""
     rates = []
     for state in states:
         if state.line is not None:
             with suppress(CorruptDatabaseError):  # its claim sets the run aside
                 if is_rated(state):
-                    rates.append((main_line(state.line), parse_policy(state.policy).quota))
+                    rates.append((main_queue(state.line), parse_policy(state.policy).quota))
     if rates:
         lock_all(transaction, (line for line, _ in rates))
         _prefetch_starts(transaction, "begun_in_line", rates)
@@ -273,7 +273,7 @@ def is_rated(state: RunState) -> bool:
     return is_about_to_begin and state.placed_at is not None and parse_policy(state.policy).quota.starts is not None
 
 
-def hold_back(transaction: Transaction, key: int) -> bool:
+def requeue_if_over_rate(transaction: Transaction, key: int) -> bool:
     """Before a run begins: queue it again if as many have begun as its rate allows. Returns whether it was queued.
 
     Only runs that have begun count here, so one that has a place and is never claimed holds up no other.
@@ -281,11 +281,11 @@ def hold_back(transaction: Transaction, key: int) -> bool:
     state = transaction.state(key)
     if state.line is None or not is_rated(state):
         return False
-    line, quota = main_line(state.line), parse_policy(state.policy).quota
+    line, quota = main_queue(state.line), parse_policy(state.policy).quota
     assert quota.starts is not None, "is_rated has checked it"
     lines = line, line + SIDE
     lock(transaction, line)
-    begun = sum(one.state.line in lines and _has_just_begun(one) for one in transaction.altered_in(*lines))
+    begun = sum(one.state.line in lines and _has_just_begun(one) for one in transaction.altered_in_queues(*lines))
     left = quota.starts - begun
     oldest = _stored_start(transaction, "begun_in_line", line, quota, left) if left > 0 else transaction.now
     if oldest is None:
@@ -302,7 +302,7 @@ def _has_just_begun(run: Altered) -> bool:
 def remember_starts(transaction: Transaction, states: Iterable[RunState], quotas: Quotas) -> None:
     """Keep the starts of runs that are being deleted for as long as they count against a rate."""
     starts = [
-        (main_line(state.line), state.placed_at, state.placed_at + quotas.of(state).per_ms * US_PER_MS)
+        (main_queue(state.line), state.placed_at, state.placed_at + quotas.of(state).per_ms * US_PER_MS)
         for state in states
         if state.line is not None and state.placed_at is not None
     ]
@@ -311,7 +311,7 @@ def remember_starts(transaction: Transaction, states: Iterable[RunState], quotas
     )
 
 
-def line_below(transaction: Transaction, line: str | None, parent: int | None) -> str | None:
+def queue_of_child(transaction: Transaction, line: str | None, parent: int | None) -> str | None:
     """The line of a child run: the side line if an ancestor has a place, or both would wait for ever."""
     while line is not None and parent is not None:
         state = transaction.state(parent)

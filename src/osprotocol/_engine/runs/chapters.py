@@ -98,7 +98,7 @@ def named_after(state: RunState, *, repeats: bool) -> dict[str, str]:
     return {"chapter": state.root_of_chapter, **({} if repeats else {"steps": state.root_of_steps})}
 
 
-def go_on_in(transaction: Transaction, key: int, events: list[Event]) -> None:
+def continue_in_chapter(transaction: Transaction, key: int, events: list[Event]) -> None:
     """Let a new run begin in the chapter of another, with its events."""
     first = events[0]
     if first.type == CONTINUED:

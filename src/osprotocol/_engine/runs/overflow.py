@@ -14,12 +14,12 @@ from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import Transaction
 
 
-def let_in(transaction: Transaction) -> None:
+def admit_queued_runs(transaction: Transaction) -> None:
     """Give the places of every line that this transaction joined or left to those who are next."""
-    if not transaction.lines:
+    if not transaction.changed_queues:
         return
-    lines = admission.lock_all(transaction, transaction.lines)
-    transaction.lines.clear()
+    lines = admission.lock_all(transaction, transaction.changed_queues)
+    transaction.changed_queues.clear()
     woken = [one.state for one in transaction.altered if one.before is not None and _has_arrived(one.before, one.state)]
     for state in sorted(woken, key=_age):
         with transaction.isolated(f"cannot apply when_full of run {state.id}"):
@@ -37,7 +37,7 @@ def _has_arrived(before: RunState, state: RunState) -> bool:
     return before.wake_at is not None and admission.is_queued(state) and state.when_full is not None
 
 
-def judge_start(transaction: Transaction, start: c.Start, when_full: str) -> RunState | None:
+def apply_when_full(transaction: Transaction, start: c.Start, when_full: str) -> RunState | None:
     """Apply ``when_full`` to a start. Returns the run that it joins, or None if it starts a run of its own."""
     if start.line is None or when_full == "wait" or not is_due(start, transaction.now):
         return None
@@ -78,7 +78,7 @@ def _make_room(transaction: Transaction, new: c.Start | RunState, when_full: str
         excess = 0 if quota.runs is None else len(active) + 1 - quota.runs
         outdated = active[: max(excess, int(is_rate_used))]
     else:
-        is_full = quota.runs is not None and admission.count_places(transaction, line) + len(queued) >= quota.runs
+        is_full = quota.runs is not None and admission.count_taken_slots(transaction, line) + len(queued) >= quota.runs
         outdated = queued if is_full or is_rate_used else []
     for run in outdated:
         transaction.apply(run.key, c.Cancel(f"run:{new.id}", "another run replaced it", following=True))
@@ -97,7 +97,7 @@ def _is_rate_used(transaction: Transaction, line: str, quota: Quota, active: lis
 
 def _active(transaction: Transaction, line: str, most: int, workflow: str | None = None) -> list[RunState]:
     """The active runs of a line, oldest first: at least `most` with a place and `most` queued, if there are so many."""
-    altered, now = [one.state.key for one in transaction.altered_in(line)], transaction.now
+    altered, now = [one.state.key for one in transaction.altered_in_queues(line)], transaction.now
     rows = min(most + len(altered), ALL_ROWS)
     stored = transaction.keys("active_with_place", line, workflow, rows)
     stored += transaction.keys("active_in_line", line, workflow, rows, now)

@@ -21,7 +21,7 @@ Judge = Callable[[RequestState], bool]
 """Whether whoever makes a run could alone have decided a request that it takes over."""
 
 
-def judge_of(transaction: Transaction, by: str, who: Acting | None) -> Judge:
+def judge_for(transaction: Transaction, by: str, who: Acting | None) -> Judge:
     """The judge where a person makes a run, who then is one of those who started it."""
 
     def judge(request: RequestState) -> bool:
@@ -67,7 +67,7 @@ def _stands(transaction: Transaction, one: Recorded, judge: Judge) -> bool:
     return (request.kind == "input" and is_for_anybody) or judge(request)
 
 
-def put_gates(transaction: Transaction, source: RunState, key: int, last: int, judge: Judge | None) -> None:
+def copy_gates(transaction: Transaction, source: RunState, key: int, last: int, judge: Judge | None) -> None:
     """Put the approvals in front of the new run that stood in front of the other by event `last`.
 
     Those that were given stay given, unless `judge` says that this person could not have given them.

@@ -11,7 +11,7 @@ from osprotocol.errors import AttachmentNotFoundError, ValueNotFoundError
 from osprotocol.protocol.request import Request
 
 
-def brings_files(command: c.Command) -> bool:
+def writes_files(command: c.Command) -> bool:
     """Whether the commit of a command writes files."""
     return isinstance(command, c.OpenRequest) and isinstance(command.payload, WithFiles)
 

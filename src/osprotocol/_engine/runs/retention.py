@@ -87,7 +87,7 @@ def prune(transaction: Transaction, before: int, who: Acting | None, after: int 
     return removed, keys[-1] if len(keys) == _PRUNE_AT_ONCE else None
 
 
-async def give_space_back(store: Store, thread: DatabaseThread) -> None:
+async def reclaim_space(store: Store, thread: DatabaseThread) -> None:
     """Shrink the store in steps, between which others commit. A failure is logged: the runs are deleted by now."""
     outcomes: asyncio.Queue[bool | Exception] = asyncio.Queue()
 
@@ -172,7 +172,7 @@ def touch(transaction: Transaction) -> None:
         transaction.change("put_setting", "touched", value)
 
 
-def tell_winner(transaction: Transaction, key: int, command: c.Vote | c.Respond | c.Delegate) -> None:
+def raise_if_decided(transaction: Transaction, key: int, command: c.Vote | c.Respond | c.Delegate) -> None:
     """Nothing waits for the answer: if somebody else's came first, say what became of the request."""
     kinds = {c.Vote: ("approval",), c.Respond: ("input", "attention")}.get(type(command), ("approval", "input"))
     asked, state = [request for request in transaction.requests(key) if request.kind in kinds], transaction.state(key)

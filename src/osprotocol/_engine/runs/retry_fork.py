@@ -68,7 +68,7 @@ def take_over(transaction: Transaction, key: int, new: NewRun) -> Change:
     kept = _kept_for_retry(state, events) if new.kind == "retry" else _kept_for_fork(some)
     if new.kind == "retry":
         _check_children(transaction, state, kept)
-    judge = reapproval.judge_of(transaction, new.by, new.who) if repeats else None
+    judge = reapproval.judge_for(transaction, new.by, new.who) if repeats else None
     if judge is not None:
         reapproval.ask_again(transaction, kept, judge)
     is_early = new.kind == "retry" and state.wake_at is not None and state.wake_at > transaction.now
@@ -86,17 +86,17 @@ def take_over(transaction: Transaction, key: int, new: NewRun) -> Change:
         origin=encode(origin if repeats else {**origin, "keys": state.root_of_keys}),
         seed=state.seed,
         start_at=state.wake_at if is_early else None,
-        line=state.line and admission.main_line(state.line),
+        line=state.line and admission.main_queue(state.line),
         limit_source=state.limit_source,
         head_start=state.head_start,
     )
     begun = transaction.apply(None, start)
     detail = {"as": new.id, "afterStep": new.after_step}
     transaction.note(f"run.{new.kind}", new.who, state.id, detail, by=new.by, made=new.id)
-    chapters.go_on_in(transaction, start.key, events)
+    chapters.continue_in_chapter(transaction, start.key, events)
     _hand_over(transaction, start.key, kept, state.id)
     messages.hand_over(transaction, key, start.key, {one.position for one in (*kept.recorded.values(), *kept.offers)})
-    reapproval.put_gates(transaction, state, start.key, last, judge)
+    reapproval.copy_gates(transaction, state, start.key, last, judge)
     return Change(transaction.state(start.key), begun.events)
 
 
@@ -164,12 +164,12 @@ def retry_child(transaction: Transaction, start: c.Start, before: str) -> RunSta
         origin["keys"] = earlier.root_of_keys
     policy = continued(start.policy, earlier.policy)
     transaction.apply(None, start._replace(origin=encode(origin), seed=earlier.seed, policy=policy))
-    chapters.go_on_in(transaction, start.key, events)
+    chapters.continue_in_chapter(transaction, start.key, events)
     _hand_over(transaction, start.key, kept, earlier.id)
     messages.hand_over(
         transaction, earlier.key, start.key, {one.position for one in (*kept.recorded.values(), *kept.offers)}
     )
-    reapproval.put_gates(transaction, earlier, start.key, earlier.event, judge)
+    reapproval.copy_gates(transaction, earlier, start.key, earlier.event, judge)
     return transaction.state(start.key)
 
 

@@ -8,8 +8,7 @@ from typing import Any
 
 from osprotocol._clock import US_PER_MS, Clock, from_datetime
 from osprotocol._definition.parameters import digest_of_input
-from osprotocol._engine.runs import admission as places
-from osprotocol._engine.runs import overflow
+from osprotocol._engine.runs import admission, overflow
 from osprotocol._engine.runs.retry_fork import retry_child
 from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
@@ -82,8 +81,12 @@ class StartCommands:
             idempotency_key=options.idempotency_key,
             judged=cancel is not None and cancel.before_cancel is not None,
             start_at=None if options.start_at is None else self._instant(options.start_at),
-            line=None if limit is None else places.line_of(workflow, data, limit),
-            limit_source=None if limit is None else OWN_LIMIT if options.limit else places.source_of(workflow, limit),
+            line=None if limit is None else admission.queue_of(workflow, data, limit),
+            limit_source=None
+            if limit is None
+            else OWN_LIMIT
+            if options.limit
+            else admission.source_of(workflow, limit),
             head_start=(options.head_start_ms or default.head_start_ms) * US_PER_MS,
         )
 
@@ -103,7 +106,7 @@ def start_child(
         position=position,
         depth=parent.depth + 1,
         policy=with_starters(spending.below(start.policy, parent.policy), starters),
-        line=places.line_below(transaction, start.line, parent.key),
+        line=admission.queue_of_child(transaction, start.line, parent.key),
     )
     return transaction.apply(None, start).state if before is None else retry_child(transaction, start, before)
 
@@ -137,7 +140,7 @@ def existing_run(transaction: Transaction, start: c.Start, options: RunOptions |
     known = _known_under_key(transaction, start, may_join=when_full == "join")
     if known is not None:
         return known
-    joined = overflow.judge_start(transaction, start, when_full)
+    joined = overflow.apply_when_full(transaction, start, when_full)
     if joined is not None and start.idempotency_key is not None:
         transaction.change("put_joined_key", start.workflow, start.idempotency_key, start.input_digest, joined.key)
     return joined
@@ -150,7 +153,7 @@ def _known_under_key(transaction: Transaction, start: c.Start, *, may_join: bool
     keyed = start.workflow, start.idempotency_key
     if not may_join or start.line is None:
         return transaction.find_keyed(*keyed)
-    places.lock(transaction, start.line)  # first, or another process could join with this key meanwhile
+    admission.lock(transaction, start.line)  # first, or another process could join with this key meanwhile
     known = transaction.find_keyed(*keyed)
     joined = [] if known else transaction.keys("find_joined_key", *keyed)  # its run may not be stored yet
     return transaction.state_if_any(joined[0]) if joined else known
@@ -195,7 +198,7 @@ async def accept_within(
         return await store.start_within(options.connection, start)
     when_full = when_full_of(start, options)
     if when_full == "join":
-        quota = await readers.look(lambda reading: places.Quotas(reading.rows).of(start))
+        quota = await readers.look(lambda reading: admission.Quotas(reading.rows).of(start))
         found = await store.join_within(options.connection, start, quota)
         if found is not None:
             key, run_id = found
@@ -228,7 +231,7 @@ def accept_many(transaction: Transaction, starts: Sequence[c.Start], who: Acting
     Raises:
         IdempotencyConflictError: a key was used with another input; nothing of these is stored.
     """
-    ids, rows = [], places.rows_in(transaction)
+    ids, rows = [], admission.rows_in(transaction)
     keyed = ((start.workflow, start.idempotency_key) for start in starts if start.idempotency_key is not None)
     transaction.preload(row[RUN_KEY] for row in transaction.prefetch("load_run_by_key", keyed))
     for start in starts:

@@ -24,7 +24,7 @@ _PATIENCE_US = 5 * US_PER_S
 _ASKING = ("request.opened", "run.joined")
 
 
-class Reporter:
+class AlertReporter:
     """Makes notices of what this process commits, and of what waits in vain."""
 
     def __init__(self, store: Store, readers: Readers, clock: Clock, notices: Notices) -> None:

@@ -72,7 +72,7 @@ class Callbacks:
                 self._options_by_run.pop(change.state.id, None)
 
     @property
-    def has_started_runs(self) -> bool:
+    def has_runs_with_functions(self) -> bool:
         """Whether an unfinished run was started here with functions in its options."""
         return bool(self._options_by_run)
 
@@ -127,7 +127,7 @@ class Callbacks:
             self._writer.put_quietly(lambda transaction: transaction.apply(key, c.Note("callback.error", told)))
             return default
 
-    def call_in_turn(self, run_id: str, key: int, name: str, function: Callable[[], Any]) -> None:
+    def enqueue(self, run_id: str, key: int, name: str, function: Callable[[], Any]) -> None:
         """Queue one more call of a run's functions, behind those that are waiting."""
         self._put(run_id, partial(self.call_back, key, name, function))
 
@@ -208,7 +208,7 @@ def _calls(
         yield "after_cancel", options.cancel.after_cancel, (state.cancel_reason,)
 
 
-def refuse_functions(options: RunOptions | None) -> None:
+def reject_functions(options: RunOptions | None) -> None:
     """Refuse functions that a process which does not work on runs could not call."""
     if options is None:
         return

@@ -1,4 +1,4 @@
-"""`Claims`: which of the ready runs a worker takes, and when it looks for more."""
+"""`Claimer`: which of the ready runs a worker takes, and when it looks for more."""
 
 from __future__ import annotations
 
@@ -7,11 +7,10 @@ from collections.abc import Callable
 from math import ceil, inf
 from typing import Any, NamedTuple
 
-from osprotocol._engine.runs import admission as places
-from osprotocol._engine.runs import overflow
+from osprotocol._engine.runs import admission, overflow
 from osprotocol._engine.worker import deployed_limits
-from osprotocol._engine.worker.crash_recovery import PRIME_SUSPECTS, UNSUSPECTED, Suspects
-from osprotocol._engine.worker.fair_share import Share
+from osprotocol._engine.worker.crash_recovery import PRIME_SUSPECTS, UNSUSPECTED, CrashSuspects
+from osprotocol._engine.worker.fair_share import FairShare
 from osprotocol._engine.worker.warm_runs import WarmRuns
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import RunState
@@ -42,7 +41,7 @@ class Ready(NamedTuple):
     has_suspects: bool
 
 
-class Claims:
+class Claimer:
     """Chooses runs for a worker: in the transaction that makes them ready, or by one search for all its workflows.
 
     Attributes:
@@ -61,8 +60,8 @@ class Claims:
         self._living: tuple[Transaction, list[tuple[Any, ...]]] | None = None
         self.backlog = False
         self._is_looking = False
-        self._suspects = Suspects(host.loop, self.look)
-        self._share = Share(host.loop, self._look_again)
+        self._suspects = CrashSuspects(host.loop, self.look)
+        self._share = FairShare(host.loop, self._look_again)
 
     # ------------------------------------------------------------ on the event loop
 
@@ -71,7 +70,7 @@ class Claims:
         self._share.take_backlog()
         self._look_again()
 
-    def others_changed(self, peers: list[Peer]) -> None:
+    def on_peers_changed(self, peers: list[Peer]) -> None:
         """Workers came or went, and these take runs now. What was left to one that is gone is anybody's."""
         self._host.left.clear()
         self._share.set_peers(peers, self.selected)
@@ -136,7 +135,7 @@ class Claims:
 
     # ------------------------------------------------------------ in a transaction
 
-    def claim_of_new(self, transaction: Transaction, workflow: str) -> c.Claim | None:
+    def claim_for_new_run(self, transaction: Transaction, workflow: str) -> c.Claim | None:
         """With which a run is accepted that can begin here at once; None if it cannot."""
         host, known = self._host, known_workflows().get(workflow)
         if known is None or not host.accepts or host.key is None:
@@ -150,7 +149,7 @@ class Claims:
         """In the transaction that made runs ready: take those that we can execute. No second commit, no polling."""
         host = self._host
         self._claim_rated(transaction)
-        overflow.let_in(transaction)
+        overflow.admit_queued_runs(transaction)
         if not host.accepts or host.key is None or not self._is_registered(transaction):
             return
         ready = [one.state for one in transaction.altered if one.state.ready_at is not None]
@@ -158,7 +157,7 @@ class Claims:
             return
         if len(ready) > 1:
             likely = ready[: max(0, self._room_in(transaction))]
-            places.prefetch_claims(transaction, likely)
+            admission.prefetch_for_claims(transaction, likely)
             transaction.preload_journals(likely)
         credit = len(ready) + (self._credit_in(transaction, is_drained=self._is_drained) if self._share.costs else 0)
         for run in ready:
@@ -177,20 +176,20 @@ class Claims:
         keys, transaction.rated_claims = transaction.rated_claims, []
         if keys:
             lines = (transaction.state(key).line for key in keys)
-            places.lock_all(transaction, [*transaction.lines, *filter(None, lines)])
-            places.prefetch_claims(transaction, map(transaction.state, keys))
+            admission.lock_all(transaction, [*transaction.changed_queues, *filter(None, lines)])
+            admission.prefetch_for_claims(transaction, map(transaction.state, keys))
         for key in keys:
             self.claim(transaction, key)
 
     def _is_registered(self, transaction: Transaction) -> bool:
         """Whether nobody has evicted this worker; looked up again whenever another process wrote."""
         host = self._host
-        if self._store.others_wrote:
+        if self._store.has_external_commits:
             if transaction.rows("worker_status", host.key) != [("alive",)]:
                 host.accepts = False
                 host.loop.call_soon_threadsafe(self.on_evicted)
                 return False
-            self._store.others_wrote = False
+            self._store.has_external_commits = False
         return True
 
     def _room_in(self, transaction: Transaction | None) -> int:
@@ -249,9 +248,9 @@ class Claims:
         """Claim a run that a search has found, and return what it costs; None if it is left for lack of credit."""
         try:
             run = transaction.state(key)
-            cost, is_rated = self._cost_of(run), run.line is not None and places.is_rated(run)
+            cost, is_rated = self._cost_of(run), run.line is not None and admission.is_rated(run)
         except Exception as error:
-            if transaction.fails_all_items(error):
+            if transaction.fails_whole_batch(error):
                 raise
             cost, is_rated = 0, False  # its claim sets a damaged run aside
         if cost and credit <= 0:
@@ -290,13 +289,13 @@ class Claims:
                 return
             if workflow is not None and deployed_limits.requeue(transaction, workflow, key):
                 return
-            if places.hold_back(transaction, key):
+            if admission.requeue_if_over_rate(transaction, key):
                 return
             decision = transaction.apply(key, c.Claim(self._host.key, workflow.code if workflow is not None else ""))
         except FencedError:
             return
         except Exception as error:
-            if transaction.fails_all_items(error):
+            if transaction.fails_whole_batch(error):
                 raise
             transaction.drop()
             self.set_aside(transaction, key, str(error))

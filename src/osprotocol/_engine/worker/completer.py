@@ -106,7 +106,7 @@ class Completer:
             if isinstance(operation.error, StoreError):
                 self._host.lost(attempt)
             elif is_full:
-                self._logs.count_anew(attempt.key)
+                self._logs.recount(attempt.key)
 
         if is_large:
             self._host.writer.has_large = True
@@ -194,7 +194,7 @@ class Completer:
             if operation.error is not None:
                 attempt.refused(operation.error)
             elif callback is not None:
-                self._callbacks.call_in_turn(attempt.id, attempt.key, "on_timeout_callback", callback)
+                self._callbacks.enqueue(attempt.id, attempt.key, "on_timeout_callback", callback)
 
         if policy.on_timeout == "fail":
             error = RunTimedOutError(attempt.id, policy.timeout_ms or 0, state.attempt)

@@ -12,7 +12,7 @@ UNSUSPECTED, SUSPECTS, PRIME_SUSPECTS = range(1), range(1, 2), range(2, 2**31)
 _PROBATION_S = 1.0
 
 
-class Suspects:
+class CrashSuspects:
     """Those that one worker died with begin one at a time; with each that lives on for a while, twice as many may.
 
     Those that two workers died with go on strictly one at a time, so that no run is held for poison that only stood

@@ -11,8 +11,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from osprotocol._engine.runs import admission as places
-from osprotocol._engine.runs import overflow
+from osprotocol._engine.runs import admission, overflow
 from osprotocol._engine.runs.admission import SETTING, Deployed
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import Quota, parse_policy
@@ -33,7 +32,7 @@ def declared(workflow: Workflow[..., Any]) -> Deployed:
     limit = workflow.options.limit
     if limit is None:
         return Deployed()
-    return Deployed(places.source_of(workflow, limit), Quota(limit.runs, limit.starts, limit.per_ms))
+    return Deployed(admission.source_of(workflow, limit), Quota(limit.runs, limit.starts, limit.per_ms))
 
 
 class DeployedLimits:
@@ -119,7 +118,7 @@ def _newest(workers: list[tuple[str, dict[str, Any], dict[str, Any]]], workflow:
 
 
 def _is_deployed(transaction: Transaction, workflow: Workflow[..., Any]) -> bool:
-    return places.deployed_limit(places.rows_in(transaction), workflow.name) == declared(workflow)
+    return admission.deployed_limit(admission.rows_in(transaction), workflow.name) == declared(workflow)
 
 
 def _move_some(
@@ -141,7 +140,7 @@ def _fill_some(transaction: Transaction, workflow: Workflow[..., Any], after: st
     if not _is_deployed(transaction, workflow):
         return None
     lines = [line for (line,) in transaction.rows("lines_of_workflow", after, workflow.name, _AT_ONCE)]
-    transaction.lines.update(dict.fromkeys(lines))
+    transaction.changed_queues.update(dict.fromkeys(lines))
     if len(lines) == _AT_ONCE:
         return str(lines[-1])
     transaction.change("put_setting", SETTING + workflow.name, _setting(declared(workflow), is_applied=True))
@@ -162,7 +161,7 @@ def requeue(transaction: Transaction, workflow: Workflow[..., Any], key: int) ->
         return False
     if _is_deployed(transaction, workflow):
         _move(transaction, workflow, key, for_quota=True)
-        overflow.let_in(transaction)
+        overflow.admit_queued_runs(transaction)
     return transaction.state(key).event != state.event
 
 
@@ -173,15 +172,15 @@ def _move(transaction: Transaction, workflow: Workflow[..., Any], key: int, *, f
     """
     with transaction.isolated(f"a run of workflow {workflow.name} keeps its old limit"):
         state, limit, deployed = transaction.state(key), workflow.options.limit, declared(workflow)
-        line = None if limit is None else places.line_of(workflow, _input_for_key(transaction, key, limit), limit)
+        line = None if limit is None else admission.queue_of(workflow, _input_for_key(transaction, key, limit), limit)
         # Releases did not store where a limit came from. One that is not in the workflow's line came with the start.
         is_own = state.limit_source is None and state.line not in (None, line)
-        line = places.line_below(transaction, line, state.parent)
+        line = admission.queue_of_child(transaction, line, state.parent)
         stays = state.limit_source is not None and state.line == line
         is_outdated = for_quota and parse_policy(state.policy).quota != deployed.quota
         if state.is_final or is_own or (stays and not is_outdated):
             return
-        places.lock_all(transaction, filter(None, (state.line, line)))
+        admission.lock_all(transaction, filter(None, (state.line, line)))
         transaction.apply(key, c.ChangeLimit(line, *deployed))
 
 
@@ -190,7 +189,7 @@ def _input_for_key(transaction: Transaction, key: int, limit: Limit) -> bytes:
     if limit.key_of is None:
         return b"null"
     fresh = next((one.events[0] for one in transaction.altered if one.is_new and one.state.key == key), None)
-    rows = places.rows_in(transaction)
+    rows = admission.rows_in(transaction)
     data = read_input(rows, key) if fresh is None else input_in(rows, fresh)
     if data is None:
         raise RunNotFoundError(str(key))

@@ -1,4 +1,4 @@
-"""`Share`: a worker takes its part of the runs that become ready together, and leaves the rest to the others."""
+"""`FairShare`: a worker takes its part of the runs that become ready together, and leaves the rest to the others."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _PAUSE_S = 0.25
 _LONGEST_PAUSE_S = 1.0
 
 
-class Share:
+class FairShare:
     """Counts without asking anybody. Each run that becomes ready gives every worker a credit of one.
 
     To take a run costs as much as there are workers that could have taken it. That is paid back when the run ends or

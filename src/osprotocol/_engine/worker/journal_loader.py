@@ -18,7 +18,7 @@ _ROWS_FROM_AFAR = 10_000
 """Asked for at once where each question is a round trip. A thread waits for them."""
 
 
-async def pages_of(readers: Readers, run: RunState, first: int, *, is_near: bool) -> AsyncIterator[list[Event]]:
+async def pages_of(readers: Readers, run: RunState, first: int, *, is_local: bool) -> AsyncIterator[list[Event]]:
     """The events of a run from a number on, up to the last that its state knows.
 
     Raises:
@@ -26,7 +26,7 @@ async def pages_of(readers: Readers, run: RunState, first: int, *, is_near: bool
         StoreError: the store cannot say.
     """
     while first <= run.event:
-        most = min(run.event - first + 1, _PAGE if is_near else _ROWS_FROM_AFAR)
+        most = min(run.event - first + 1, _PAGE if is_local else _ROWS_FROM_AFAR)
         rows = await readers.look(partial(_rows, run.key, first, most))
         if not rows:
             raise CorruptDatabaseError(f"journal of run {run.key}", f"records after number {first - 1} are missing")

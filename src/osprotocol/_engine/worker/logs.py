@@ -109,7 +109,7 @@ class RunLogs:
         lines, size = self._written.get(run, (0, 0))
         return lines > _limits.LOG_LINES_PER_RUN // 2 or size > _limits.LOG_BYTES_PER_RUN // 2
 
-    def count_anew(self, run: int) -> None:
+    def recount(self, run: int) -> None:
         """Lines of a run were deleted."""
         self._written.pop(run, None)
 

@@ -83,16 +83,16 @@ class Membership:
             transaction.change("describe_worker", key, names, accepts)
             transaction.change("touch_worker", key, now, abandoned)
             self._dismiss()
-            self._store.living.enlist(key)  # before anybody can see the row and ask who lives
+            self._store.living.register(key)  # before anybody can see the row and ask who lives
             self._enlisted = key
             return key
 
         try:
             self._worker.key = self._store.owner = await self._writer.execute(register)
             self._revision = None
-            await self._bury_dead()
+            await self._reap_dead()
             if await _ask(self._store, self._writer, "find_setting", restore.MARK):
-                while await self._writer.execute(restore.hold_back):
+                while await self._writer.execute(restore.hold_unfinished_runs):
                     pass
         except BaseException:
             self._dismiss()  # whoever tries again is another
@@ -105,7 +105,7 @@ class Membership:
 
     def _dismiss(self) -> None:
         if self._enlisted is not None:
-            self._store.living.dismiss(self._enlisted)
+            self._store.living.unregister(self._enlisted)
             self._enlisted = None
 
     def _next(self) -> None:
@@ -123,15 +123,15 @@ class Membership:
     def _look(self) -> None:
         if not self._is_looking:
             self._is_looking = True
-            self._worker.tasks.spawn(self._look_once())
+            self._worker.tasks.spawn(self._check_once())
 
-    async def _look_once(self) -> None:
+    async def _check_once(self) -> None:
         try:
             self._store.check_file()
             self._beat()
             self._describe()
             with self._worker.errors.guard("cannot take over the runs of dead workers"):
-                await self._bury_dead()
+                await self._reap_dead()
             await self._on_look(bool(self._living) and self._living[0].key == self._worker.key)
         except Exception as error:  # noqa: BLE001 - we look again
             self._worker.errors.report("cannot look for other workers and schedules", error)
@@ -161,10 +161,10 @@ class Membership:
         key = self._worker.key
         self._writer.put(FunctionOperation(lambda transaction: transaction.change(query, key, *values)))
 
-    async def _bury_dead(self) -> None:
+    async def _reap_dead(self) -> None:
         revision = self._store.living.revision
         if revision is None or revision != self._revision:
-            self._note_living(await bury_dead(self._store, self._writer, self._worker.key))
+            self._note_living(await reap_dead(self._store, self._writer, self._worker.key))
             self._revision = revision
         if self._worker.key is not None and not self._stopped:
             await self._limits.update(self._worker.key, [(peer.key, peer.workflows) for peer in self._living])
@@ -175,7 +175,7 @@ class Membership:
         neighbours = [(peer.key, peer.workflows, peer.accepts, peer.takes_runs(now)) for peer in peers]
         if neighbours != self._neighbours:
             self._neighbours = neighbours
-            self._worker.claims.others_changed([peer for peer in peers if peer.takes_runs(now)])
+            self._worker.claims.on_peers_changed([peer for peer in peers if peer.takes_runs(now)])
 
     def before_start(self, workflow: str) -> None:
         """A limit that was defined after the last look applies to the run that this process starts now."""
@@ -213,18 +213,18 @@ class Membership:
         key = self._worker.key
         if key is not None:
             with self._worker.errors.guard("cannot record that this worker stopped"):  # the lock tells it too
-                await self._writer.execute(lambda transaction: bury(transaction, key, self._clock.now(), "stopped"))
+                await self._writer.execute(lambda transaction: reap(transaction, key, self._clock.now(), "stopped"))
         self._dismiss()
 
 
 async def _ask(store: Store, writer: Writer, query: str, *arguments: object) -> list[tuple[Any, ...]]:
     """The rows of a query. A server is asked through the writer: a worker may never need a connection for reading."""
-    if store.is_near:
+    if store.is_local:
         return store.here.shown(query, arguments)
     return await writer.execute(lambda transaction: transaction.rows(query, *arguments))
 
 
-async def bury_dead(store: Store, writer: Writer, me: int | None) -> list[Peer]:
+async def reap_dead(store: Store, writer: Writer, me: int | None) -> list[Peer]:
     """Find the workers whose process is gone, and make their runs claimable; `me` is this process's own.
 
     Gives the rows of those who live.
@@ -238,7 +238,7 @@ async def bury_dead(store: Store, writer: Writer, me: int | None) -> list[Peer]:
             dead.append((peer.key, peer.seen_at))
     for key, last_seen in dead:
         with writer.errors.guard(f"cannot take over the runs of the worker in row {key}", unless=is_outage):
-            await writer.execute(partial(bury, key=key, last_seen=last_seen, status="dead"))
+            await writer.execute(partial(reap, key=key, last_seen=last_seen, status="dead"))
     return living
 
 
@@ -254,15 +254,15 @@ async def evict(store: Store, writer: Writer, readers: Readers, worker_id: str, 
 
     def take_away(transaction: Transaction) -> int:
         transaction.check_reply(who)
-        count = bury(transaction, key, seen_at, "evicted")
-        store.others_wrote = True  # it may be this process's own worker, which has to notice
+        count = reap(transaction, key, seen_at, "evicted")
+        store.has_external_commits = True  # it may be this process's own worker, which has to notice
         transaction.note("worker.evict", who, None, {"worker": full_id, "runs": count}, by=by)
         return count
 
     return await writer.execute(take_away, human=True)
 
 
-def bury(transaction: Transaction, key: int, last_seen: int, status: str) -> int:
+def reap(transaction: Transaction, key: int, last_seen: int, status: str) -> int:
     """A worker is gone: mark it, and make its runs claimable. Gives how many they were."""
     was_stopping = bool(transaction.rows("stopping_worker", key))
     if transaction.rows("worker_status", key) == [("alive",)]:

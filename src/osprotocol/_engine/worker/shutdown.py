@@ -41,9 +41,9 @@ class Shutdown:
         worker = self._worker
         if self._deadline_s is None:
             self._deadline_s = loop_s(worker.loop) + self.grace_s
-            worker.store.hurry(self.grace_s)
+            worker.store.set_close_timeout(self.grace_s)
         worker.accepts = False
-        worker.hand_over_runs()
+        worker.park_runs()
 
     async def finish(self) -> None:
         """Wait for the running steps until the deadline, then give them up."""
@@ -78,7 +78,7 @@ class Shutdown:
     def _release(self) -> None:
         store, key = self._worker.store, self._worker.key
         if key is not None and not store.living.ends_with_process:
-            store.living.dismiss(key)
+            store.living.unregister(key)
             store.close()
 
     def _give_up_steps(self) -> None:

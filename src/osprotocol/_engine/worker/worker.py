@@ -1,4 +1,4 @@
-"""The worker: takes the runs that `Claims` chooses, keeps their attempts, and is what an attempt sees of the engine."""
+"""`Worker`: executes the runs that `Claimer` claims, and is the `Host` of their attempts."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from osprotocol._engine.runs import overflow
 from osprotocol._engine.runs.start import StartCommands, existing_run, start_child
 from osprotocol._engine.worker.callbacks import Callbacks
 from osprotocol._engine.worker.catch_up import catch_up
-from osprotocol._engine.worker.claimer import Claims
+from osprotocol._engine.worker.claimer import Claimer
 from osprotocol._engine.worker.completer import Completer
 from osprotocol._engine.worker.journal_loader import pages_of
 from osprotocol._engine.worker.logs import RunLogs
@@ -107,14 +107,14 @@ class Worker:
         self.start_command, self.start_child = self.starts.build, start_child
         self.call_back, self.should_retry = self.callbacks.call_back, self.callbacks.should_retry
         self.remember_options, self.put_quietly = self.callbacks.remember_options, writer.put_quietly
-        self.claims = Claims(self, store, writer, self.warm, concurrency)
+        self.claims = Claimer(self, store, writer, self.warm, concurrency)
         self.threads = StepThreads(concurrency, self.claims.look)
         self.processes = StepProcesses()
         self.make_attempt: Callable[..., Attempt] = Attempt
         self.on_joined: Callable[[], None] = lambda: None
         self._completer = Completer(self, logs, self.callbacks, self.tasks)
         self._lingering: dict[Attempt, None] = {}
-        self._giving_back: set[tuple[int, int]] = set()
+        self._releasing: set[tuple[int, int]] = set()
         self._ended: asyncio.Event = asyncio.Event()
 
     @property
@@ -155,7 +155,7 @@ class Worker:
             if start.line is not None and overflow.is_due(start, transaction.now):
                 start = start._replace(start_at=None)
         begins_at_once = start.line is None and start.start_at is None
-        claim = self.claims.claim_of_new(transaction, start.workflow) if begins_at_once else None
+        claim = self.claims.claim_for_new_run(transaction, start.workflow) if begins_at_once else None
         decision = transaction.apply(None, start if claim is None else start._replace(claim=claim), who=who)
         # Before the commit, which the first callback follows, and only for a run that is really new.
         self.callbacks.remember_options(start.id, options)
@@ -169,7 +169,7 @@ class Worker:
             if state.owner != self.key:
                 continue  # it ended, or was taken away, in the same transaction
             # A claim that was in doubt did not happen if this one, which is committed, has its epoch.
-            self._giving_back.discard((state.key, state.epoch))
+            self._releasing.discard((state.key, state.epoch))
             self.claims.free -= 1
             self.claims.begins(state)
             known = self.attempts.get(state.key)
@@ -191,9 +191,9 @@ class Worker:
         if state.key not in self.attempts:
             self.claims.free += 1
             self.claims.stops(state.key)
-            self.hold_damaged(state, describe(error))
+            self.quarantine(state, describe(error))
 
-    def hold_damaged(self, claimed: RunState, problem: str) -> None:
+    def quarantine(self, claimed: RunState, problem: str) -> None:
         """Give a run back whose journal makes no sense, and ask a person."""
         self.put_quietly(lambda transaction: self.claims.set_aside(transaction, claimed.key, problem))
         self.give_back(claimed)
@@ -222,8 +222,8 @@ class Worker:
 
     async def _catch_up(self, attempt: Attempt, claimed: RunState) -> None:
         is_warm = attempt.root is not None
-        pages_from = partial(pages_of, self.readers, claimed, is_near=self.store.is_near)
-        missed = await catch_up(attempt, claimed, pages_from, self.hold_damaged)
+        pages_from = partial(pages_of, self.readers, claimed, is_local=self.store.is_local)
+        missed = await catch_up(attempt, claimed, pages_from, self.quarantine)
         attempt.unread = None
         attempt.runnable -= 1
         if not attempt.unwinding:
@@ -314,10 +314,10 @@ class Worker:
     def give_back(self, claimed: RunState) -> None:
         """Let anybody go on with a run, if it is still ours as claimed; tried until the store works."""
         claim = claimed.key, claimed.epoch
-        self._giving_back.add(claim)
+        self._releasing.add(claim)
 
         def release(transaction: Transaction) -> None:
-            if claim not in self._giving_back:
+            if claim not in self._releasing:
                 return
             state = transaction.state(claimed.key)
             is_ours = state.id == claimed.id and state.owner == self.key and state.epoch == claimed.epoch
@@ -328,7 +328,7 @@ class Worker:
             if isinstance(operation.error, StoreError) and self.accepts:
                 self.loop.call_later(_RETRY_S, again)
             else:
-                self._giving_back.discard(claim)
+                self._releasing.discard(claim)
 
         def again() -> None:
             if self.accepts:
@@ -415,7 +415,7 @@ class Worker:
         if self.claims.backlog:
             self.claims.claim_more()
 
-    def hand_over_runs(self) -> None:
+    def park_runs(self) -> None:
         """Begin no more steps, and park each run as soon as its running steps have ended."""
         self.warm.clear()
         for attempt in list(self.attempts.values()):
