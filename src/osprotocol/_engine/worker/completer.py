@@ -173,7 +173,7 @@ class Completer:
                 veto = await asyncio.wait_for(asking, _limits.BEFORE_CANCEL_MS / 1_000) is False
             except TimeoutError:
                 told = encode({"callback": "before_cancel", "error": "TimeoutError", "message": "took longer than 5 s"})
-                self._host.put_quietly(
+                self._host.writer.put_quietly(
                     lambda transaction: transaction.apply(attempt.key, c.Note("callback.error", told))
                 )
         attempt.out.send(c.JudgeCancel(attempt.epoch, veto), lambda operation: attempt.judged(operation))
