@@ -1,1 +1,1 @@
-"""What executes the code of a run: its branches, steps, questions and child runs, and their replay."""
+"""Executes the code of a run: its branches, steps, requests and child runs, and their replay."""

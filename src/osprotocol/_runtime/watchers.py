@@ -1,6 +1,6 @@
-"""Notices the calls of agent frameworks in `ctx.host` that no adapter makes durable.
+"""Detects calls of agent frameworks in `ctx.host` that no adapter makes durable.
 
-Whoever forgets an adapter does not import it either. So a framework that is loaded brings its watcher with it.
+A program that forgets an adapter does not import it either, so the watcher of each loaded framework is imported here.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ _WATCHERS: dict[str, str] = {
     "langchain_core.callbacks": "osprotocol.agents._langchain_warnings",
     "pydantic_ai.agent": "osprotocol.agents._pydantic_ai_warnings",
 }
-"""By a module that only the framework has, the module that watches it once it is imported."""
+"""By a module that only the framework has, the module that starts watching it when imported."""
 
 on_library_task: list[Callable[[str], None]] = []
-"""Called with the name of a library's module when that creates a task in hosted code, outside of steps."""
+"""Called with the name of a library's module when it creates a task in hosted code, outside of steps."""
 
 
 def load_watchers(warn: Callable[[str], None]) -> None:

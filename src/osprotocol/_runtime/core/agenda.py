@@ -1,7 +1,7 @@
-"""What the code of an attempt waits for, in the order in which it happened: timers, answers, the ends of child runs.
+"""Orders the outcomes that an attempt waits for by when they happened: timers, answers and the ends of child runs.
 
-Nothing enters the journal when a worker notices it, but when it is next by its stored time. So a worker that comes
-late hands out the same order as one that was there.
+An outcome enters the journal when it is next by its stored time, not when a worker notices it. So a worker that claims
+the run late delivers the same order as one that held it all along.
 """
 
 from __future__ import annotations
@@ -24,16 +24,16 @@ if TYPE_CHECKING:
     from osprotocol._store.transaction import Operation
 
 _BATCH_SIZE = 200
-"""So many outcomes are recorded before the code gets them: a late worker may find thousands."""
+"""At most so many outcomes are recorded before they are delivered: a late worker may find thousands."""
 
 
 class Moment(NamedTuple):
-    """When something happened. Of two things at the same instant, the one with the lower numbers was first.
+    """When something happened. At the same instant, the lower numbers come first.
 
     Attributes:
-        event: number of the run's event that tells of it; for a timer, of the one that set it.
-        message: number of the message, if it is one.
-        is_early: it was there before the code waited for it.
+        event: the number of the run's event that records it; for a timer, of the event that set the timer.
+        message: the number of the message, if it is one.
+        is_early: it happened before the code waited for it.
     """
 
     at: int
@@ -46,8 +46,8 @@ class _Item(NamedTuple):
     """An outcome, or a timer that becomes one.
 
     Attributes:
-        entry: what the journal gets when it is handed out.
-        until: for a timer, its end without the pauses since it was set, and how long the run had been paused before.
+        entry: the record to write when it is delivered.
+        until: for a timer, its end without later pauses, and the run's total pause time when it was set.
     """
 
     moment: Moment
@@ -60,9 +60,9 @@ class _Item(NamedTuple):
 
 
 class Agenda:
-    """The outcomes that the code of an attempt has yet to get, and its timers.
+    """The undelivered outcomes and the timers of an attempt.
 
-    In a `ctx.first` they are handed out one at a time, so a branch can go on to its next wait before a later one comes.
+    In a `ctx.first` they are delivered one at a time, so a branch can reach its next wait before a later one arrives.
     """
 
     def __init__(self, attempt: Attempt) -> None:
@@ -76,22 +76,22 @@ class Agenda:
         self._alarm: tuple[int, Timer] | None = None
         self._checked_at = 0
 
-    # ------------------------------------------------------------ what is put on it
+    # ----------------------------------------------------------------------- adding
 
     def add(self, moment: Moment, branch: Branch, wait: Wait, entry: c.Entry | None, value: Any) -> None:
-        """Something has happened that a branch waits for."""
+        """Add an outcome that a branch waits for."""
         moment = Moment(0, is_early=True) if wait in self._withdrawn else moment
         heapq.heappush(self._arrived, _Item(moment, next(self._numbers), branch, wait, entry, value))
 
     def add_timer(
         self, until: int, paused_us: int, event: int, branch: Branch, wait: Wait, entry: c.Entry | None = None
     ) -> None:
-        """End a wait at an instant, which the pauses move that the run has beyond `paused_us`."""
+        """Resolve a wait at `until`, postponed by the time that the run is paused beyond `paused_us`."""
         moment = Moment(self._end_of(until, paused_us), event)
         heapq.heappush(self._timers, _Item(moment, next(self._numbers), branch, wait, entry, None, (until, paused_us)))
 
     def shift(self) -> None:
-        """A pause has ended: the timers end later."""
+        """Postpone the timers after a pause has ended."""
         self._timers = sorted(
             item._replace(moment=item.moment._replace(at=self._end_of(*item.until))) for item in self._timers
         )
@@ -99,12 +99,12 @@ class Agenda:
     def _end_of(self, until: int, paused_us: int) -> int:
         end = until + self._attempt.state.paused_us - paused_us
         for began, ended in reversed(self._attempt.replay.pauses):
-            if end <= ended:  # it was over before that pause, and nobody had looked
+            if end <= ended:  # the timer was due before that pause, but had not been noticed
                 end = max(until, end - (ended - began))
         return end
 
     def withdraw(self, branch: Branch, wait: Wait) -> None:
-        """A child run has lost a `ctx.first`, which ends with it: when it ends decides nothing."""
+        """Mark a child run as the loser of a `ctx.first`. The race waits for it, but its end time does not count."""
         self._withdrawn[wait] = branch.race
         for item in [item for item in self._arrived if item.wait is wait]:
             self._arrived.remove(item)
@@ -112,7 +112,7 @@ class Agenda:
             self.add(item.moment, branch, wait, item.entry, item.value)
 
     async def await_turn(self, branch: Branch, race: BranchGroup, outcome: c.Entry) -> None:
-        """A step has ended in a `ctx.first`: wait until what happened before that is in the journal."""
+        """After a step has ended in a `ctx.first`, wait until all earlier outcomes are in the journal."""
         attempt = self._attempt
         if not (attempt.answers or attempt.pending_lookups or self._next()):
             return
@@ -124,7 +124,7 @@ class Agenda:
             raise
 
     async def await_old_turn(self, branch: Branch, outcome: Event) -> None:
-        """A new try is offered an outcome in a `ctx.first`: wait for those that came before it then."""
+        """Before a retry reuses an outcome in a `ctx.first`, wait for those that originally preceded it."""
         if branch.race is not None:
             await self._await(Moment(outcome.at, outcome.number, is_early=True), branch)
 
@@ -135,17 +135,17 @@ class Agenda:
         self._steps.add(wait)
         attempt.busy += 1
         try:
-            with contextlib.suppress(BranchStopped):  # it has lost, and is recorded all the same
+            with contextlib.suppress(BranchStopped):  # the branch has lost, but its outcome is still recorded
                 await attempt.wait_on(branch, wait)
         finally:
             attempt.busy -= 1
             self._steps.discard(wait)
 
-    # ---------------------------------------------------------------- what is next
+    # ------------------------------------------------------------------ delivering
 
     @property
     def has_arrived(self) -> bool:
-        """Whether something other than a timer is yet to be handed out."""
+        """Whether an outcome other than a timer is undelivered."""
         return _first(self._arrived) is not None
 
     @property
@@ -161,10 +161,10 @@ class Agenda:
         return timer if arrived is None else min(arrived, timer)
 
     def deliver_next(self) -> bool:
-        """Record what is next and queue it for the code; whether there was something. All branches stand still."""
+        """Record and queue the next outcomes, and return whether there were any. All branches are suspended."""
         attempt, has_moved = self._attempt, False
         if attempt.is_held and not self._steps:
-            return False  # but the outcome of a step has to get into the journal, behind all that came before it
+            return False  # a step's outcome must be recorded even then, after all that preceded it
         left = _BATCH_SIZE
         while not attempt.pending_lookups and (item := self._next()) is not None:
             race = item.branch.race
@@ -186,13 +186,13 @@ class Agenda:
         if item.wait in self._steps:
             attempt.resolve(item.wait)
             return
-        with contextlib.suppress(Unwind):  # the run was stopped on the way
+        with contextlib.suppress(Unwind):  # the run was stopped meanwhile
             if item.entry is not None:
                 attempt.out.record_delivery(item.entry)
             attempt.queue(item.wait, item.value)
 
     def _note_lag(self, item: _Item, race: BranchGroup) -> None:
-        """The code gets an outcome later than it happened: what follows from it in the race does not pay for that."""
+        """Note how late an outcome is delivered, so that the delay does not count against the rest of its branch."""
         branch, (at, event, _, is_early) = item.branch, item.moment
         pauses = self._attempt.replay.pauses
         at = next((ended for began, ended in pauses if began <= at < ended), at)
@@ -203,7 +203,7 @@ class Agenda:
             branch.last_wait = branch.count, max(at, before or at, pauses[-1][1] if pauses else at)
 
     def _must_check(self, item: _Item) -> bool:
-        """Whether something earlier may be stored that nobody has told this process yet; if so, a commit finds out."""
+        """Return whether an earlier outcome may be stored that this process has not seen; if so, commit to see."""
         attempt, at = self._attempt, item.moment.at
         if at <= self._checked_at or not attempt.answers:
             return False
@@ -226,10 +226,10 @@ class Agenda:
         return True
 
     def _must_wait(self, item: _Item, race: BranchGroup) -> bool:
-        """Whether steps of a race that is behind still have the time that they would have had before this outcome."""
+        """Return whether the steps of a lagging race could still finish before this outcome, but for the lag."""
         attempt, until = self._attempt, item.moment.at + race.lag
         if not race.lag or until < self._clock.now() or self._steps:
-            return False  # what is next is no later than a step that has ended
+            return False  # the next item is no later than a step that has ended
         is_ending = any(its is race and not wait.done() for wait, its in self._withdrawn.items())
         if not is_ending and not (attempt.busy and any(one.works_in(race) for one in attempt.branches.values())):
             return False
@@ -237,7 +237,7 @@ class Agenda:
         return True
 
     def _set_alarm(self, at: int | None) -> None:
-        """Have the attempt look again then."""
+        """Schedule a `pump` of the attempt for an instant, or none."""
         if self._alarm is None or self._alarm[0] != at:
             self.close()
             if at is not None:
@@ -248,14 +248,14 @@ class Agenda:
         self._attempt.pump()
 
     def close(self) -> None:
-        """Nothing wakes the attempt any more."""
+        """Cancel the alarm."""
         if self._alarm is not None:
             self._alarm[1].cancel()
             self._alarm = None
 
 
 def _first(heap: list[_Item]) -> _Item | None:
-    """The earliest item that a branch still waits for."""
+    """Return the earliest item that a branch still waits for."""
     while heap and heap[0].wait.done():
         heapq.heappop(heap)
     return heap[0] if heap else None

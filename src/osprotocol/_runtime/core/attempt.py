@@ -1,7 +1,7 @@
-"""One attempt of a run in this process: its branches, what they wait for, and what is handed to them in which order.
+"""One attempt of a run in this process: its branches, what they wait for, and the order in which outcomes reach them.
 
-The rule that makes replay exact: an outcome is handed to the code only while all of its branches stand still, one
-outcome at a time, in the order in which the outcomes entered the journal. Live and replayed outcomes go the same way.
+The rule that makes replay exact: an outcome is delivered only while all branches are suspended, one outcome at a time,
+in the order in which the outcomes entered the journal. Live and replayed outcomes take the same path.
 """
 
 from __future__ import annotations
@@ -50,34 +50,37 @@ T = TypeVar("T")
 
 _NOTHING: frozenset[str] = frozenset()
 _SIGNALS = 64
-"""How often code that leaves memory is told so by its context operations, before it is abandoned where it stands.
-Cleanup that stands in other cleanup is told once for each, and swallows nothing."""
+"""How often context operations raise `Unwind` in code that swallows it, before that code is abandoned.
+
+Nested cleanup blocks each receive the signal once without swallowing it, so the limit is generous.
+"""
 
 
 class Draining(Protocol):
-    """What is waited for even when its branch is stopped: it goes on by itself."""
+    """An operation that continues by itself, and is awaited even after its branch was stopped."""
 
     def withdraw(self) -> None:
-        """End it: its outcome is not needed any more."""
+        """End the operation, whose outcome is no longer needed."""
 
 
 class Attempt:
-    """The execution of a claimed run. Lives on the loop; everything that it decides goes through the writer.
+    """The execution of a claimed run. It lives on the event loop, and writes only through the writer.
 
     Attributes:
-        runnable: branches whose code runs or is about to; outcomes are handed out when it is 0.
-        busy: steps that execute and commits that a branch waits for.
-        looking: reads and commits under way that may bring an outcome: the agenda waits for them.
-        settling: how often `ctx.host` looks whether its code only waits now.
-        telling: how often tasks of code in `ctx.host` are yet to hear that it is cancelled: nothing begins meanwhile.
-        unbegun: operations that the code has called and not awaited yet.
-        misuse: why the attempt fails, whatever its code does now.
-        replaced: where changed code does, or asks, something else than what had begun there.
-        intercept: for `testing.verify`: gives what is executed for a step.
-        moved: the branches that began to wait since it was last parked, each with its code.
-        last: the newest event that it was told of.
-        is_parked: its run is anybody's, and it stays in memory as a copy that stands still.
-        unread: while its worker reads the journal, the events that came after the claim.
+        runnable: branches whose code runs or is about to; outcomes are delivered when it is 0.
+        busy: executing steps, and commits that a branch waits for.
+        pending_lookups: reads and commits in flight that may produce an outcome; the agenda waits for them.
+        settle_timers: pending checks of whether the code in a `ctx.host` is idle.
+        spreading_cancels: cancels that have not reached all tasks in a `ctx.host`; nothing starts meanwhile.
+        awaited_requests: requests that its branches wait for.
+        unawaited: operations that the code has called and not awaited yet.
+        misuse: the error with which the attempt fails, whatever its code does from now on.
+        replaced: positions at which changed code replaced an operation that had started.
+        intercept: for `testing.verify`: returns the definition to execute for a step.
+        moved: the branches that were suspended since it was last parked, each with its coroutine.
+        last: the newest event that it has received.
+        is_parked: its run is released, and it stays in memory as a suspended warm copy.
+        unread: while its worker loads the journal, the events that came after the claim.
     """
 
     intercept: Callable[[StepDefinition], StepDefinition] | None = None
@@ -135,14 +138,14 @@ class Attempt:
 
     @property
     def map_progress(self) -> MapProgress:
-        """What its maps have done."""
+        """The progress of its maps."""
         if self._map_progress is None:
             self._map_progress = MapProgress(self)
         return self._map_progress
 
     @property
     def agenda(self) -> Agenda:
-        """What its code waits for."""
+        """The outcomes and timers that its code waits for."""
         if self._agenda is None:
             self._agenda = Agenda(self)
         return self._agenda
@@ -150,11 +153,11 @@ class Attempt:
     # ----------------------------------------------------------------- branches
 
     def start(self, code: Coroutine[Any, Any, Any]) -> None:
-        """Begin to run the workflow's code."""
+        """Start the workflow's code."""
         self.root = self.spawn(code, "", None, None)
 
     def spawn(self, coroutine: Coroutine[Any, Any, Any], prefix: str, parent: Branch | None, group: Any) -> Branch:
-        """A new branch whose operations have positions that begin with `prefix`."""
+        """Start a branch whose operations have positions that begin with `prefix`."""
         branch = Branch(prefix, parent, group)
         self.runnable += 1
         task = branch.task = self.loop.create_task(self._execute(coroutine, branch))
@@ -177,11 +180,11 @@ class Attempt:
             # Without cycles, all that the attempt holds is freed at once, and not by the garbage collector.
             branch.task = self._agenda = self._map_progress = None
         if isinstance(error, Unwind):
-            error.__traceback__ = None  # its frames have the wait that has it
+            error.__traceback__ = None  # its frames reference the wait that references it
         del error
 
     def has_ended(self, error: BaseException | None, result: Any) -> None:
-        """The workflow's function returned or raised."""
+        """Notify the worker that the workflow's function returned or raised."""
         if self._agenda is not None:
             self._agenda.close()
         self.worker.attempt_ended(self, error, result)
@@ -197,14 +200,14 @@ class Attempt:
             self.loop.call_soon(self.pump)
 
     def pace(self, actions: Iterable[Callable[[], object]]) -> None:
-        """Set branches going in later rounds of the loop, behind those that wait for their turn already."""
+        """Resume branches in later loop iterations, after those that are already queued."""
         if self.pacer is None:
             self.pacer = Pacer(self, actions)
         else:
             self.pacer.actions.extend(actions)
 
     def branch_here(self) -> Branch | None:
-        """The branch whose code executes now; None in a task that is none of this run's, and in threads."""
+        """Return the branch of the current task; None in a task that is not this run's, and in threads."""
         try:
             task = asyncio.current_task()
         except RuntimeError:
@@ -212,10 +215,10 @@ class Attempt:
         return self.branches.get(task) if task is not None else None
 
     def enter(self, call: Call) -> Branch:
-        """The branch that begins a context operation now.
+        """Return the branch that starts a context operation now.
 
         Raises:
-            WrongTaskError: the calling task is none of this run's, or executes a step.
+            WrongTaskError: the calling task is not this run's, or executes a step.
             UsageError: its code misused the context before.
         """
         branch = self.branch_here()
@@ -235,46 +238,46 @@ class Attempt:
 
     @property
     def ignores_unwind(self) -> bool:
-        """The code swallows every signal that it is over."""
+        """Whether the code swallows every `Unwind`."""
         return self.unwinding and self._swallowed >= _SIGNALS
 
     def misused(self, error: UsageError) -> UsageError:
-        """The code lost an operation of its context: whatever it does now, nothing new begins and the attempt fails."""
+        """Record a misuse of the context, and return it. Nothing new starts, and the attempt fails in any case."""
         if self.misuse is None:
             self.misuse = error
         return error
 
     def verdict(self, error: BaseException | None) -> BaseException | None:
-        """What ends the attempt when its code does: what was lost comes before whatever the code made of it."""
+        """Return the error that ends the attempt. A misuse takes precedence over what the code raised."""
         if error is None and self.misuse is None and self.unawaited:
             self.misuse = not_awaited(self.unawaited.popitem()[1])
         return self.misuse or error
 
     def on_never_awaited(self, operation: int) -> None:
-        """An operation that the code called is gone, and never began."""
+        """Record a misuse for an operation that was garbage-collected without having started."""
         call = self.unawaited.pop(operation, None)
         branch = self.branch_here()
         if call is not None and not self.unwinding and not (branch is not None and branch.is_stopped):
             self.misused(not_awaited(call))
 
     def is_new(self, branch: Branch | None) -> bool:
-        """Whether the code that a branch executes now runs for the first time: what it tells was not told before."""
+        """Return whether a branch's current code runs for the first time, so that its output is no repetition."""
         if not self.replay.is_over:
             return False
-        # A branch that came to its next operation once has told before that what it tells now.
+        # A branch whose next operation is recorded has run this code before.
         return branch is None or f"{branch.prefix}{branch.count + 1}" not in self.replay.recorded
 
     # ------------------------------------------------------------------ waiting
 
     def on_branch_suspended(self, branch: Branch, code: Coroutine[Any, Any, Any]) -> None:
-        """A branch begins to wait. Called by the driver."""
+        """Count a branch as suspended. Called by the driver."""
         self.moved[branch] = code
         self.runnable -= 1
         if self.runnable == 0:
             self.pump()
 
     def set_awaits_foreign(self, branch: Branch, awaits: bool) -> None:
-        """A branch begins, or ends, to await what its context did not make. Called by the driver."""
+        """Note that a branch starts or stops a foreign await. Called by the driver."""
         self._foreign += awaits - branch.is_foreign
         branch.is_foreign = awaits
         self.runnable += -1 if awaits else 1
@@ -282,18 +285,18 @@ class Attempt:
             self.loop.call_soon(self.pump)
 
     def has_outcome(self, position: str) -> bool:
-        """Whether the journal holds an outcome for a position that is yet to be handed out."""
+        """Return whether the journal has an outcome for a position, and the replay may still deliver it."""
         recorded = self.replay.recorded.get(position)
         return recorded is not None and recorded.completed is not None and not self.replay.is_over
 
     def resolve(self, wait: Wait, value: Any = None) -> None:
-        """Let a branch go on with a value."""
+        """Resume a branch with a value."""
         if not wait.done():
             self.runnable += 1
             wait.set_result(value)
 
     def throw(self, wait: Wait, error: BaseException) -> None:
-        """Let a branch go on with an error."""
+        """Resume a branch with an error."""
         if not wait.done():
             self.runnable += 1
             wait.set_exception(error)
@@ -301,8 +304,8 @@ class Attempt:
     async def pass_boundary(self, branch: Branch, *, durable: bool) -> None:
         """Wait until something new may start: replay is over, and nothing holds the run or may stop the branch.
 
-        With `durable` all that the code has seen is committed, and the run is still this worker's. What siblings did,
-        and nobody has seen, need not be.
+        With `durable`, also wait until all that the code has seen is committed and the run is still this worker's.
+        Records of sibling branches that no code has seen need not be committed.
 
         Raises:
             Unwind: the run leaves memory. BranchStopped: another branch failed.
@@ -322,22 +325,22 @@ class Attempt:
             elif durable and self._needs_sync():
                 await self._synced(branch)
             elif not is_confirmed and self.worker.is_late:
-                self.out.send(c.Activate(self.epoch, self.seen))  # refused if others have taken the run
+                self.out.send(c.Activate(self.epoch, self.seen))  # rejected if another worker has taken the run
                 is_confirmed = True
             else:
                 return
 
     def may_begin(self, branch: Branch) -> bool:
-        """Whether `pass_boundary` with `durable` has nothing to wait for, nor to raise."""
+        """Return whether `pass_boundary` with `durable` would return immediately."""
         must_wait = self._is_gated(branch) or self._needs_sync() or self.worker.is_late
         return not (must_wait or self.unwinding or (branch.group is not None and branch.is_stopped))
 
     def is_blocked(self, branch: Branch) -> bool:
-        """Whether the branch may begin nothing now, even if all is committed."""
+        """Return whether the branch may start nothing now, even if everything is committed."""
         return self.unwinding or branch.is_stopped or self._is_gated(branch)
 
     def _is_gated(self, branch: Branch) -> bool:
-        # Each step asks this three times, so the usual answer takes no further call.
+        # Each step checks this three times, so the usual case makes no further call.
         return (
             self.stopping
             or self._is_run_held
@@ -363,7 +366,7 @@ class Attempt:
 
     async def wait_on(self, branch: Branch, wait: Wait) -> Any:
         if self.unwinding and not wait.done():
-            raise Unwind  # the run left memory while the branch was on its way here
+            raise Unwind  # the run was unwound before the branch got here
         branch.wait = wait
         try:
             return await wait
@@ -382,7 +385,7 @@ class Attempt:
             self.answers.pop(position, None)
 
     def replayed(self, branch: Branch, position: str) -> bool:
-        """Hand out a recorded outcome at once if it is the next, nobody else can run, and the loop can wait."""
+        """Deliver a recorded outcome at once if it is next, no other branch can run, and the time slice allows."""
         replay = self.replay
         if self.runnable != 1 or self._deliveries or replay.is_over or replay.order[replay.cursor] != position:
             return False
@@ -398,11 +401,11 @@ class Attempt:
 
     @property
     def is_held(self) -> bool:
-        """The run is paused, or a request stands in front of it: nothing new starts, no outcome is handed out."""
+        """Whether a pause, a gate or the worker's shutdown holds the run: nothing starts and nothing is delivered."""
         return self.stopping or self._is_run_held
 
     def begin_step(self, branch: Branch, step: RunningStep) -> None:
-        """The branch executes a step now: its code stands still meanwhile, the others may go on."""
+        """Count a branch as suspended while it executes a step, so that the other branches can continue."""
         branch.step = step.place
         self.worker.running.begin(step)
         self.busy += 1
@@ -411,7 +414,7 @@ class Attempt:
             self.loop.call_soon(self.pump)
 
     def end_step(self, branch: Branch, step: RunningStep) -> None:
-        """The step has ended, one way or another; its branch runs again."""
+        """Count a branch as runnable again after its step has ended, whatever the outcome."""
         self.worker.running.end(step)
         branch.step = None
         self.busy -= 1
@@ -424,7 +427,7 @@ class Attempt:
         return self.runnable == 1 and not (self._deliveries or self.stopping or self._is_run_held or is_cancelled)
 
     async def conclude(self, branch: Branch, entry: c.Entry) -> None:
-        """Record the outcome of an operation, and come back when it is its turn to be seen by the code."""
+        """Record the outcome of an operation, and return when it is the next to be delivered."""
         if self._agenda is not None and entry.started_at is not None and (race := branch.race) is not None:
             await self._agenda.await_turn(branch, race, entry)
         number = self.out.record(entry, is_seen=False)
@@ -436,16 +439,16 @@ class Attempt:
                 await self.outcome(branch, entry.position, wait)
         self.out.seen = max(self.out.seen, number)
 
-    # ---------------------------------------------------------------- hand-outs
+    # ----------------------------------------------------------------- delivery
 
     def queue(self, wait: Wait, value: Any) -> None:
-        """Queue an outcome whose record is in the journal; it is handed out in turn."""
+        """Queue an outcome for delivery. Its record is already in the journal."""
         if self._deliveries is None:
             self._deliveries = deque()
         self._deliveries.append((wait, value))
 
     def pump(self) -> None:
-        """All branches stand still: hand out what is next."""
+        """Deliver what is next, if all branches are suspended."""
         if self.runnable or self.unwinding or self.spreading_cancels or self.is_parked:
             return
         if not self.replay.is_over:
@@ -468,11 +471,11 @@ class Attempt:
                 return
             for wait in waits:
                 self.resolve(wait)
-            self.pump()  # for the case that nobody waited there any more
+            self.pump()  # in case no branch was waiting any more
         elif self._agenda is not None and self._agenda.deliver_next():
             self.pump()
         elif self._must_cancel():
-            # After what is in the journal before it: replay hands out in that order.
+            # Only after the outcomes that precede it in the journal: a replay delivers in that order.
             self._deliver_cancel(live=True)
         else:
             self._on_idle()
@@ -498,7 +501,7 @@ class Attempt:
 
     def _deliver_cancel(self, *, live: bool) -> None:
         self.cancel_delivered = True
-        self.unawaited.clear()  # nobody misses what the code cannot come to any more
+        self.unawaited.clear()  # the cancel may keep the code from ever awaiting them
         if live:
             with contextlib.suppress(Unwind):
                 self.out.record(c.Entry(CANCEL))
@@ -513,10 +516,10 @@ class Attempt:
         elif (branch.step is not None or branch.is_foreign) and branch.task is not None:
             branch.task.cancel(self.state.cancel_reason or "cancelled")
 
-    # ------------------------------------------------------- standing and leaving
+    # ------------------------------------------------------ parking and unwinding
 
     def _on_idle(self) -> None:
-        """Nothing runs and nothing is to be handed out: the run waits for a person, a timer or another run."""
+        """Linger or park: nothing runs or can be delivered, so the run waits for a person, a timer or another run."""
         if self.busy or self._foreign or self._must_cancel() or self.judging:
             return
         if self.misuse is not None and not self.is_held:
@@ -525,7 +528,7 @@ class Attempt:
         state = self.state
         due = min((at for at in (self._wake_at, timeout_at(state)) if at is not None), default=None)
         if not self.is_held and (self._has_more or (due is not None and due <= self.worker.clock.now())):
-            return  # it is handed out, or judged, as soon as the loop gets to it
+            return  # the outcome or the timeout is handled as soon as the loop gets to it
         waits_for_people = (
             self.awaited_requests or state.open_requests or state.pause_at is not None or state.children_waiting
         )
@@ -534,7 +537,7 @@ class Attempt:
             self.park_now()
             return
         if linger_s <= 0:
-            # Cleanup that sleeps, or is about to be refused a question, would be claimed again at once, for ever.
+            # Cleanup that sleeps, or whose request is about to be rejected, would be claimed again at once, for ever.
             if state.cancel != "cancelling" or (self._wake_at is None and not self.pending_lookups):
                 self.park()
             return
@@ -542,7 +545,7 @@ class Attempt:
             self.executing = False
             self.out.send(c.Yield(self.epoch, self.seen, self._wake_at, runnable=self._has_more))
         if self._linger is None:
-            self._linger = self.loop.call_later(linger_s, self.park, context=Context())  # ours would outlive us
+            self._linger = self.loop.call_later(linger_s, self.park, context=Context())  # a copy would keep us alive
             self.worker.lingers(self)
 
     @property
@@ -551,12 +554,12 @@ class Attempt:
 
     @property
     def _has_more(self) -> bool:
-        """Whether the code has something to go on with as soon as nothing holds it."""
+        """Whether the code can continue as soon as the run is no longer held."""
         return bool(self._gated_waits or self._deliveries or (self._agenda is not None and self._agenda.has_arrived))
 
     @property
     def is_still(self) -> bool:
-        """Whether the attempt could be taken out of memory now."""
+        """Whether the attempt could be unwound now without losing work."""
         return self.runnable == 0 and self.busy == 0 and not (self._deliveries and not self.is_held)
 
     def _stop_lingering(self) -> None:
@@ -566,7 +569,7 @@ class Attempt:
             self.worker.works(self)
 
     def activate(self) -> None:
-        """The code goes on."""
+        """Mark the run as executing again."""
         if self._linger is not None:
             self._stop_lingering()
         if not self.executing:
@@ -574,7 +577,7 @@ class Attempt:
             self.out.send(c.Activate(self.epoch, self.seen))
 
     def park(self) -> None:
-        """Give the run back; the journal brings it to a worker when there is something to do."""
+        """Release an idle run, and keep a warm copy if possible. A worker claims it again when there is work."""
         if self._linger is not None:
             self._linger.cancel()
             self._linger = None
@@ -593,13 +596,13 @@ class Attempt:
         self.out.send(self._release())
 
     def reclaim(self, state: RunState) -> None:
-        """Its run was claimed here again, and nobody has executed it since it was parked."""
+        """Reuse the warm copy: its run was claimed here again, and no worker has executed it since it was parked."""
         self.is_parked, self.executing = False, True
         self.state = state
         self.epoch = self.out.epoch = state.epoch
 
     def park_now(self) -> None:
-        """Give the run back, to be gone on with as soon as nothing holds it if there is something to go on with."""
+        """Release the run and unwind its code. If it can continue, it is claimable as soon as nothing holds it."""
         self.leave(self._release())
 
     def _release(self) -> c.Yield:
@@ -608,7 +611,7 @@ class Attempt:
         return c.Yield(self.epoch, self.seen, wake_at, release=True, runnable=more)
 
     def leave(self, command: c.Command | None, done: Callable[[Operation], None] | None = None) -> None:
-        """Unwind the code; with a command, give the run back with it."""
+        """Unwind the code. If there is a command, send it to release the run."""
         if self.unwinding:
             return
         if self.busy:
@@ -624,7 +627,7 @@ class Attempt:
             self._agenda.close()
         if self.pacer is not None:
             self.pacer.close()
-        if self.is_parked and len(self.branches) > FEW:  # it has no cleanup, so nobody waits for this
+        if self.is_parked and len(self.branches) > FEW:  # it has no cleanup, so this is not urgent
             self.pace(partial(self.throw, one.wait, Unwind()) for one in self.branches.values() if one.wait is not None)
             return
         for branch in list(self.branches.values()):
@@ -633,10 +636,10 @@ class Attempt:
             elif (branch.step is not None or branch.is_foreign) and branch.task is not None:
                 branch.task.cancel("the run no longer runs here")
 
-    # ------------------------------------------------------------------ trouble
+    # ----------------------------------------------------------------- failures
 
     def codes_elsewhere(self, *, for_input: bool = False) -> set[str]:
-        """The other code that workers have for this run now, without what could not go on with it."""
+        """Return the code versions that other workers have for this run, except those that mismatched."""
         found = self.read(self._definitions_elsewhere)
         if for_input:
             return {one.input_code for one in found} - self.replay.gave_up - {self.workflow._input_code}
@@ -648,20 +651,20 @@ class Attempt:
         return definitions_elsewhere(workers, worker.key, self.state, reader.load, worker.clock.now())
 
     def differs(self, difference: Difference) -> None:
-        """The code and its journal disagree: nothing more happens here."""
+        """Stop the attempt because its code and its journal disagree."""
         stop_for(self, difference)
 
     def refused(self, error: BaseException) -> None:
-        """What the attempt sent was not taken: it is no longer its run, or the store is in trouble."""
+        """Fence the attempt after a rejected write: it has lost its run, or the store has failed."""
         if isinstance(error, StoreError):
             self.worker.lost(self)
         self.fence()
 
     def read(self, query: Callable[..., T], *arguments: Any) -> T:
-        """Ask the store one of the rare questions that are answered on the spot.
+        """Run one of the rare synchronous reads of the store.
 
         Raises:
-            Unwind: there is no answer.
+            Unwind: the read failed.
         """
         try:
             return query(*arguments)
@@ -670,20 +673,20 @@ class Attempt:
             raise Unwind from error
 
     def on_read_failed(self, error: BaseException) -> None:
-        """The store could not answer: the run is given back, or a person is asked if it is damaged."""
+        """Release the run after a failed read, or stop it for a person if the data is damaged."""
         if isinstance(error, CorruptDatabaseError):
             stop_for_damage(self, error)
         else:
             self.refused(error)
 
     def fence(self) -> None:
-        """The run is no longer ours: nothing that its code does here counts any more."""
+        """Unwind the code without further writes, because this worker no longer owns the run."""
         if not self.fenced:
             self.fenced = True
             self.leave(None)
 
     def judged(self, operation: Operation) -> None:
-        """What before_cancel said is committed."""
+        """Continue after the verdict of `before_cancel` was committed."""
         self.judging = False
         if operation.error is not None:
             self.refused(operation.error)
@@ -693,7 +696,7 @@ class Attempt:
     # -------------------------------------------------------------- notification
 
     def on_change(self, changes: Mapping[int, Change]) -> None:
-        """Something was committed for this run and maybe others, by us or by anybody."""
+        """Apply a committed change of this run, made by any process. `changes` may include other runs."""
         state, events = changes[self.key]
         self.state = state
         if self.unwinding:
@@ -731,5 +734,5 @@ class Attempt:
     def _answer(self, position: str, changes: Mapping[int, Change]) -> None:
         handler = self.answers.get(position)
         if handler is not None:
-            with contextlib.suppress(Unwind):  # the run was stopped on the way
+            with contextlib.suppress(Unwind):  # the run was stopped meanwhile
                 handler(changes)

@@ -1,4 +1,4 @@
-"""Stopping a run because only a person can tell how it goes on: its code and journal disagree, or it grows too long."""
+"""Stops a run with an attention request: its code and journal disagree, a record is damaged, or it grows too long."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ if TYPE_CHECKING:
 
 
 def stop_for(attempt: Attempt, difference: Difference) -> None:
-    """The code and its journal disagree: stop before anything happens.
+    """Stop a run whose code and journal disagree, before it has any further effect.
 
-    If other code works on the workflow now that has not given the run up, it is left to that; else a person is asked.
+    If another worker has other code that has not failed on the run, release the run to it. Otherwise, ask a person.
     """
     worker, key, workflow, for_input = attempt.worker, attempt.key, attempt.workflow, difference.key == INPUT
     codes = {"code": workflow.code, "inputCode": workflow._input_code} if for_input else {"code": workflow.code}
@@ -48,7 +48,7 @@ def stop_for(attempt: Attempt, difference: Difference) -> None:
 
 
 def stop_for_damage(attempt: Attempt, error: CorruptDatabaseError) -> None:
-    """What the code needs from another record, a child's result or an answer, is damaged: stop and ask a person."""
+    """Stop a run and ask a person, because a record that it needs is damaged: a child's result or an answer."""
     prompt = f"A record that this run needs is damaged ({error}), so it was stopped. Cancel it, or restore a backup."
     attend(attempt, prompt, {"reason": "damaged"})
 
@@ -57,7 +57,7 @@ def check_length(attempt: Attempt) -> None:
     """Stop a run whose journal grows without end.
 
     Raises:
-        Unwind: it is as long as it may get; a person is asked.
+        Unwind: the journal has reached its limit, and an attention request is opened.
     """
     most = _limits.EVENTS_PER_RUN
     if attempt.state.event < most * 4 // 5:
@@ -79,7 +79,7 @@ def check_length(attempt: Attempt) -> None:
 
 
 def attend(attempt: Attempt, prompt: str, payload: dict[str, Any]) -> None:
-    """Give the run back and ask a person what to do with it."""
+    """Release the run and open an attention request."""
     text = encode(payload)
     attempt.out.transact(lambda transaction: _open_attention_request(transaction, attempt, prompt, text))
     if not attempt.unwinding:

@@ -1,7 +1,7 @@
-"""What `ctx.step(...)` and its like give: an operation, which begins when it is awaited.
+"""The awaitables that `ctx.step(...)` and other context operations return. An operation starts when it is awaited.
 
-Code that forgets the `await` would go on as if a question had been answered. So an operation knows its name and its
-line, and the attempt fails with them if it never begins.
+Code that forgets the `await` would continue as if a request had been answered. So an operation knows its name and its
+line, and the attempt fails with them if it never starts.
 """
 
 from __future__ import annotations
@@ -21,17 +21,17 @@ if TYPE_CHECKING:
     from osprotocol._runtime.core.hosting import Hosted
 
 hosting: ContextVar[Hosted | None] = ContextVar("osprotocol_hosting", default=None)
-"""Whose code executes in this task, if it is not one of the attempt's own."""
+"""The `ctx.host` whose code runs in this task, if the task is not one of the attempt's branches."""
 
 
 class ContextOperation(Coroutine[Any, Any, Any]):
-    """A context operation that was called. Await it once, at once or later, or give it to `ctx.gather`.
+    """A context operation that was called. Await it once, at once or later, or pass it to `ctx.gather`.
 
     Args:
         attempt: whose code called it.
         name: of the call, as the code writes it.
-        body: does it, in the branch that awaits it.
-        arguments: for the body, behind the attempt and the branch.
+        body: performs it, in the branch that awaits it.
+        arguments: passed to the body after the attempt and the branch.
     """
 
     __slots__ = ("_arguments", "_attempt", "_body", "_call", "_running")
@@ -69,7 +69,7 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         """The name of the call, and its arguments."""
         return self._call[0], self._arguments
 
-    # A task that the context did not make drives it by these.
+    # A task that the context did not create drives the operation through these methods.
 
     def send(self, value: Any) -> Any:
         if self._running is None:
@@ -87,7 +87,7 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         self.discard()
 
     def discard(self) -> None:
-        """It will not begin, and nobody misses it."""
+        """Drop the operation without starting it, and without an error for the missing `await`."""
         if self._body is not None:
             self._body = None
             self._attempt.unawaited.pop(hash(self), None)
@@ -98,7 +98,7 @@ class ContextOperation(Coroutine[Any, Any, Any]):
             self._attempt.on_never_awaited(hash(self))
             discard(self._arguments)
 
-    # What code does with it that takes it for its result.
+    # These fail code that mistakes the operation for its result.
 
     def __repr__(self) -> str:
         return f"<{self._call[0]} at {location_of(self._call)}>"
@@ -122,12 +122,12 @@ class ContextOperation(Coroutine[Any, Any, Any]):
 
 
 def not_awaited(call: Call) -> NotAwaitedError:
-    """The error for a call that its code took for the result."""
+    """Return the error for a call that was never awaited."""
     return NotAwaitedError(call[0], location_of(call))
 
 
 def discard(operations: Iterable[object]) -> None:
-    """Close what was never begun, without a complaint; also coroutines of the user's own, of which Python would."""
+    """Silently close unstarted operations, and the user's unstarted coroutines, of which Python would warn."""
     for operation in operations:
         if isinstance(operation, ContextOperation):
             operation.discard()

@@ -1,4 +1,4 @@
-"""Branches of a run's code, and where in them an error was."""
+"""The branches of a run's code, and the positions that caused an error."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ if TYPE_CHECKING:
 
 
 class Withdrawn(Exception):
-    """The code that asked for a step does not wait for it any more, so it was cancelled."""
+    """A step was cancelled because the code that called it no longer waits for it."""
 
     def __str__(self) -> str:
         return "the code that asked for the step does not wait for it any more"
 
 
 class Branch:
-    """One line of execution of a run's code: the workflow itself, or a coroutine in a gather.
+    """One thread of execution in a run's code: the workflow itself, or a coroutine in a gather.
 
     Attributes:
-        last_wait: in a `ctx.first`, the number of its last operation that was a wait, and when that was over.
-        marks: give what the records of its steps carry; see `marks.py`.
+        last_wait: in a `ctx.first`, the number of its last operation that was a wait, and when that wait ended.
+        marks: return the marks that the records of its steps carry; see `marks.py`.
     """
 
     __slots__ = (
@@ -66,7 +66,7 @@ class Branch:
 
     @property
     def race(self) -> BranchGroup | None:
-        """The outermost `ctx.first` in which it has rivals."""
+        """The outermost `ctx.first` in which it competes with other branches."""
         found, branch = None, self
         while branch.group is not None and branch.parent is not None:
             if branch.group.is_race and len(branch.group.outcomes) > 1:
@@ -80,38 +80,38 @@ class Branch:
         return self.last_wait[1] if self.last_wait is not None and self.last_wait[0] == self.count - 1 else None
 
     def works_in(self, race: BranchGroup) -> bool:
-        """Whether it is part of that race, and waits neither for an outcome nor for other branches."""
+        """Return whether it is part of that race, and waits neither for an outcome nor for other branches."""
         return not self.is_joining and (self.wait is None or self.wait.position is None) and self.race is race
 
     @property
     def is_suspended(self) -> bool:
-        """It waits or executes a step, so a cancel can be raised there."""
+        """Whether it waits or executes a step, so that a cancel can be raised in it."""
         return self.step is not None or self.is_foreign or (self.wait is not None and not self.wait.done())
 
     @property
     def is_stopped(self) -> bool:
-        """Another branch failed: nothing new begins in this one."""
+        """Whether a group around it was stopped, so that it may start nothing new."""
         return self.group is not None and any(group.is_stopped for group in self._groups())
 
     @property
     def has_lost(self) -> bool:
-        """Another branch was first in a race: what this one waits for is withdrawn."""
+        """Whether another branch won a race, so that what this one waits for is withdrawn."""
         return any(group.is_stopped and group.is_race for group in self._groups())
 
     @property
     def may_be_stopped(self) -> bool:
-        """A failure beside it is recorded, and what the code makes of it is yet to be seen."""
+        """Whether a failure in one of its groups is recorded, and the code has not reacted to it yet."""
         return self.group is not None and any(group.failing for group in self._groups())
 
     @property
     def ended_chapter(self) -> ChapterEnded | None:
-        """With what a branch beside it has ended the chapter."""
+        """The signal with which a sibling branch ended the chapter, if one did."""
         failures = (group.failure for group in self._groups())
         return next((one for one in failures if isinstance(one, ChapterEnded)), None)
 
     @contextmanager
     def failing(self, fails: bool) -> Iterator[None]:
-        """As long as this lasts, a failure in this branch is recorded and the code has not seen it."""
+        """Mark the group, for this block, as having a recorded failure that the code has not seen."""
         group = self.group if fails and self.group is not None and self.group.stops else None
         if group is not None:
             group.failing += 1
@@ -129,10 +129,10 @@ class Branch:
 
 
 def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:
-    """Where the steps, child runs or inputs failed that led to an error.
+    """Return the positions of the failed steps, child runs or inputs that led to an error.
 
-    The last one in the chain of causes, and of a group those of all of its members. A member that was raised again
-    leads back to its group, so what was `seen` is skipped.
+    That is the latest one in the chain of causes, and for an exception group those of all members. A member that was
+    raised again leads back to its group, so errors in `seen` are skipped.
     """
     seen = set() if seen is None else seen
     current: BaseException | None = error
@@ -150,6 +150,6 @@ def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:
 
 
 def is_run_held(state: RunState) -> bool:
-    """Whether a pause or a request holds the run; a cancel goes past both."""
+    """Return whether a pause or a gate holds the run. A cancel overrides both."""
     held = state.pause_at is not None or (state.open_requests > 0 and any(one.holds for one in state.requests))
     return held and state.cancel != "cancelling"

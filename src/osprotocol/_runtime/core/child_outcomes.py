@@ -1,4 +1,4 @@
-"""How child runs have ended: one question to the store for all of which an attempt wants to know it."""
+"""Reads the outcomes of child runs, in one query for all that an attempt needs."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ if TYPE_CHECKING:
     from osprotocol._store.interface import Reading
 
 WITHDRAWN = "another operation finished first"
-"""Why a child run is cancelled that lost a `ctx.first`."""
+"""The cancel reason of a child run that lost a `ctx.first`."""
 _INLINE_RUNS = 200
-"""More runs than this are looked up beside the event loop."""
+"""More runs than this are read off the event loop."""
 
 
 class ChildOutcomes:
-    """The questions that the branches of an attempt ask until all of them stand still. The agenda waits for them."""
+    """Collects the lookups of an attempt's branches until all are suspended. The agenda waits for the results."""
 
     def __init__(self, attempt: Attempt) -> None:
         self.pending: list[tuple[str, Callable[[str | None], None]]] = []
@@ -56,19 +56,19 @@ class ChildOutcomes:
 
 
 def request_outcome(attempt: Attempt, run_id: str, then: Callable[[str | None], None]) -> None:
-    """Call `then` in a later round of the loop, with JSON of how a run has ended, or with None if it has not."""
+    """Call `then` in a later loop iteration with the JSON of a run's outcome, or None if it has not ended."""
     if attempt.child_outcomes is None:
         attempt.child_outcomes = ChildOutcomes(attempt)
     attempt.child_outcomes.pending.append((run_id, then))
 
 
 def read_outcomes(run_ids: Sequence[str], reading: Reading) -> dict[str, str]:
-    """JSON of how each of some runs has ended, without those that have not."""
+    """Return the JSON of each run's outcome by run id, omitting runs that have not ended."""
     return {state.id: outcome_of(state, result, error) for state, result, error in reading.ended_among(run_ids)}
 
 
 def outcome_of(state: RunState, result: str | None, error: str | None) -> str:
-    """JSON of how a child run has ended, as the journal of its parent has it."""
+    """Return the JSON of a child run's outcome, as its parent's journal records it."""
     if state.cancel_reason == WITHDRAWN:
         error = encode({"type": Withdrawn.__name__, "message": WITHDRAWN})
     head = encode({"runId": state.id, "status": state.status.value})

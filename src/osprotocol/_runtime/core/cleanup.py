@@ -1,4 +1,4 @@
-"""Whether suspended code has cleanup to do: it may hold a lock, a connection or a file until it is unwound."""
+"""Detects whether suspended code has cleanup to do: it may hold a lock, a connection or a file until it is unwound."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ _RUNTIME = os.path.dirname(os.path.dirname(__file__)) + os.sep
 _PREFIXES = {CoroutineType: ("cr", "await"), GeneratorType: ("gi", "yieldfrom"), AsyncGeneratorType: ("ag", "await")}
 _WRAPPERS, _ZIPPED = 4, 16
 """How deep iterators are searched for generators, and how many they may combine."""
-_STEP_ASIDE = ("NOP", "EXTENDED_ARG")
+_SKIPPED_OPCODES = ("NOP", "EXTENDED_ARG")
 _IDLE_EXITS = (contextlib.suppress.__exit__, contextlib.nullcontext.__exit__, contextlib.nullcontext.__aexit__)
 _OPERATIONS = ("step", "run", "gather", "map", "first", "sleep", "log")
-"""The first of these ends a `finally` block of code that is unwound."""
+"""The first of these operations ends a `finally` block during unwinding."""
 
 
 class _Cleanup(NamedTuple):
@@ -40,10 +40,10 @@ class _Cleanup(NamedTuple):
 
 
 def has_cleanup(awaitable: Any) -> bool:
-    """Whether unwinding it would execute more than context operations, which do not work then.
+    """Return whether unwinding an awaitable would execute more than context operations, which fail then anyway.
 
-    Code in `ctx.host` always counts: nobody knows what its tasks hold. So does a generator that it has begun to read,
-    if that has cleanup to do.
+    Code in `ctx.host` always counts, because its tasks may hold anything. So does a partly consumed generator that has
+    cleanup to do.
     """
     pending, seen = [awaitable], set[FrameType]()
     while pending:
@@ -64,7 +64,7 @@ def has_cleanup(awaitable: Any) -> bool:
 
 
 def _generators_of(holder: Any, depth: int) -> Iterator[Any]:
-    """Those in the variables and loops of a frame, also inside other iterators such as `enumerate` and `zip`."""
+    """Yield the generators in a frame's variables and loops, also inside iterators such as `enumerate` and `zip`."""
     for held in gc.get_referents(holder):
         kind = type(held)
         if kind is GeneratorType or kind is AsyncGeneratorType:
@@ -78,10 +78,10 @@ def _is_iterator(kind: type) -> bool:
 
 
 def _frames(awaitable: Any) -> Iterator[tuple[Any, FrameType]]:
-    """The coroutines and generators that wait for each other, outermost first, each with its frame."""
+    """Yield the chain of coroutines and generators that await each other, outermost first, each with its frame."""
     while awaitable is not None:
         names = _PREFIXES.get(type(awaitable))
-        if names is None:  # such as the wrapper that `__await__` gives, which has no attribute for what it wraps
+        if names is None:  # such as the wrapper that `__await__` returns, which has no attribute for what it wraps
             awaitable = next((one for one in gc.get_referents(awaitable) if type(one) in _PREFIXES), None)
             continue
         frame = getattr(awaitable, f"{names[0]}_frame")
@@ -92,7 +92,7 @@ def _frames(awaitable: Any) -> Iterator[tuple[Any, FrameType]]:
 
 
 def _idle_managers(holder: Any) -> int:
-    """How many of the context managers that a coroutine has entered hold nothing."""
+    """Count the context managers that a coroutine has entered and that hold nothing."""
     held = (one.__func__ if type(one) is MethodType else one for one in gc.get_referents(holder))
     return sum(one is idle for one in held for idle in _IDLE_EXITS)
 
@@ -101,13 +101,13 @@ def _idle_managers(holder: Any) -> int:
 def _cleanup_at(code: CodeType, offset: int) -> _Cleanup:
     """Follow an exception that no `except` clause names from an instruction, through the handlers around it."""
     bytecode = dis.Bytecode(code)
-    instructions = [one for one in bytecode if one.opname not in _STEP_ASIDE]
+    instructions = [one for one in bytecode if one.opname not in _SKIPPED_OPCODES]
     table: list[Any] = bytecode.exception_entries  # type: ignore[attr-defined]
     managers, contexts, visited = 0, list[str](), set[int]()
     while (entry := next((one for one in table if one.start <= offset < one.end), None)) and offset not in visited:
         visited.add(offset)
         first, *handler = (one for one in instructions if one.offset >= entry.target)
-        if first.opname != "PUSH_EXC_INFO":  # the compiler's own, which passes it on
+        if first.opname != "PUSH_EXC_INFO":  # a handler that the compiler added, which re-raises
             offset = first.offset
             continue
         offset = handler[0].offset
@@ -121,7 +121,7 @@ def _cleanup_at(code: CodeType, offset: int) -> _Cleanup:
 
 
 def _names_its_errors(handler: list[dis.Instruction]) -> bool:
-    """Whether a handler consists of `except` clauses, none of which takes every exception."""
+    """Return whether a handler consists of `except` clauses, none of which catches every exception."""
     while True:
         test = list(takewhile(lambda one: one.opname.startswith(("LOAD_", "BUILD_TUPLE")), handler))
         rest = handler[len(test) :]

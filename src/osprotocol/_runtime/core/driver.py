@@ -1,7 +1,7 @@
-"""Driving the coroutines of a run: how we know when its code stands still, and what else it awaits.
+"""Steps the coroutines of a run, to detect when its code is suspended and what it awaits.
 
-Each branch of a run is an asyncio task whose coroutine is stepped here. A branch that waits for something its context
-made yields a `Wait`; anything else is foreign, unless a step runs in that branch.
+Each branch of a run is an asyncio task whose coroutine is stepped here. A branch that awaits a context operation yields
+a `Wait`. Anything else is a foreign await, unless a step runs in that branch.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class Wait(asyncio.Future[Any]):
-    """What a branch waits on; resolved through its attempt, which counts who can run.
+    """The future that a branch waits on. It is resolved through the attempt, which counts the runnable branches.
 
     Attributes:
         position: of the operation whose outcome it is, if it is one.
@@ -30,14 +30,14 @@ class Wait(asyncio.Future[Any]):
 
 
 class Abandoned:
-    """Awaited by code that swallows every signal: it is never resumed."""
+    """Suspends code that swallows every signal, and never resumes it."""
 
     def __await__(self) -> Generator[Any, Any, Any]:
         yield self
 
 
 class Drive:
-    """Awaiting it runs the coroutine to its end, under the eyes of the attempt."""
+    """Runs a coroutine to its end when awaited, and reports each suspension to the attempt."""
 
     __slots__ = ("_attempt", "_branch", "_coroutine")
 
@@ -71,11 +71,11 @@ class Drive:
             try:
                 yield awaited
                 error = None
-            except BaseException as thrown:  # noqa: BLE001 - handed to the user's coroutine, as await does
+            except BaseException as thrown:  # noqa: BLE001 - passed to the user's coroutine, as await does
                 error = thrown
             is_cancelled = isinstance(awaited, Wait) and awaited.cancelled()  # by `asyncio.timeout` or its like
             if is_cancelled and attempt.is_parked:
-                attempt.leave(None)  # only a copy, whose code must not go on
+                attempt.leave(None)  # a parked attempt is only a warm copy, whose code must not continue
                 error = Unwind()
             elif is_cancelled:
                 error = foreign_await(attempt, coroutine, awaited) or error

@@ -1,4 +1,4 @@
-"""What a workflow awaits although its context did not make it: told with file and line, or refused if it is strict."""
+"""Reports awaits of anything but context operations: a warning with file and line, or an error in a strict workflow."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def foreign_await(attempt: Attempt, coroutine: Any, awaited: Any) -> Exception | None:
-    """The code awaits something that its context did not make: tell it, or give the error for a strict workflow."""
+    """Warn of a foreign await, once for each location. For a strict workflow, return the error instead."""
     if attempt.unwinding:
         return None
     location, what = where(coroutine), name_of(awaited)
@@ -38,7 +38,7 @@ def name_of(awaited: Any) -> str:
 
 
 def where(coroutine: Any) -> str:
-    """File and line at which a suspended coroutine's own code waits."""
+    """Return the file and line at which the user's code in a suspended coroutine waits."""
     location = "unknown"
     while coroutine is not None:
         frame = getattr(coroutine, "cr_frame", None) or getattr(coroutine, "gi_frame", None)

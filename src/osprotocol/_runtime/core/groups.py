@@ -1,4 +1,4 @@
-"""The branches that a gather, a map or the like has made, and how one of them ends the others."""
+"""The branches of a gather, a map or a race, and how one of them stops the others."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ class BranchGroup:
     """The branches of one gather, map or first.
 
     Attributes:
-        stops: at the first failure nothing new begins in the others.
-        is_race: at the first outcome, whatever it is, what the others wait for is withdrawn.
-        winner: the number of the branch that had it.
-        lag: in a race, how long after it happened the code got the last outcome, in microseconds.
-        event: the number of the event that told of that outcome.
+        stops: after the first failure, the other branches start nothing new.
+        is_race: after the first outcome of any kind, what the other branches wait for is withdrawn.
+        winner: the number of the branch with that outcome.
+        lag: in a race, how late the last outcome was delivered, in microseconds.
+        event: the number of the event that recorded that outcome.
     """
 
     def __init__(
@@ -44,12 +44,12 @@ class BranchGroup:
 
 
 def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> None:
-    """End the branches of a group: what only waits ends now, what executes is finished first, or killed.
+    """Stop the branches of a group. Waits end now; running steps finish first, or are killed.
 
     Args:
-        attempt: whose they are.
+        attempt: has the branches.
         group: the group.
-        only: the one branch that it has, if that one has made no others.
+        only: the group's only branch, if that branch has spawned no others.
     """
     group.is_stopped = True
     if group.is_race:

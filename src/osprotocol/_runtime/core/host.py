@@ -1,4 +1,4 @@
-"""The port of an attempt: all that the code of a run needs of what surrounds it."""
+"""`Host`: the interface through which an attempt uses its worker."""
 
 from __future__ import annotations
 
@@ -51,33 +51,33 @@ class Host(Protocol):
 
     @property
     def is_late(self) -> bool:
-        """Whether others may take this process for dead, and execute its runs."""
+        """Whether other workers may consider this process dead, and execute its runs."""
 
-    # What an attempt tells.
+    # Notifications from an attempt.
 
     def attempt_ended(self, attempt: Attempt, error: BaseException | None, result: Any) -> None:
-        """The code of an attempt returned or raised."""
+        """Finish an attempt whose code returned or raised."""
 
     def give_up(self, attempt: Attempt, error: Exception) -> None:
-        """Take the code of an attempt out of memory, and end the attempt with an error."""
+        """Unwind the code of an attempt, and end the attempt with an error."""
 
     def lost(self, attempt: Attempt) -> None:
-        """The store failed under the attempt: its run is given back."""
+        """Release the run of an attempt after the store failed."""
 
     def lingers(self, attempt: Attempt) -> None:
-        """The attempt only waits now."""
+        """Free the slot of an attempt that now only waits."""
 
     def works(self, attempt: Attempt) -> None:
-        """It goes on after it only waited."""
+        """Count a waiting attempt as executing again."""
 
     def keep(self, attempt: Attempt) -> bool:
-        """The attempt is about to park its run: whether it stays in memory, in case the run is claimed here again."""
+        """Return whether an attempt that is about to park stays in memory, in case its run is claimed here again."""
 
     def abandon(self, attempt: Attempt, coroutine: Any) -> None:
-        """Code that cannot be taken out of memory stays where it is."""
+        """Keep code that cannot be unwound suspended for ever."""
 
     def judge_cancel(self, attempt: Attempt) -> None:
-        """Ask before_cancel, and tell the run what it said."""
+        """Call `before_cancel`, and apply its verdict to the run."""
 
     def log(
         self,
@@ -95,28 +95,28 @@ class Host(Protocol):
         """Add a warning to the run's log, unless the log has it."""
 
     def report_progress(self, attempt: Attempt, current: int, total: int, message: str | None) -> None:
-        """Store how far the run is."""
+        """Store the progress of the run."""
 
     def on_loop(self, function: Callable[..., Any], *args: Any) -> None:
-        """Call on the event loop, from whichever thread this is."""
+        """Call a function on the event loop, from any thread."""
 
-    # What it asks.
+    # The user's callbacks.
 
     async def should_retry(self, attempt: Attempt, retry: Retry, error: Exception) -> bool:
-        """What the retry's function says."""
+        """Return the verdict of the retry's `should_retry` function."""
 
     async def call_back(self, key: int, name: str, function: Callable[..., Any], *args: Any) -> Any:
-        """Call a user's function; its exception changes nothing."""
+        """Call a user's function. An exception from it does not affect the run."""
 
     # Child runs.
 
     def start_command(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions | None) -> c.Start:
-        """The command that starts a run."""
+        """Return the command that starts a run."""
 
     def start_child(
         self, transaction: Transaction, start: c.Start, parent: RunState, position: str, before: str | None
     ) -> RunState:
-        """Start a child run, which may continue the one before."""
+        """Start a child run, which may continue the run `before`."""
 
     def remember_options(self, run_id: str, options: RunOptions | None) -> None:
         """Keep options with functions for as long as this process lives."""

@@ -1,7 +1,7 @@
-"""`ctx.host`: code such as an agent framework, which runs in tasks of its own and uses the context in them.
+"""`ctx.host`: runs code, such as an agent framework, that creates its own tasks and uses the context in them.
 
-Such code executes when it likes, so its operations have no order that a replay could follow. Each is known by what it
-asks for instead: it is a branch of its own, whose number `numbering.py` makes from the call.
+Such tasks run in any order, so a replay cannot identify their operations by sequence. Instead, each operation gets a
+branch of its own, whose number `numbering.py` derives from the call.
 """
 
 from __future__ import annotations
@@ -32,9 +32,9 @@ if TYPE_CHECKING:
 
 _QUIET_S = 0.01
 _QUIET_ROUNDS = 25
-"""Tasks tell each other of an outcome within a few rounds of the loop, however busy the machine is."""
+"""An outcome spreads between tasks within a few loop iterations, however busy the machine is."""
 _REPLAY_TIMEOUT_S = 60.0
-"""How long the code may do something else before it asks for what the journal has."""
+"""How long the code may do something else before it calls the operation that is next in the journal."""
 _GRACE_S = 5.0
 _SIGNALS = 3
 _REJECTIONS = 64
@@ -42,11 +42,11 @@ _PAUSE_S = 0.1
 
 
 class Hosted:
-    """The code of one `ctx.host`, and what it has asked for.
+    """The code of one `ctx.host`, and the operations that it has called.
 
     Attributes:
         attempt: whose code called `ctx.host`.
-        numbering: gives its operations their positions.
+        numbering: assigns positions to its operations.
     """
 
     def __init__(self, attempt: Attempt, branch: Branch) -> None:
@@ -70,7 +70,7 @@ class Hosted:
     # ------------------------------------------------------------------ the code
 
     async def execute(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
-        """Run the code to its end, and everything that it began."""
+        """Run the code, and every operation that it started, to the end."""
         load_watchers(partial(self.attempt.worker.warn_once, self.attempt))
         context = contextvars.copy_context()
         context.run(hosting.set, self)
@@ -95,7 +95,7 @@ class Hosted:
         return task.result()
 
     async def _ended(self, task: asyncio.Task[Any]) -> BaseException | None:
-        """Wait until the code and its operations have ended; gives the signal that ended them, if there was one."""
+        """Wait until the code and its operations have ended. Return the signal that ended them, if any."""
         attempt, signal = self.attempt, None
         while not task.done() or self._open:
             if task.done() and (signal is not None or not self._exposed):
@@ -117,7 +117,7 @@ class Hosted:
         return signal
 
     def _spread_cancel(self, rounds: int) -> None:
-        """Let the tasks of the code tell each other that it is cancelled, before one of them begins something."""
+        """Let the cancellation reach all tasks of the code before one of them starts something new."""
         attempt = self.attempt
         if rounds:
             attempt.loop.call_soon(self._spread_cancel, rounds - 1)
@@ -126,7 +126,7 @@ class Hosted:
         attempt.pump()
 
     async def _leave(self, task: asyncio.Task[Any]) -> None:
-        """Take the code out of memory; what swallows every cancellation is left where it is."""
+        """Cancel the code and wait for it. Code that swallows every cancellation is left running."""
         for _ in range(_SIGNALS):
             if not task.done():
                 task.cancel("the run no longer runs here")
@@ -134,7 +134,7 @@ class Hosted:
         if not task.done():
             self.attempt.worker.log(self.attempt, "warning", "code in ctx.host ignores its cancellation", None, {})
         elif not task.cancelled():
-            task.exception()  # whatever the code has made of its end: without this, asyncio complains
+            task.exception()  # retrieve it, or asyncio logs it
 
     def _wake(self, _: object = None) -> None:
         wait = self._wait
@@ -144,11 +144,11 @@ class Hosted:
     # ------------------------------------------------------------ its operations
 
     async def perform(self, call: Call, body: Callable[..., Coroutine[Any, Any, Any]], arguments: Any) -> Any:
-        """Do what one of the code's tasks asks for, in a branch of its own.
+        """Execute an operation for one of the code's tasks, in a branch of its own.
 
         Raises:
             CancelledError: the run no longer runs here.
-            WrongTaskError: a step asks for it.
+            WrongTaskError: a step has called it.
         """
         attempt = self.attempt
         if self._rejections >= _REJECTIONS:
@@ -158,7 +158,7 @@ class Hosted:
             raise Unwind
         try:
             if self._exposed and subject_of_next.get() is None and not isinstance(running.get(), RunningStep):
-                await self.wait_for_exposed()  # not the framework asks, but the code that reads its stream
+                await self.wait_for_exposed()  # the caller is not the framework, but the code that reads its stream
             self._check_caller(call)
             prefix, mark = self.numbering.prefix_of(call[0], arguments)
         except BaseException:
@@ -166,7 +166,7 @@ class Hosted:
             raise
         outcome: asyncio.Future[Any] = attempt.loop.create_future()
         group = BranchGroup(1, stops=True, is_race=True)
-        # In a task that begins here, so that a step sees the context variables of its caller.
+        # The task is created here, so that a step sees the context variables of its caller.
         branch = attempt.spawn(self._execute_operation(call, body, arguments, outcome), prefix, self._branch, group)
         caller = self.numbering.caller
         carried = tuple(caller.unstored)
@@ -183,7 +183,7 @@ class Hosted:
             return value
         except asyncio.CancelledError:
             if attempt.unwinding and (task := asyncio.current_task()) is not None and not task.cancelling():
-                task.cancel()  # else a framework takes it for an error of the code that it has called
+                task.cancel()  # otherwise a framework mistakes it for an error of the code that it called
                 await asyncio.sleep(0)
             raise
         finally:
@@ -193,9 +193,9 @@ class Hosted:
             self._note_activity()
 
     def expose(self, ended: asyncio.Future[None]) -> None:
-        """The code gets parts of a step that has not `ended`, such as tokens. A replay has them only from its record.
+        """Note that the code gets parts, such as tokens, of a step that has not `ended`.
 
-        So the code's own next operation waits for that step, and so does its end.
+        A replay has them only from the step's record, so the code's own next operation and its end wait for that step.
         """
         self._exposed.add(ended)
         ended.add_done_callback(self._exposed.discard)
@@ -232,7 +232,7 @@ class Hosted:
             if outcome.done():
                 pass
             elif isinstance(error, StepFailedError | ChildFailedError) and error.error_type == Withdrawn.__name__:
-                self._unclaimed.add(outcome)  # its caller gave it up before, and does so again
+                self._unclaimed.add(outcome)  # its caller withdrew it in an earlier pass, and will do so again
             else:
                 outcome.set_exception(error)
         finally:
@@ -241,7 +241,7 @@ class Hosted:
             self._wake()
 
     def _withdraw(self, branch: Branch, group: BranchGroup) -> None:
-        """Nobody waits for an operation any more. It is told once: its cleanup may take a while."""
+        """Stop an operation that is no longer awaited. It is signalled only once: its cleanup may take a while."""
         attempt = self.attempt
         if attempt.unwinding or group.is_closed or branch not in self._open:
             return
@@ -252,7 +252,7 @@ class Hosted:
         if attempt.cancel_delivered:
             attempt.cancel_branch(branch)
         elif self._chapter_end is not None:
-            # What executes is finished first, and what people are asked is for the next chapter.
+            # Running steps finish first, and open requests carry over to the next chapter.
             group.failure, group.is_race = self._chapter_end, False
             stop(attempt, group)
         elif branch.step is not None and not branch.is_stopped and branch.task is not None:
@@ -262,7 +262,7 @@ class Hosted:
             stop(attempt, group, None if branch.is_joining else branch)
 
     def branch_for(self, call: Call, *arguments: Any) -> Branch:
-        """Where an operation that gives its result at once stands in the code."""
+        """Return a branch that supplies the position of an operation that returns its result immediately."""
         self._check_caller(call)
         return Branch(self.numbering.prefix_of_value(call[0], arguments), self._branch, None)
 
@@ -274,16 +274,16 @@ class Hosted:
             self._rejections += 1
             raise asyncio.CancelledError("the run no longer runs here")
 
-    # ------------------------------------------------- whether it only waits now
+    # ------------------------------------------------------------ idle detection
 
     async def settle(self) -> None:
-        """Let the other tasks of the code do what they can do at once."""
+        """Yield until the code's other tasks have done all that they can do without waiting."""
         for _ in range(_QUIET_ROUNDS):
             self._note_activity()
             await asyncio.sleep(0)
 
     def _note_activity(self) -> None:
-        """The code has something to go on with: the run is not left before it has asked for all that it can."""
+        """Keep the attempt busy, so that the run is not parked before the code has called all that it can."""
         if self._is_over:
             return
         self._activity_count += 1
@@ -310,7 +310,7 @@ class Hosted:
         attempt = self.attempt
         self._disarm()
         if attempt.unwinding or not self._open or self._unclaimed:
-            return  # the code does something of its own, and its next operation tells of it
+            return  # the code is busy outside the context; its next operation schedules another check
         if activity_count != self._activity_count:
             self._schedule_check(_QUIET_S, self._activity_count, 0)
         elif rounds < _QUIET_ROUNDS:
@@ -331,7 +331,7 @@ class Hosted:
             self.attempt.busy -= 1
 
     def _report_mismatch(self) -> None:
-        """The code waits for something new, and never asked for something that the journal has."""
+        """Report that the code waits for a new operation and never called one that the journal has."""
         replay = self.attempt.replay
         position = replay.order[replay.cursor]
         if position.startswith(f"{self._position}."):
@@ -340,5 +340,5 @@ class Hosted:
 
 
 async def host(attempt: Attempt, branch: Branch, coroutine: Coroutine[Any, Any, Any], key: str | None) -> Any:
-    """Run code that makes tasks of its own, at the next position of a branch."""
+    """Run code that creates its own tasks, at the next position of a branch."""
     return await Hosted(attempt, branch).execute(coroutine)

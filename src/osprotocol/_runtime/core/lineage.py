@@ -1,8 +1,8 @@
-"""Which of the user's tasks asks for something in `ctx.host`.
+"""Identifies which of the user's tasks calls an operation in `ctx.host`.
 
-A task is known by its parent and by the data in its coroutine's arguments, and failing that as the how-manieth child of
-its parent. The tasks that libraries create do not count, since their number may depend on what is replayed: they belong
-to the task above them.
+A task is identified by its parent and by the data in its coroutine's arguments, or else by its index among its parent's
+children. Tasks that libraries create do not count, since their number may depend on what is replayed: they belong to
+the task that encloses them.
 """
 
 from __future__ import annotations
@@ -38,10 +38,10 @@ class Lineage:
         born: shared by all tasks of one `ctx.host`: the `task` and the `kin` of each so far.
 
     Attributes:
-        task: digest of its arguments and of those of its ancestors; empty for the task that `ctx.host` has made.
+        task: digest of its arguments and of those of its ancestors; empty for the task that `ctx.host` created.
         kin: the same without dates and times.
-        birth: digest of its place among its siblings, and of the places of its ancestors; likewise.
-        asked: how often it has asked for each operation.
+        birth: digest of its index among its siblings, and of those of its ancestors; also empty for that task.
+        count_by_call: how often it has called each operation.
         unstored: the marks of its newest operations that have no record. Its next step carries them.
     """
 
@@ -56,7 +56,7 @@ class Lineage:
         self._count = 0
 
     def child(self, coroutine: Any) -> Lineage:
-        """The task that it creates next."""
+        """Return the lineage of the next task that this one creates."""
         child, given = Lineage(self.is_library, self.born), subject_of(self.arguments_of(coroutine))
         self._count += 1
         self._children.update((given.exact, f"~{given.timeless}"))
@@ -68,7 +68,7 @@ class Lineage:
         return child
 
     def arguments_of(self, coroutine: Any, depth: int = 0) -> list[Any]:
-        """The data that a coroutine was called with, as far as that is cheap to read.
+        """Return the data that a coroutine was called with, as far as it is cheap to read.
 
         Its closure and the attributes of objects count only if there is nothing else: they change more easily.
         """
@@ -102,7 +102,7 @@ lineage: ContextVar[Lineage | None] = ContextVar("osprotocol_lineage", default=N
 
 
 class _TaskFactory:
-    """Gives new tasks their lineage. They are made as before, also by another factory."""
+    """Sets the lineage of new tasks, and leaves their creation to the previous factory."""
 
     def __init__(self, previous: Any) -> None:
         self.previous = previous
@@ -137,7 +137,7 @@ class _TaskFactory:
 
 
 def _creator(frame: FrameType | None) -> str | None:
-    """The module whose code creates a task; None for a callback of the loop."""
+    """Return the module whose code creates a task; None for a callback of the loop."""
     while frame is not None:
         module, function = str(frame.f_globals.get("__name__")), frame.f_code.co_name
         if module == __name__ or (module, function) == ("asyncio.events", "_run"):
@@ -150,7 +150,7 @@ def _creator(frame: FrameType | None) -> str | None:
 
 @contextmanager
 def tracing_tasks(loop: asyncio.AbstractEventLoop) -> Iterator[None]:
-    """Give new tasks of a loop their lineage for as long as this lasts."""
+    """Set the lineage of a loop's new tasks during this block."""
     known: Any = loop.get_task_factory()
     factory = known if isinstance(known, _TaskFactory) else _TaskFactory(known)
     loop.set_task_factory(factory)

@@ -1,4 +1,4 @@
-"""What an attempt asks the store while its code runs. On PostgreSQL the answer comes in a later round of the loop."""
+"""Reads from the store while an attempt's code runs. On PostgreSQL the result arrives in a later loop iteration."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ def look_up(
     is_long: bool = False,
     for_outcome: bool = True,
 ) -> None:
-    """Ask the store what the code needs to go on, and call `then` with the answer, at once or later.
+    """Run a query whose result the code needs, and call `then` with the result, immediately or later.
 
-    What `is_long` is never answered at once. The agenda waits for what is asked `for_outcome`.
-    If it cannot say, the run is given back as when a commit fails. Damage does not pass: a person is asked.
+    A query that `is_long` never completes immediately. The agenda waits for a query that is `for_outcome`.
+    If the store fails, the run is released, as after a failed commit. Damage is permanent, so it stops the run instead.
     """
     is_late = False
 
@@ -50,7 +50,7 @@ def look_up(
 
 
 async def find(attempt: Attempt, branch: Branch, query: Callable[[Reading], T], *, for_outcome: bool = True) -> T:
-    """As `look_up`, for a branch that waits for the answer, which is as new as all that the attempt was told.
+    """Like `look_up`, but suspend a branch for the result, which reflects every event that the attempt has seen.
 
     Raises:
         Unwind: the run left memory.

@@ -1,4 +1,4 @@
-"""The progress of a run whose own code reports none: the items that its maps have done, else what a step reports."""
+"""The progress of a run whose own code reports none: the finished items of its maps, else what a step reports."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ if TYPE_CHECKING:
 
 _PAUSE_US = US_PER_S // 4
 _SHARE = 100
-"""It is told at most once in this part of the time that the maps take: bounded, however long."""
+"""Reports are at least the elapsed time divided by this apart, which bounds their number however long maps take."""
 _UNTHROTTLED_EVENTS = 100
 """Until a run has this many events, each report of a step is stored at once. Later ones must not fill the journal."""
 
 
 class MapProgress:
-    """Counts the items of all maps that go on at once in an attempt, and tells of them a few times a second.
+    """Counts the items of all concurrent maps of an attempt, and reports them a few times a second.
 
     Attributes:
         is_replaced: the run's code reports progress of its own.
@@ -39,7 +39,7 @@ class MapProgress:
         self._throttle: asyncio.TimerHandle | None = None
 
     def begin(self, items: int) -> None:
-        """A map over so many items begins."""
+        """Add a map with this many items."""
         if not self._maps:
             self._total = self._done = 0
             self._began_at, self._is_reported = self._clock.now(), False
@@ -48,7 +48,7 @@ class MapProgress:
         self._total += items
 
     def count(self) -> None:
-        """An item has ended. Nothing is told of a replay, nor of what ends because the run leaves memory."""
+        """Count a finished item. Replayed items, and items that end because the run unwinds, cause no report."""
         attempt = self._attempt
         if attempt.unwinding:
             return
@@ -58,11 +58,11 @@ class MapProgress:
             self._timer = self._clock.call_at(now + max(_PAUSE_US, (now - self._began_at) // _SHARE), self.flush)
 
     def end(self) -> None:
-        """A map has ended. If all were quick, nothing was ever told of them."""
+        """Remove a map that has ended. If all maps were quick, nothing is ever reported."""
         self._maps -= 1
         if self._maps:
             return
-        shown = self._attempt.state  # an attempt before this one may have told of them
+        shown = self._attempt.state  # an earlier attempt may have reported them
         if self._is_reported or (shown.progress_total == self._total and shown.progress_current < self._done):
             self.flush()
         self._disarm()
@@ -90,7 +90,7 @@ class MapProgress:
             self._attempt.worker.report_progress(self._attempt, *progress)
 
     def flush(self) -> None:
-        """Tell now what is untold."""
+        """Report all pending progress now."""
         self.flush_report()
         if self._timer is None:
             return

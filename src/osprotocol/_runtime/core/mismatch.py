@@ -1,7 +1,7 @@
-"""Code and journal disagree: what each of them says, in words and values, and what can be done about it.
+"""Detects and describes mismatches between the code and its journal, and how they can be resolved.
 
-Only what the code asks for where the journal holds something is compared. An operation that has no outcome yet may be
-another one in changed code: nothing stands on it.
+Only calls at positions that have a record are compared. Changed code may replace an operation that has no outcome yet,
+because nothing depends on it.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ T = TypeVar("T")
 D = TypeVar("D")
 
 INPUT = "input"
-"""The key of a difference in what the run was started with."""
+"""The key of a mismatch in the run's input."""
 SHOWN_CHARACTERS = 2_000
 _PROBLEMS = 5
 
@@ -34,14 +34,14 @@ class Difference(NamedTuple):
     """Where the code and its journal disagree.
 
     Attributes:
-        key: position in the code; ``input`` for what the run was started with.
-        recorded: what the journal holds there.
-        asked: what the code asks for.
+        key: position in the code; ``input`` for the run's input.
+        recorded: describes the record at that position.
+        asked: describes the call that the code makes.
         text: both in one sentence.
-        values: to decide by: `arguments` of the call as it is now, the recorded `result`, `problems` of a value.
-        accept: name and digest under which the record would stand for what is asked; None if it never can.
-        gives_way: the code here may go on in its own way as soon as nobody works with the code that was there before.
-        is_own: the code that asks is the code that recorded.
+        values: for a person to decide by: the call's `arguments`, the recorded `result`, a value's `problems`.
+        accept: the name and digest under which the record would match the call; None if it never can.
+        may_replace: this code may replace the record as soon as no worker has the code that wrote it.
+        is_same_code: this code also wrote the record.
     """
 
     key: str
@@ -55,7 +55,7 @@ class Difference(NamedTuple):
 
     @property
     def prompt(self) -> str:
-        """What a person is told, and can do."""
+        """The text of the attention request, with advice."""
         advice = "The run continues when a worker has code that matches the journal"
         if self.is_same_code:
             advice = (
@@ -69,7 +69,7 @@ class Difference(NamedTuple):
 
     @property
     def payload(self) -> dict[str, Any]:
-        """What a person is shown of it, and what the answer ``accept`` needs."""
+        """The payload of the attention request, including what the answer ``accept`` needs."""
         payload = {"reason": "mismatch", "key": self.key, "recorded": self.recorded, "asked": self.asked, **self.values}
         if self.accept is not None:
             payload["accept"] = {"name": self.accept[0], "digest": self.accept[1]}
@@ -77,7 +77,7 @@ class Difference(NamedTuple):
 
 
 class OperationCall:
-    """What the code asks for at a position. Steps, child runs and questions know more of it than this."""
+    """The operation that the code calls at a position. Steps, child runs and requests extend it."""
 
     __slots__ = ("digest", "kind", "name")
 
@@ -88,39 +88,39 @@ class OperationCall:
 
     @property
     def description(self) -> str:
-        """The operation as a person reads of it."""
+        """The operation in words."""
         return describe(self.kind, self.name)
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
-        """Those of its arguments that are not as they were recorded; None if all are."""
+        """Return the arguments that differ from the recorded ones; None if none does."""
         return None
 
     def can_reuse(self, offered: Recorded) -> bool:
-        """Whether an outcome that lost its place may be given for it."""
+        """Return whether a reusable record is the outcome of this call."""
         return self.differing(offered) is None
 
     def is_accepted(self, recorded: Recorded) -> bool:
-        """Whether a person has let a record stand for it."""
+        """Return whether a person has accepted a record for this call."""
         return (self.name, self.digest) in recorded.accepted
 
     def show(self) -> dict[str, Any]:
-        """Its arguments, for a person to decide by."""
+        """Return the arguments, for a person to decide by."""
         return {}
 
     def load(self, outcome: str) -> object:
-        """The recorded outcome as the code would get it.
+        """Return the recorded outcome as the code would receive it.
 
         Raises:
-            Exception: it does not fit today's type.
+            Exception: it does not fit the current type.
         """
         return outcome
 
 
 def check_recorded(attempt: Attempt, position: str, asked: OperationCall) -> Recorded | None:
-    """What the journal holds at a position, if it is what the code asks for; None if that is new there.
+    """Return the record at a position if it matches the call; None if the call is new there.
 
     Raises:
-        Unwind: it is something else; the run is stopped before any further effect.
+        Unwind: the record is of another call; the run is stopped before any further effect.
     """
     recorded = attempt.replay.recorded.get(position)
     if recorded is None:
@@ -161,7 +161,7 @@ def _difference(
 
 
 def _can_substitute(attempt: Attempt, recorded: Recorded, asked: OperationCall) -> bool:
-    """Whether what was recorded can be taken for what is asked: never a decision that somebody made."""
+    """Return whether a record may be accepted for another call. A person's approval never may."""
     if recorded.kind != asked.kind or (asked.kind == "request" and "approval" in (recorded.name, asked.name)):
         return False
     if recorded.completed is None or recorded.completed.type == "step.failed":
@@ -182,13 +182,13 @@ def _shown(values: dict[str, Any]) -> dict[str, Any]:
 
 
 def unasked(position: str, recorded: Recorded, how: str) -> Difference:
-    """The code never came to ask for what the journal holds; `how` tells what it did."""
+    """Return the mismatch for a record whose operation the code never called; `how` says what it did instead."""
     text = f"At position {position}, the journal has {recorded.description}, but the code does not: {how}"
     return Difference(position, recorded.description, f"nothing: {how}", text, {})
 
 
 def load(attempt: Attempt, key: str, what: str, codec: Callable[[D], T], data: D) -> T:
-    """What is stored, as today's type reads it.
+    """Return stored data, decoded as its current type.
 
     Raises:
         Unwind: it does not fit any more; the run is stopped before any further effect, and does not end.

@@ -1,4 +1,4 @@
-"""The positions of the operations in a `ctx.host`: a digest of the call and of a label among equal calls."""
+"""Assigns positions to the operations in a `ctx.host`: a digest of the call and of its label among equal calls."""
 
 from __future__ import annotations
 
@@ -29,15 +29,15 @@ _IDENTIFYING = {
     "ctx.wait_for_message": (0, 2),
     "ctx.host": (1,),
 }
-"""Which arguments tell an operation from others; for those that are not here, all of them."""
+"""The arguments that identify an operation. For operations that are not listed, all arguments do."""
 _TRACELESS = frozenset(("ctx.log", "ctx.report_progress"))
 
 subject_of_next: contextvars.ContextVar[Subject | None] = contextvars.ContextVar("osprotocol_subject", default=None)
-"""What the operation that is awaited here is about."""
+"""The subject of the operation that is awaited in this context."""
 
 
 class Numbering:
-    """For the `ctx.host` at a position.
+    """Assigns the positions within one `ctx.host`.
 
     Attributes:
         root: the task that runs its code.
@@ -50,32 +50,32 @@ class Numbering:
 
     @property
     def caller(self) -> Lineage:
-        """The task that runs here."""
+        """The lineage of the current task."""
         return lineage.get() or self.root
 
     def prefix_of(self, name: str, arguments: Any) -> tuple[str, Callable[[], str] | None]:
-        """Where an operation stands, and its mark. Hosted code without a key is about the data in its arguments."""
+        """Return an operation's position prefix and mark. A `ctx.host` without a key has its data as subject."""
         subject = subject_of_next.get()
         if subject is None and name == "ctx.host" and arguments[1] is None:
             subject = subject_of(self.root.arguments_of(arguments[0]))
         return self._prefix(name, arguments, subject or Subject())
 
     def prefix_of_value(self, name: str, arguments: Any) -> str:
-        """Where an operation stands that gives its result at once. The next step of its task carries its mark."""
+        """Return the prefix of an operation that returns immediately. Its task's next step stores its mark."""
         prefix, mark = self._prefix(name, arguments, Subject())
         if mark and name not in _TRACELESS:
             self.caller.unstored.append(mark)
         return prefix
 
     def label(self, kind: str, subject: Subject, proposed: str) -> str:
-        """The label that something had in earlier passes, such as the id of an agent's run; else `proposed`."""
+        """Return the label that something had in earlier passes, such as the id of an agent's run, or `proposed`."""
         label, mark = self._claim(f"label {kind}", subject, proposed)
         if mark:
             self.caller.unstored.append(mark)
         return label
 
     def knows(self, name: str, arguments: Any, content: Any = None) -> bool:
-        """Whether the journal has something of the operation that this task would get if it asked now."""
+        """Return whether the journal has a record of the operation that this task would get if it called now."""
         caller, replay = self.caller, self._attempt.replay
         if not (replay.recorded or replay.offers or replay.undone):
             return False
@@ -89,7 +89,7 @@ class Numbering:
 
     @property
     def is_replaying(self) -> bool:
-        """Whether the journal has outcomes that were not handed out, or something here that was not asked for again."""
+        """Whether the journal has undelivered outcomes, or unfinished operations here not yet called again."""
         replay = self._attempt.replay
         return not replay.is_over or any(position.startswith(f"{self._position}.") for position in replay.unfinished)
 
@@ -110,7 +110,7 @@ class Numbering:
         label, mark = self._claim(call, subject)
         prefix = self._numbered(call, label)
         is_settled = not (replay.recorded or replay.offers or replay.undone) or replay.knows_branch(prefix)
-        if not is_settled and identity.old_digests[0] != identity.digest:  # 62416b8 may have given it another number
+        if not is_settled and identity.old_digests[0] != identity.digest:  # 62416b8 may have assigned it another number
             call = f"{name} {identity.old_digests[0]}"
             old = self._numbered(call, self._claim(call, Subject())[0])
             return (old, None) if replay.knows_branch(old) else (prefix, mark)
@@ -131,7 +131,7 @@ class Numbering:
         if self._attempt.replay.offers and self._twins_of(call).has_replaced(caller, turn, subject, label):
             self._attempt.replay.diverged.add(host_of(self._position) or self._position)
         if not (subject.exact or self.root.born):
-            return label, None  # nothing runs beside it
+            return label, None  # no other task runs concurrently
         mark = Mark(
             self._kind_of(call),
             label,
@@ -160,12 +160,12 @@ class Numbering:
 
 
 def _identifying(name: str, arguments: Any) -> tuple[Any, ...]:
-    """What tells an operation from others."""
+    """Return the arguments that identify an operation."""
     return tuple(map(_identity_of, [arguments[at] for at in _IDENTIFYING[name]] if name in _IDENTIFYING else arguments))
 
 
 def _identity_of(value: Any) -> Any:
-    """What of an argument tells a call from others, whichever code passes it."""
+    """Return the part of an argument that identifies a call, whichever version of the code passes it."""
     if isinstance(value, partial):
         return [_identity_of(value.func), value.args, value.keywords]
     if isinstance(value, Workflow):

@@ -1,4 +1,4 @@
-"""Letting the event loop go on while an attempt catches up with a long journal."""
+"""Keeps the event loop responsive while an attempt replays a long journal."""
 
 from __future__ import annotations
 
@@ -13,16 +13,16 @@ if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
 
 SLICE_S = 0.005
-"""How long a replay holds the event loop at a time. Several runs may take their turns in one round."""
+"""How long a replay holds the event loop at a time. Several runs may each use a slice in one loop iteration."""
 FEW = 8
-"""So many branches are set going in one round, however long they take."""
+"""So many branches are resumed in one loop iteration, however long they take."""
 _MOST = 256
 
 
 class Pacer:
-    """Sets many branches going in their order, a few in each round of the loop.
+    """Resumes many branches in order, a few in each loop iteration.
 
-    It counts as a runnable branch until it has done all, so no outcome is handed out meanwhile.
+    It counts as a runnable branch until it has finished, so no outcome is delivered meanwhile.
     """
 
     def __init__(self, attempt: Attempt, actions: Iterable[Callable[[], object]]) -> None:
@@ -51,7 +51,7 @@ class Pacer:
                 attempt.pump()
 
     def close(self) -> None:
-        """Do nothing more."""
+        """Drop the remaining actions."""
         self._handle.cancel()
         self.actions.clear()
         self._attempt.pacer = None

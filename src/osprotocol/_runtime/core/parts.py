@@ -1,4 +1,4 @@
-"""What running steps send out: stored beside the journal while they run, so that readers anywhere can follow."""
+"""Stores the parts that running steps stream, outside the journal, so that readers in any process can follow them."""
 
 from __future__ import annotations
 
@@ -24,18 +24,18 @@ if TYPE_CHECKING:
     from osprotocol._store.writer import Writer
 
 NUMBERS: Final = 10**9
-"""Parts of a run are numbered from this times the epoch of its claim on, so that a later worker's come after them."""
+"""A run's parts are numbered from this times the epoch of its claim, so that a later worker's parts sort later."""
 _ROUND_S = 0.05
 _FREE = 4
-"""Parts leave the store to others for so many times as long as it took to store them."""
+"""After a write of parts, the next one waits this many times as long as the write took."""
 _BYTES_PER_S = 1_048_576
-"""What steps send faster is not all stored: the oldest parts go."""
+"""If steps send faster than this, the oldest parts are dropped."""
 _KEPT_S = 2.0
-"""How long readers have at least to get the last parts of a step that has ended."""
+"""The least time that readers have to read the last parts of a step that has ended."""
 
 
 class Row(NamedTuple):
-    """Parts that a try of a step sent one after the other.
+    """Consecutive parts of one try of a step.
 
     Attributes:
         number: of the first, in the run.
@@ -53,9 +53,9 @@ class Row(NamedTuple):
 
 
 class StepParts:
-    """What one try of a step sends, from whatever thread.
+    """Buffers the parts that one try of a step sends, from any thread.
 
-    Neither what waits here nor what is stored grows beyond PARTS_PER_STEP and PART_BYTES_PER_STEP: the oldest parts go.
+    Buffered and stored parts are each bounded by PARTS_PER_STEP and PART_BYTES_PER_STEP: the oldest are dropped.
 
     Attributes:
         sent: how many parts so far.
@@ -71,7 +71,7 @@ class StepParts:
         self._bytes = self._stored_parts = self._stored_bytes = self.sent = 0
 
     def add(self, part: bytes) -> bool:
-        """Let a part wait to be stored, unless the try is over; whether it is the only one."""
+        """Buffer a part, unless the try has ended. Return whether the buffer was empty before."""
         with self._lock:
             if self._is_over:
                 return False
@@ -83,14 +83,14 @@ class StepParts:
             return len(self._waiting) == 1
 
     def take(self, *, is_over: bool = False) -> tuple[int, list[bytes]]:
-        """How many were sent before those that wait, and those."""
+        """Empty the buffer. Return how many parts were sent before the buffered ones, and the buffered ones."""
         with self._lock:
             self._is_over = self._is_over or is_over
             taken, self._waiting, self._bytes = list(self._waiting), deque(), 0
             return self.sent - len(taken), taken
 
     def store(self, number: int, parts: int, size: int) -> int | None:
-        """Some are stored from a number on; gives the number up to which older ones have to go for them."""
+        """Count parts as stored from `number` on. Return the number up to which older parts must be deleted."""
         delete_through = None
         self._stored.append((number, parts, size))
         self._stored_parts += parts
@@ -107,7 +107,7 @@ def _is_too_much(parts: int, size: int) -> bool:
 
 
 class Deletion(NamedTuple):
-    """The parts of a step up to a number, which nobody needs any more."""
+    """The parts of a step up to a number, to be deleted."""
 
     run: int
     position: str
@@ -132,12 +132,12 @@ class _Batch:
 
 
 class LiveParts:
-    """Stores what the steps of this process send: a first part at once, those that follow a few times a second.
+    """Stores the parts that this process's steps send: the first at once, later ones a few times a second.
 
     All steps share a commit, and a step that sends nothing costs none.
 
     Attributes:
-        bells: of those who read the parts of a run, with its key; rung when more are stored.
+        bells: the wakeup event of each reader, with the key of its run; set when more parts are stored.
     """
 
     def __init__(self, writer: Writer) -> None:
@@ -157,7 +157,7 @@ class LiveParts:
         self._errors = ErrorLog()
 
     def wait(self, step: RunningStep) -> None:
-        """Parts of a step that runs wait to be stored."""
+        """Schedule a write of a running step's buffered parts."""
         self._sending[step] = None
         self._store_soon()
 
@@ -174,7 +174,7 @@ class LiveParts:
                 self._take(step)
 
     def _take(self, step: RunningStep, *, is_over: bool = False) -> None:
-        """Store what waits of a step."""
+        """Move the buffered parts of a step into the next batch."""
         assert step.parts is not None
         before, parts = step.parts.take(is_over=is_over)
         if parts:
@@ -192,7 +192,7 @@ class LiveParts:
         return Row(run.key, number, step.position, step.name, step.attempt, before, data)
 
     def end(self, step: RunningStep) -> None:
-        """A try is over: its last parts are stored before its outcome, and that it ended after that."""
+        """End a try: store its last parts before its outcome, and its end marker after the outcome."""
         self._sending.pop(step, None)
         if step.run.unwinding:  # readers see that the run is not here any more
             assert step.parts is not None
@@ -205,7 +205,7 @@ class LiveParts:
         self._ended.append(step)
 
     def _store_endings(self) -> None:
-        self._batch = None  # the last one may come before the outcomes
+        self._batch = None  # the previous batch may be queued before the outcomes
         ended, self._ended = self._ended, []
         for step in ended:
             assert step.parts is not None
@@ -214,7 +214,7 @@ class LiveParts:
             self._schedule_deletion(row)
 
     def _schedule_deletion(self, last: Row) -> None:
-        """Delete the parts of a try when its readers have had the time to get them."""
+        """Delete the parts of a try once its readers have had time to read them."""
         self._old.append(Deletion(last.run, last.position, last.number))
         if self._deletion_timer is None:
             self._deletion_timer = self._loop.call_later(_KEPT_S, self._delete_old)
@@ -226,7 +226,7 @@ class LiveParts:
         self._deletion_timer = self._loop.call_later(_KEPT_S, self._delete_old) if self._older else None
 
     def _next_batch(self) -> _Batch:
-        """What the next commit writes; it may still be added to."""
+        """Return the batch of the next commit, which can still be extended."""
         if self._batch is None or self._round != self._writer.round:
             batch = self._batch = _Batch(loop_s(self._loop))
             self._round = self._writer.round

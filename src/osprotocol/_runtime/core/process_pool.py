@@ -25,7 +25,7 @@ _CPU_QUOTA = Path("/sys/fs/cgroup/cpu.max")
 
 
 def count_cores() -> int:
-    """The cores that this process may use: ``PYTHON_CPU_COUNT``, else by its affinity and its container's quota."""
+    """Return the cores that this process may use: ``PYTHON_CPU_COUNT``, else by affinity and container quota."""
     chosen = os.environ.get("PYTHON_CPU_COUNT", "")
     if chosen.isdecimal() and int(chosen) > 0:
         return int(chosen)
@@ -56,14 +56,14 @@ class StepProcesses:
         return any(not session.has_begun for session in self.busy.values())
 
     def take(self, branch: Branch) -> Session:
-        """The process that was used last, or a new one."""
+        """Return the most recently used idle process, or a new one."""
         from osprotocol._runtime.processes.session import Session  # most workers never need it
 
         session = self.busy[branch] = self._idle.pop() if self._idle else Session()
         return session
 
     def release(self, branch: Branch) -> None:
-        """The call has ended, or its process is dead."""
+        """Return a branch's process to the pool after its call, or close it if it is dead."""
         session = self.busy.pop(branch)
         if session.is_killed or session.process.ended.done():
             session.process.close()
@@ -71,7 +71,7 @@ class StepProcesses:
             self._idle.append(session)
 
     def kill_steps_of(self, attempt: Attempt) -> None:
-        """Kill the processes that work for a run, and block until they are dead: the run is about to be given up."""
+        """Kill the processes of a run that is about to be released, and block until they are dead."""
         sessions = [session for branch, session in self.busy.items() if branch.task in attempt.branches]
         _kill(sessions)
 

@@ -1,4 +1,4 @@
-"""Steps that execute now. Short ones leave no trace but their outcome; the journal tells of those that take a while."""
+"""The steps that execute now. The journal has only the outcome of a short step, but also the progress of a long one."""
 
 from __future__ import annotations
 
@@ -35,11 +35,11 @@ if TYPE_CHECKING:
     from osprotocol._store.writer import Writer
 
 executing_attempt: ContextVar[Attempt | None] = ContextVar("osprotocol_attempt", default=None)
-"""The attempt whose code, or a step of which, executes here."""
+"""The attempt whose code or step runs in this context."""
 _CHECK_INTERVAL_S = 0.5
 _LONG_US = US_PER_S // 2
 _SHARE = 200
-"""A run tells of its steps' progress at most once in this part of the time that they take: bounded, however long."""
+"""A run's progress events are at least its steps' running time divided by this apart, which bounds their number."""
 _STEPS_PER_EVENT = 100
 _LOOP_TIMEOUT_S = 10.0
 """A step's thread waits no longer for the event loop, which may be about to end."""
@@ -48,7 +48,7 @@ _spending = threading.Lock()
 
 
 class Progress(NamedTuple):
-    """How far a step says it is."""
+    """The progress that a step reports."""
 
     current: int
     total: int = 0
@@ -60,14 +60,14 @@ _creating_parts = threading.Lock()
 
 
 class RunningStep(CurrentStep):
-    """One try of a step while it executes: what `current_step()` gives.
+    """One executing try of a step: what `current_step()` returns.
 
     Attributes:
         run: the attempt of its run.
         attempt: number of the try, from 1.
         progress: what its code reported last; None if it did not.
-        told: what the journal has of that.
-        parts: what its code sends out; None if it never did.
+        recorded_progress: the progress that the journal has.
+        parts: the parts that its code sends; None if it has sent none.
     """
 
     __slots__ = (
@@ -167,7 +167,7 @@ class RunningStep(CurrentStep):
         self.run.worker.on_loop(self._record_late, more)
 
     def end(self) -> None:
-        """The try is over: the journal tells what it spent, before anything that came of it."""
+        """End the try, and record what it spent before any record of its outcome."""
         with _spending:
             self._is_over = True
         if self._spent == (0, 0):
@@ -179,7 +179,7 @@ class RunningStep(CurrentStep):
             self.run.out.record(c.Entry(SPENT, self.position, self.name, None, None, value), is_seen=False)
 
     def _record_late(self, spent: tuple[int, int]) -> None:
-        """Whoever has the run now, it was spent."""
+        """Record spending as a note, which counts whichever worker owns the run now."""
         key, note = self.run.key, c.Note(SPENT, encode(amounts(*spent)), self.position, self.name)
         self.run.worker.writer.put_quietly(lambda transaction: transaction.apply(key, note))
 
@@ -200,7 +200,7 @@ class RunningStep(CurrentStep):
 
     @property
     def facts(self) -> dict[str, Any]:
-        """What the journal tells of it."""
+        """Its entry in the journal's event of running steps."""
         facts = {"key": self.position, "name": self.name, "attempt": self.attempt, "startedAt": to_iso(self.started_at)}
         if self.title is not None:
             facts["title"] = self.title
@@ -212,7 +212,7 @@ class RunningSteps:
 
     Attributes:
         steps: oldest first.
-        has_given_up: a step was ever given up while it executed.
+        has_given_up: whether a step was ever abandoned while it executed.
     """
 
     def __init__(self, writer: Writer, clock: Clock) -> None:
@@ -226,28 +226,28 @@ class RunningSteps:
         self.parts = LiveParts(writer)
 
     def begin(self, step: RunningStep) -> None:
-        """It executes now."""
+        """Register a step that starts executing."""
         self.steps[step] = None
         if self._timer is None:
             self._timer = step.run.loop.call_later(_CHECK_INTERVAL_S, self._record_long_steps)
 
     def end(self, step: RunningStep) -> None:
-        """It no longer does."""
+        """Unregister a step that has ended."""
         del self.steps[step]
         if step.parts is not None:
             self.parts.end(step)
 
     def send(self, step: RunningStep) -> None:
-        """It has parts to send out. A thread that nobody waits for any more may come too late."""
+        """Schedule a write of a step's parts, unless they come from the thread of a step that was abandoned."""
         if step in self.steps:
             self.parts.wait(step)
 
     def of(self, run: int) -> list[RunningStep]:
-        """Those of a run."""
+        """Return the running steps of a run."""
         return [step for step in self.steps if step.run.key == run and not step.run.unwinding]
 
     def _record_long_steps(self) -> None:
-        """Tell of steps that take a while, and of what they reported, in one commit for all runs."""
+        """Record the long-running steps and their progress, in one commit for all runs."""
         self._timer = None
         now = self._clock.now()
         changed: dict[Attempt, list[RunningStep]] = {}
@@ -280,4 +280,4 @@ class RunningSteps:
 
 def _record(transaction: Transaction, commands: list[tuple[int, c.Record]]) -> None:
     for key, command in commands:
-        transaction.try_apply(key, command)  # a run that is no longer ours keeps no other from being told of
+        transaction.try_apply(key, command)  # a run that this worker has lost must not fail the others

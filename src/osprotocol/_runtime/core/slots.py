@@ -1,4 +1,4 @@
-"""`Slots`: a limit on the steps that execute at once. A step that waits for a slot has not begun."""
+"""`Slots`: a limit on the steps that execute at once. A step that waits for a slot has not started."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class Slots:
                 self.release()
 
     def release(self) -> None:
-        """Give a slot back, or to the run whose turn it is."""
+        """Free a slot, or pass it to the run whose turn it is."""
         while self._waiting:
             attempt = next(iter(self._waiting))
             waits = self._waiting.pop(attempt)

@@ -1,4 +1,4 @@
-"""`StepThreads`: the threads of sync steps, including those that hang after their step was given up."""
+"""`StepThreads`: the threads of sync steps, including those that hang after their step was abandoned."""
 
 from __future__ import annotations
 
@@ -33,8 +33,8 @@ class StepThreads(Executor):
         on_recovered: called when `is_exhausted` is no longer true.
 
     Attributes:
-        slots: a step holds one until it ends or is given up.
-        abandoned: the names of the steps that were given up and still execute.
+        slots: a step holds one until it ends or is abandoned.
+        abandoned: the names of the steps that were abandoned and still execute.
         is_exhausted: there are more of them than `ABANDONED_THREADS`.
     """
 
@@ -70,7 +70,7 @@ class StepThreads(Executor):
         self._threads.discard(threading.current_thread())
 
     def _do(self, jobs: SimpleQueue[_Job | None]) -> bool:
-        """Wait for a job and do it. Returns whether the thread stays."""
+        """Wait for a job and run it. Return whether the thread is kept."""
         job = jobs.get()
         if job is None:
             return False
@@ -78,7 +78,7 @@ class StepThreads(Executor):
         future.set_running_or_notify_cancel()
         try:
             settle = partial(future.set_result, function())
-        except BaseException as error:  # noqa: BLE001 - it goes to whoever waits for the call
+        except BaseException as error:  # noqa: BLE001 - the future passes it to the caller
             settle = partial(future.set_exception, error)
         with self._lock:  # idle first, so that the next step of the run gets this thread
             stays = len(self._idle) < self._size
@@ -98,7 +98,7 @@ class StepThreads(Executor):
             thread.join()
 
     def abandon(self, call: asyncio.Future[Any], run_id: str, step: str) -> None:
-        """Nobody waits for a call any more. Count it until it ends, and report it if it takes long."""
+        """Count a call that is no longer awaited until it ends, and log a warning if that takes long."""
         self.abandoned[call] = step
         call.add_done_callback(self._ended)
         call.get_loop().call_later(_REPORT_AFTER_S, self._report, call, run_id, step)

@@ -1,7 +1,7 @@
-"""Equal operations of one `ctx.host`, such as two runs of one agent: each gets the label that it had in earlier passes.
+"""Matches equal operations of one `ctx.host`, such as two runs of one agent, to their labels from earlier passes.
 
-They arrive in any order, so one is known by the task that asks for it and by what it is about. Either may differ from
-pass to pass: a prompt may have the time in it, and another task of a pool may take the item.
+They arrive in any order, so each is identified by its calling task and by its subject. Either may differ from pass to
+pass: a prompt may contain the time, and another task of a pool may take the item.
 """
 
 from __future__ import annotations
@@ -14,15 +14,15 @@ from osprotocol._runtime.marks import Mark, Subject
 
 
 class MixedUpError(Exception):
-    """One operation was given the records of another."""
+    """An operation was matched to the records of another."""
 
 
 class Twins:
     """The operations of one kind.
 
     Args:
-        recorded: the marks that the journal has of them. Those without one are labelled in the order of arrival.
-        is_kept: whether the code has to ask for one again. A retry is only offered the others.
+        recorded: their marks in the journal. Operations without a mark are labelled in order of arrival.
+        is_kept: whether the code must call an operation again. The others are only reusable in a retry.
     """
 
     def __init__(self, recorded: Iterable[Mark], is_kept: Callable[[Mark], bool]) -> None:
@@ -43,29 +43,29 @@ class Twins:
         self._unmatched: dict[str, str] = {}
         self._next = self._number()
         self._recorded_count = max((int(mark.count_so_far) for mark in self._free.values()), default=0)
-        self._vacancies = self._recorded_count - len(self._free)  # asked for earlier, and left without a record
+        self._vacancies = self._recorded_count - len(self._free)  # called earlier, but left no record
         self._count = 0
 
     def has_replaced(self, caller: Lineage, turn: int, subject: Subject, label: str) -> bool:
-        """Whether an operation is about something else than one that a retry is offered from its place."""
+        """Return whether an operation has another subject than the reusable one of the same task and turn."""
         marks = self._at_birth.get((caller.birth, str(turn)), ())
         is_new = label not in self._recorded or self._is_kept(self._recorded[label])
         return is_new and any(one.timeless != subject.timeless and not self._is_kept(one) for one in marks)
 
     def text_of(self, mark: Mark) -> str:
-        """A mark as it is stored now."""
+        """Return a mark as it would be stored now."""
         return mark._replace(count_so_far=str(max(self._count, self._recorded_count))).text
 
     def peek(self, caller: Lineage, turn: int, subject: Subject) -> str:
-        """The label that `claim` would give now."""
+        """Return the label that `claim` would return now."""
         found = self._find(caller, turn, subject)
         return self._next if found is None else found.label
 
     def claim(self, caller: Lineage, turn: int, subject: Subject, proposed: str | None = None) -> str:
-        """The label of an operation. A new one gets the next number, or a free label like the `proposed` one.
+        """Return the label of an operation. A new one gets the next number, or a free label like `proposed`.
 
         Raises:
-            MixedUpError: it was, or now would be, taken for one that another task asks for.
+            MixedUpError: it was, or now would be, mistaken for an operation of another task.
         """
         found = self._find(caller, turn, subject) if self._free else None
         if self._by_task:
@@ -101,7 +101,7 @@ class Twins:
             return own or (None if is_expected else next(iter(self._free.values()), None))
 
         def moved(digest: str, is_distinctive: bool) -> Iterator[Mark]:
-            """Those about the same that their own task will not ask for."""
+            """Yield the marks with this subject that their own task will not claim."""
             for mark in self._by_subject.get(digest, {}).values():
                 is_left = is_replaced or (mark.task, mark.turn) in self._visited
                 may_move = mark.task != caller.task and (
@@ -116,14 +116,14 @@ class Twins:
         return found or (own if own is not None and (is_alike or self._is_kept(own)) else None)
 
     def _inherited(self, caller: Lineage, turn: str) -> Mark | None:
-        """The record of a task that has other arguments now: another time, or anything else after a deploy."""
+        """Return the mark of a task whose arguments have changed: another time, or anything else after a deploy."""
         mark = self._by_kin.get((caller.kin, turn))
         if mark is None and (marks := self._at_birth.get((caller.birth, turn))) and marks[-1].kin not in caller.born:
             mark = marks[-1]
         return None if mark is None or mark.task in caller.born else mark
 
     def _check(self, task: str, subject: Subject, found: Mark | None) -> None:
-        """A record is guessed to be its task's if none has the caller's subject. A later caller may disprove that."""
+        """Raise if this call disproves an earlier guess. A record is assumed to be its task's if no subject matches."""
         if not subject.exact or (found is not None and found.timeless == subject.timeless):
             return
         self._unmatched[subject.timeless] = task

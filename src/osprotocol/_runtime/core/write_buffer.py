@@ -1,4 +1,4 @@
-"""What an attempt sends to the store, in order; and which of it an effect has to wait for."""
+"""Queues an attempt's writes in order, and tracks which of them must be durable before an effect may start."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class Sent(Operation):
-    """A command of an attempt on its way.
+    """A queued command of an attempt.
 
     Attributes:
         number: of the commit that an effect may have to wait for.
@@ -32,7 +32,7 @@ class Sent(Operation):
 
     def __init__(self, buffer: Outbox, command: Any, done: Callable[[Operation], None] | None = None) -> None:
         self.buffer, self.command, self.done = buffer, command, done
-        self.attempt = buffer.attempt()  # it lives until it has heard what became of this
+        self.attempt = buffer.attempt()  # keeps the attempt alive until this write has finished
         self.number = 0
 
     def run(self, transaction: Transaction) -> Any:
@@ -41,7 +41,7 @@ class Sent(Operation):
         return self.apply(transaction)
 
     def apply(self, transaction: Transaction) -> Any:
-        """Do it, as nothing that it stands on was lost."""
+        """Perform the write. All earlier writes of the attempt have succeeded."""
         return transaction.apply(self.buffer.key, self.command)
 
     def finished(self) -> None:
@@ -49,7 +49,7 @@ class Sent(Operation):
 
 
 class RecordsWrite(Sent):
-    """Journal records on their way; more may come until the commit begins."""
+    """Queued journal records. More can be added until the commit begins."""
 
     __slots__ = ()
 
@@ -58,7 +58,7 @@ class RecordsWrite(Sent):
 
 
 class FinalWrite(Sent):
-    """The last command of an attempt, with what it recorded right before."""
+    """The last command of an attempt, with the records that directly precede it."""
 
     __slots__ = ("entries",)
     entries: Sequence[c.Entry]
@@ -68,7 +68,7 @@ class FinalWrite(Sent):
 
 
 class FunctionWrite(Sent):
-    """Whatever else an attempt does in a transaction."""
+    """Any other work that an attempt does in a transaction."""
 
     __slots__ = ()
 
@@ -77,13 +77,13 @@ class FunctionWrite(Sent):
 
 
 class Outbox:
-    """The commands and journal records of one attempt on their way into commits.
+    """Buffers the commands and journal records of one attempt until they are committed.
 
     Attributes:
-        seen: number of the newest commit that the code stands on: no effect begins before that is durable.
-        durable: number of the newest commit that is over.
-        is_broken: a commit failed, so whatever stands on it is refused.
-        attempt: gives the attempt. A strong reference would be a cycle, which only the garbage collector frees.
+        seen: the number of the newest commit that the code depends on. No effect starts before it is durable.
+        durable: the number of the newest commit that has finished.
+        is_broken: a commit failed, so every later write is rejected.
+        attempt: returns the attempt. A strong reference would be a cycle, which only the garbage collector frees.
     """
 
     def __init__(self, attempt: Attempt) -> None:
@@ -104,16 +104,16 @@ class Outbox:
         self._waits.append((self.seen, wait))
 
     def record_delivery(self, entry: c.Entry) -> None:
-        """Add that an outcome from outside is handed out. Effects wait for it only where its order is a question."""
+        """Record the delivery of an external outcome. Effects wait for it only if its order could vary."""
         self.record(entry, critical=len(self.attempt().branches) > 1)
 
     def record(self, entry: c.Entry, *, critical: bool = True, is_seen: bool = True) -> int:
-        """Add to the journal; what is added in one round of the loop goes in one command.
+        """Append a record to the journal. Records of one writer round share a command.
 
         No effect begins before a `critical` record is durable, if the code has seen it.
 
         Returns:
-            The number of the commit; `seen` has to become that once the code sees what is recorded.
+            The number of the commit. `seen` must be raised to it when the code sees the record.
         """
         attempt = self.attempt()
         if attempt.unwinding:
@@ -133,7 +133,7 @@ class Outbox:
         self._put(Sent(self, command, done))
 
     def end(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
-        """Send the last command; what was recorded in this round goes with it, as one change."""
+        """Send the last command. The records of this round are applied with it, as one change."""
         ending, recorded = FinalWrite(self, command, done), self._recorded
         ending.entries = ()
         if recorded is not None and self._round == self._writer.round and self._critical:
@@ -144,18 +144,18 @@ class Outbox:
             self._put(ending)
 
     def transact(self, run: Callable[[Transaction], Any], done: Callable[[Operation], None] | None = None) -> None:
-        """Do something in a transaction, in order with everything else that is sent."""
+        """Run a function in a transaction, in order with all other writes."""
         self._put(FunctionWrite(self, run, done))
 
     def _put(self, operation: Sent, *, critical: bool = True, is_seen: bool = True) -> None:
         self._sent = operation.number = self._sent + critical
         if is_seen:
             self.seen = self._sent
-        self._recorded = None  # what is recorded from here on comes after this
+        self._recorded = None  # later records must follow this operation
         self._writer.put(operation, lazy=not critical)
 
     def on_finished(self, operation: Sent) -> None:
-        """It was committed or refused."""
+        """Handle a write that was committed or rejected, and resume the branches that waited for it."""
         attempt, error = operation.attempt, operation.error
         self.durable = operation.number
         if error is not None:
@@ -170,7 +170,7 @@ class Outbox:
             attempt.resolve(self._waits.popleft()[1])
 
     def record_late(self, entry: c.Entry) -> None:
-        """A step ended after nobody waited for it any more: the journal tells it, the run does not use it."""
+        """Note the outcome of a step that was no longer awaited. The journal shows it; the run does not use it."""
         # A note, never a record: this attempt may still own the run, and a record would become the step's outcome.
         attempt = self.attempt()
         note = c.Note(LATE, told_late(entry, attempt.epoch), None, entry.name)
