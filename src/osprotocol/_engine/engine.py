@@ -537,15 +537,15 @@ class EmbeddedEngine:
         return await self.readers.ask(lambda reading: listing.event_heads(reading, key, after, limit))
 
     async def parts(self, run_id: str) -> AsyncIterator[Part]:
-        state, bells = await self.find(run_id), self.worker.running.parts.bells
+        state, run_by_wakeup = await self.find(run_id), self.worker.running.parts.run_by_wakeup
         reader = PartsReader(state.id, state.key, self.store.owner)
         stop = self.router.listeners.add(state.key, reader.on_update)
-        bells[reader.bell] = state.key
+        run_by_wakeup[reader.wakeup] = state.key
         self.router.feed.ensure()
         try:
             while not reader.is_over:
                 self._check_open()
-                reader.bell.clear()
+                reader.wakeup.clear()
                 found = await self.readers.look(reader.read)
                 for part in found:
                     yield part
@@ -553,7 +553,7 @@ class EmbeddedEngine:
                     await reader.wait()
         finally:
             stop()
-            del bells[reader.bell]
+            del run_by_wakeup[reader.wakeup]
 
     async def whole(self, holder: Holder) -> Holder:
         if not whole_bytes(holder):

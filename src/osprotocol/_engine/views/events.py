@@ -1,7 +1,8 @@
-"""What a run's records say to people: events, log lines, steps, what its children wait for."""
+"""Reads a run's events and log lines in their wire form, and what its children wait for."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any, cast
 
 from osprotocol._clock import to_datetime, to_iso
@@ -19,7 +20,7 @@ from osprotocol.protocol.snapshot import Waiting
 
 
 def waiting_below(reading: Reading, state: RunState) -> tuple[Waiting, ...]:
-    """What the run's children, and theirs, wait for; a pause that they only follow is the run's own."""
+    """Return what the run's descendants wait for, except for pauses that they inherited from their parent."""
     if not state.children_waiting:
         return ()
     found: list[Waiting] = []
@@ -27,7 +28,8 @@ def waiting_below(reading: Reading, state: RunState) -> tuple[Waiting, ...]:
     for request in map(RequestState._make, reading.shown("requests_of_waiting_children", (state.key,))):
         requests.setdefault(request.run, []).append(request)
     for row in reading.shown("waiting_children", (state.key,)):
-        child = run_of_row(row).but(requests=tuple(requests.get(row[0], ())))
+        child = run_of_row(row)
+        child = child.but(requests=tuple(requests.get(child.key, ())))
         follows = child.pause_by == f"run:{state.id}"
         found += [
             wait.model_copy(update={"run_id": child.id})
@@ -39,18 +41,19 @@ def waiting_below(reading: Reading, state: RunState) -> tuple[Waiting, ...]:
 
 
 _KEPT = 1_000
-"""How many runs' ids are remembered by whoever listens for ever."""
+"""How many run ids an endless event stream caches."""
 
 
 def events_after(reading: Reading, key: int | None, after: int, limit: int, ids: dict[int, str]) -> list[wire.Event]:
-    """Events above a number of one run, or above a cursor of all; `ids` remembers the runs' ids."""
+    """Return one run's events above a number, or all runs' events above a cursor. `ids` caches run ids by key."""
     if key is None:
         return _wire_events(reading, reading.shown("events_since", (after, limit)), ids)
-    return _wire_events(reading, [row[:-1] for row in reading.shown("events_of_run", (key, after, limit))], ids)
+    rows = reading.shown("events_of_run", (key, after, limit))
+    return _wire_events(reading, [columns for *columns, _checksum in rows], ids)
 
 
 def event_heads(reading: Reading, key: int, after: int, limit: int) -> list[EventHead]:
-    """What happened to a run after a number, without the values."""
+    """Return the events of a run above a number, without their values."""
     found = []
     for number, at, kind, status, position, name, started_at, value, title in reading.shown(
         "heads_of_run", (key, after, limit)
@@ -65,28 +68,28 @@ def event_heads(reading: Reading, key: int, after: int, limit: int) -> list[Even
 
 
 def events_with_value(reading: Reading, run_id: str, digest: str) -> list[tuple[str, str]]:
-    """Type and name of the events of a run that hold a large value."""
+    """Return the type and name of each event of a run that holds a large value."""
     return [(kind, name) for kind, name in reading.rows("events_with", (run_id, f"%{digest}%"))]
 
 
 def newest_events(reading: Reading, key: int | None, count: int) -> list[wire.Event]:
-    """The last events of one run, or of all."""
+    """Return the last events of one run, or of all runs, oldest first."""
     if key is None:
         return _wire_events(reading, reading.shown("newest_events", (count,))[::-1], {})
     return _wire_events(reading, reading.shown("newest_events_of_run", (key, count))[::-1], {})
 
 
-def _wire_events(reading: Reading, rows: list[tuple[Any, ...]], ids: dict[int, str]) -> list[wire.Event]:
+def _wire_events(reading: Reading, rows: Sequence[Sequence[Any]], ids: dict[int, str]) -> list[wire.Event]:
     if len(ids) > _KEPT:
         ids.clear()
-    unknown = dict.fromkeys([row[1] for row in rows if row[1] not in ids], "")
+    unknown = dict.fromkeys([run for _cursor, run, *_ in rows if run not in ids], "")
     if unknown:
         ids |= unknown | dict(reading.shown("ids_of_runs", (encode(list(unknown)),)))
     return [shown_event(ids[run], cursor, event_of_row(tuple(columns))) for cursor, run, *columns in rows]
 
 
 def shown_event(run_id: str, cursor: int, event: Event) -> wire.Event:
-    """A journal record as it goes out; one that is damaged says so in its data."""
+    """Return a journal record in its wire form. A damaged record reports the damage in its data."""
     try:
         return wire_event(run_id, cursor, event)
     except CorruptDatabaseError as error:
@@ -103,7 +106,7 @@ def shown_event(run_id: str, cursor: int, event: Event) -> wire.Event:
 
 @reads_stored
 def wire_event(run_id: str, cursor: int, event: Event) -> wire.Event:
-    """A journal record as it goes out."""
+    """Return a journal record in its wire form."""
     data, large = preview(event.value)
     if event.type in ("step.completed", "run.completed"):
         data = {"result": data}
@@ -128,7 +131,7 @@ def wire_event(run_id: str, cursor: int, event: Event) -> wire.Event:
 
 
 def log_lines(reading: Reading, key: int, after: int, limit: int) -> list[wire.LogLine]:
-    """Lines of a run's log with a number above `after`; a negative `limit` gives the newest ones."""
+    """Return the lines of a run's log with a number above `after`; with a negative `limit`, the newest lines."""
     if limit < 0:
         return [log_line(row) for row in reading.shown("newest_logs", (key, -limit))[::-1]]
     return [log_line(row) for row in reading.shown("logs_of_run", (key, after, limit))]
@@ -136,7 +139,7 @@ def log_lines(reading: Reading, key: int, after: int, limit: int) -> list[wire.L
 
 @reads_stored
 def log_line(row: tuple[Any, ...]) -> wire.LogLine:
-    """A row of ``logs`` as it goes out."""
+    """Return a row of ``logs`` in its wire form."""
     number, at, level, message, attempt, step, fields, key = row
     return wire.LogLine(
         number=number,

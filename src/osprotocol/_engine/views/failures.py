@@ -1,4 +1,4 @@
-"""Runs that ended in a period: how many when, and why they failed."""
+"""Statistics of the runs that ended in a period: a histogram, and the failures by reason."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from osprotocol.protocol.run import RunStatus
 _DAY_US = 86_400_000_000
 _EXAMPLES = 5
 _READ_RUNS = 20_000
-"""Of so many runs each row is looked at, where a filter needs that."""
+"""At most so many rows of runs are read for a filter that no index covers."""
 
 
 class Period(NamedTuple):
-    """A period in columns of the same width, in microseconds. They begin with a millisecond: so they go over the wire.
+    """A period in columns of equal width, in microseconds. Each starts on a millisecond, the precision of the wire.
 
     Attributes:
         start: when it begins.
@@ -41,15 +41,15 @@ class Period(NamedTuple):
         return self.start + self.width * self.columns
 
     def after(self, columns: int) -> Period:
-        """Without its first columns."""
+        """Return the period without its first columns."""
         return Period(self.start + self.width * columns, self.width, self.columns - columns)
 
 
 def period_of(filter: Filter, columns: int, now: int) -> Period:
-    """When the runs of a filter ended: where it does not say that, in the last day, up to now.
+    """Return the period in which the runs of a filter ended; by default the last day, up to now.
 
     Raises:
-        InvalidOptionError: there is no such time, or there are too many columns.
+        InvalidOptionError: the period is empty, or there are too many columns.
     """
     page_size(columns, "columns")
     after, before = ended_bounds(filter)
@@ -64,50 +64,50 @@ def period_of(filter: Filter, columns: int, now: int) -> Period:
 # ------------------------------------------------------------------------ histogram
 
 
-def histogram(reading: Reading, chosen: Filter, columns: int, words: Words, now: int) -> Histogram:
-    """How many runs ended in each part of a period.
+def histogram(reading: Reading, chosen: Filter, columns: int, dialect: Words, now: int) -> Histogram:
+    """Count the runs that ended in each column of a period.
 
-    An index counts them by workflow and status. For any other filter each row is read, of the newest columns.
+    An index covers filters by workflow and status. Any other filter reads each row, of the newest columns only.
     """
     period = period_of(chosen, columns, now)
     if chosen.failure is not None:
-        return _of_failure(reading, chosen, period, words, now)
-    # No child, and no failure that another run continues, is counted anyway.
+        return _of_failure(reading, chosen, period, dialect, now)
+    # Children, and failures that another run continues, are never counted anyway.
     rest = replace(chosen, workflow=None, workflows=None, status=())
     rest = replace(rest, children=chosen.children or None, continued=chosen.continued or None)
-    where, values = _besides(rest, words)
+    where, values = _other_conditions(rest, dialect)
     counts = _count(reading, period, chosen, [], [])
     if where:
-        period = _latest(period, counts)
+        period = _readable_period(period, counts)
         counts = _count(reading, period, chosen, where, values)
-    return _shown(period, counts)
+    return _histogram_of(period, counts)
 
 
-def _besides(filter: Filter, words: Words) -> tuple[list[str], list[Any]]:
-    """The conditions of a filter, besides the period.
+def _other_conditions(filter: Filter, dialect: Words) -> tuple[list[str], list[Any]]:
+    """Return the SQL conditions of a filter, except for the period.
 
     Raises:
-        InvalidOptionError: it has a text. By how many runs have it, secrets that are blacked out could be guessed.
+        InvalidOptionError: it has a text. The number of matches would let a caller guess redacted secrets.
     """
     if filter.text:
         raise InvalidOptionError("text", "can only be used to list runs, not to count them")
-    return conditions(replace(filter, ended_after=None, ended_before=None), words)
+    return conditions(replace(filter, ended_after=None, ended_before=None), dialect)
 
 
 def _count(
     reading: Reading, period: Period, chosen: Filter, where: list[str], values: list[Any]
 ) -> dict[tuple[int, str], int]:
-    """How many runs of the chosen workflow and statuses ended, by the beginning of a column and status.
+    """Count the ended runs of the chosen workflows and statuses, by column start and status.
 
-    What is counted for one column, status and workflow stands side by side in an index.
+    The runs of one column, status and workflow are adjacent in an index.
     """
     statuses = tuple(status.value for status in chosen.status or RunStatus)
-    is_meant, names = f"status IN ({', '.join('?' * len(statuses))})", statuses
+    is_selected, names = f"status IN ({', '.join('?' * len(statuses))})", statuses
     if chosen.workflow is not None:
-        is_meant, names = f"{is_meant} AND workflow = ?", (*statuses, chosen.workflow)
+        is_selected, names = f"{is_selected} AND workflow = ?", (*statuses, chosen.workflow)
     if chosen.workflows is not None:
-        is_meant, names = f"{is_meant} AND {one_of('workflow', chosen.workflows)}", (*names, *chosen.workflows)
-    # Only fixed text is joined here; what a caller gives is in the values.
+        is_selected, names = f"{is_selected} AND {one_of('workflow', chosen.workflows)}", (*names, *chosen.workflows)
+    # Only fixed text is joined here; the caller's values are bound.
     ended = " AND ".join(
         (
             "SELECT count(*) FROM runs r WHERE r.workflow = e.workflow AND r.status = e.status AND r.parent IS NULL",
@@ -122,15 +122,15 @@ WITH RECURSIVE spans (since, until) AS (
 )
 SELECT s.since, e.status, sum(
   CASE e.status WHEN 'completed' THEN ({ended}) ELSE ({ended} AND coalesce(r.successor, '') = '') END
-) FROM spans s, (SELECT DISTINCT workflow, status FROM ended_runs WHERE {is_meant}) e GROUP BY s.since, e.status
+) FROM spans s, (SELECT DISTINCT workflow, status FROM ended_runs WHERE {is_selected}) e GROUP BY s.since, e.status
 """  # noqa: S608
     bounds = (period.start, period.start + period.width, period.width, period.end)
     rows = reading.rows(sql, (*bounds, *values, *values, *names))
     return {(since, status): int(number) for since, status, number in rows}
 
 
-def _latest(period: Period, counts: dict[tuple[int, str], int]) -> Period:
-    """The columns whose rows can all be read: the newest ones, and at least one."""
+def _readable_period(period: Period, counts: dict[tuple[int, str], int]) -> Period:
+    """Return the newest columns whose rows can all be read, and at least one."""
     left = _READ_RUNS
     for column in reversed(range(period.columns)):
         since = period.start + column * period.width
@@ -140,7 +140,7 @@ def _latest(period: Period, counts: dict[tuple[int, str], int]) -> Period:
     return period
 
 
-def _shown(period: Period, counts: dict[tuple[int, str], int]) -> Histogram:
+def _histogram_of(period: Period, counts: dict[tuple[int, str], int]) -> Histogram:
     def number(start: int, status: RunStatus) -> int:
         return counts.get((start, status.value), 0)
 
@@ -158,21 +158,28 @@ def _shown(period: Period, counts: dict[tuple[int, str], int]) -> Histogram:
     )
 
 
-def _of_failure(reading: Reading, chosen: Filter, period: Period, words: Words, now: int) -> Histogram:
-    """How many runs failed for one reason, as long as those that failed then were all looked at."""
-    found = failures(reading, chosen, period.columns, words, now)
+def _of_failure(reading: Reading, chosen: Filter, period: Period, dialect: Words, now: int) -> Histogram:
+    """Count the runs that failed for one reason, in the columns whose failed runs were all read."""
+    found = failures(reading, chosen, period.columns, dialect, now)
     numbers = found.items[0].columns if found.items else (0,) * period.columns
     starts = range(period.start, period.end, period.width)
     counts = {(start, RunStatus.FAILED.value): number for start, number in zip(starts, numbers, strict=True)}
     missing = sum(to_datetime(start) < found.start for start in starts)
-    return _shown(period.after(min(missing, period.columns - 1)), counts)
+    return _histogram_of(period.after(min(missing, period.columns - 1)), counts)
 
 
 # ------------------------------------------------------------------------- failures
 
 
-class _Failed:
-    """Runs that failed for one reason. They come with the last one first."""
+class _FailedRun(NamedTuple):
+    id: str
+    workflow: str
+    error: str | None
+    ended_at: int
+
+
+class _FailureGroup:
+    """The runs that failed for one reason. They are added newest first."""
 
     def __init__(self, reason: Reason, workflow: str, last_at: int, columns: int) -> None:
         self.reason, self.workflow = reason, workflow
@@ -205,26 +212,26 @@ class _Failed:
         )
 
 
-def failures(reading: Reading, chosen: Filter, columns: int, words: Words, now: int) -> Failures:
-    """The failed runs of a period by reason: those that a retry of many with the same filter means."""
+def failures(reading: Reading, chosen: Filter, columns: int, dialect: Words, now: int) -> Failures:
+    """Group the failed runs of a period by reason. They are those that `retry_many` selects with the same filter."""
     period = period_of(chosen, columns, now)
-    where, values = _besides(to_retry(chosen), words)
+    where, values = _other_conditions(to_retry(chosen), dialect)
     condition = " AND ".join(("r.status = 'failed'", "r.ended_at >= ?", "r.ended_at < ?", *where))
-    # Only fixed text is joined here; what a caller gives is in the values.
+    # Only fixed text is joined here; the caller's values are bound.
     sql = (
         f"SELECT r.id, r.workflow, r.error, r.ended_at FROM runs r WHERE {condition} "  # noqa: S608
         f"ORDER BY r.ended_at DESC, r.key DESC LIMIT {_limits.FAILURES + 1}"
     )
-    rows, start = reading.shown(sql, (period.start, period.end, *values)), period.start
-    if len(rows) > _limits.FAILURES:  # the last one is left out, and with it all of its millisecond
-        start = (rows[-1][-1] // US_PER_MS + 1) * US_PER_MS
-        rows = [row for row in rows if row[-1] >= start]
-    found: dict[str, _Failed] = {}
+    rows, start = list(map(_FailedRun._make, reading.shown(sql, (period.start, period.end, *values)))), period.start
+    if len(rows) > _limits.FAILURES:  # omit the oldest run, and with it all runs of its millisecond
+        start = (rows[-1].ended_at // US_PER_MS + 1) * US_PER_MS
+        rows = [row for row in rows if row.ended_at >= start]
+    found: dict[str, _FailureGroup] = {}
     for run_id, workflow, error, ended_at in rows:
         reason = reason_in(run_id, workflow, error)
         if chosen.failure in (None, reason.id):
             if reason.id not in found:
-                found[reason.id] = _Failed(reason, workflow, ended_at, columns)
+                found[reason.id] = _FailureGroup(reason, workflow, ended_at, columns)
             found[reason.id].add(reason, run_id, ended_at, (ended_at - period.start) // period.width)
     ordered = sorted(found.values(), key=lambda one: (-one.runs, -one.last_at))
     return Failures(

@@ -1,7 +1,7 @@
-"""Inboxes: an index of the open requests by the names in them. It finds candidates, and `seat_of` judges each.
+"""Inboxes: an index of the open requests by the names in them. It finds candidates, and `seat_of` checks each.
 
-Triggers keep the table ``inboxes``, so it is also right for what workers of a release write. A request is listed under
-its approvers, under those to whom an answer was handed on, and under `_ALL`; if it names nobody or is damaged, under
+Triggers maintain the table ``inboxes``, so it also covers what older workers write. A request is listed under
+its approvers, under those to whom it was delegated, and under `_ALL`; if it names nobody or is damaged, under
 `_ANYBODY`. Each entry is there twice: with its workflow, and with `_ANY_WORKFLOW`.
 
 SQL cannot compute `name_key`. It stores a name of plain ASCII in lower case without spaces, and any other name as its
@@ -34,23 +34,23 @@ class Inbox(NamedTuple):
 
 
 def is_indexed(filter: RequestFilter) -> bool:
-    """Whether inboxes are the way to the requests of a filter."""
+    """Return whether the inboxes can serve a filter."""
     return filter.open is True and filter.run_id is None and filter.kind in (None, *_KINDS)
 
 
-def inboxes_for(ask: Ask, filter: RequestFilter, now: int) -> list[Inbox]:
-    """The inboxes that together have every request of a filter."""
+def inboxes_for(query: Ask, filter: RequestFilter, now: int) -> list[Inbox]:
+    """Return the inboxes that together have every request of a filter."""
     names: Collection[str] = (_ALL,)
     allowed: Collection[str] | None = None
     if filter.person is not None:
-        user = user_called(ask, filter.person)
+        user = user_called(query, filter.person)
         people, groups = [filter.person], list[str]()
         if user is not None:
-            covered = [user_called(ask, name) for (name,) in ask("covered_by", user.name, now)]
+            covered = [user_called(query, name) for (name,) in query("covered_by", user.name, now)]
             people += [name for one in (user, *covered) if one is not None for name in (one.name, one.account) if name]
             groups = [GROUP + group_key(group) for group in user.groups]
             allowed = () if user.disabled else user.workflows
-        names = _spellings(ask, {_without_spaces(key) for key in (*map(name_key, people), *groups)})
+        names = _spellings(query, {_without_spaces(key) for key in (*map(name_key, people), *groups)})
     return [
         Inbox(name, workflow, kind)
         for kind in (_KINDS if filter.kind is None else (filter.kind,))
@@ -64,9 +64,9 @@ def _workflows(chosen: Collection[str] | None, allowed: Collection[str] | None) 
     return set.intersection(*limits) if limits else (_ANY_WORKFLOW,)
 
 
-def _spellings(ask: Ask, keys: set[str]) -> list[str]:
-    """The names in the index that stand for some people and groups."""
-    quoted = [name for (name,) in ask("quoted_inbox_names") if _key_of_quoted(name) in keys]
+def _spellings(query: Ask, keys: set[str]) -> list[str]:
+    """Return the names in the index that match some people and groups."""
+    quoted = [name for (name,) in query("quoted_inbox_names") if _key_of_quoted(name) in keys]
     return [_ANYBODY, *filter(str.isascii, keys), *quoted]
 
 

@@ -1,7 +1,7 @@
 """Pages of runs and requests: the list, the search and the inbox. Every name in the SQL is fixed, every value is bound.
 
-Few of the filters have an index, so a page may have to look at every run that there ever was. It does so in slices,
-between which others are answered and who asked may go away.
+Few filters have an index, so a page may have to scan every run that ever existed. It scans in slices, between which
+other queries run and the caller can cancel.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 from functools import cache
-from typing import Any
+from typing import Any, NamedTuple
 
 from osprotocol import _limits
 from osprotocol._clock import from_datetime
@@ -19,7 +19,7 @@ from osprotocol._lifecycle.snapshot import damaged_run, reason_in
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS, RequestState, RunState
 from osprotocol._store.directory import may_answer, standing_of
 from osprotocol._store.interface import Reading
-from osprotocol._store.queries import ALL_ROWS, Words
+from osprotocol._store.queries import ALL_ROWS, Words, scalar
 from osprotocol._values.json import encode
 from osprotocol.engine import Filter, RequestFilter, page_size
 from osprotocol.errors import CorruptDatabaseError, InvalidOptionError
@@ -29,7 +29,7 @@ from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 
 ROWS_AT_ONCE = 10_000
-"""How many rows a slice looks at: some hundredths of a second for the slowest filter."""
+"""How many rows a slice scans: some hundredths of a second for the slowest filter."""
 _RUNS_BEFORE = "SELECT min(key), max(key) FROM (SELECT key FROM runs WHERE key < ? ORDER BY key DESC LIMIT ?) s"
 _RUNS_BETWEEN = "SELECT min(key), max(key) FROM (SELECT key FROM runs WHERE key > ? AND key < ? ORDER BY key LIMIT ?) s"
 _REQUESTS_AFTER = "SELECT max(key) FROM (SELECT key FROM requests WHERE key > ? ORDER BY key LIMIT ?) s"
@@ -37,10 +37,11 @@ _UNFINISHED = "r.ended_at IS NULL"
 _UNSUCCESSFUL = "r.ended_at IS NOT NULL AND r.status <> 'completed'"
 _OF_WORKFLOW = "r.workflow = ?"
 _NARROW = frozenset((_UNFINISHED, _UNSUCCESSFUL))
-"""Of these there are few, found by an index of their own."""
+"""Conditions that few runs meet, and that have their own index."""
 _FEW = 20_000
-"""Of so many keys a set is made in some milliseconds."""
+"""A set of so many keys takes some milliseconds to build."""
 _FAILURES_AT_ONCE = 1_000
+_KEY = RUN_COLUMNS.index("key")
 _READ_FOR_REASON = tuple(map(RUN_COLUMNS.index, ("id", "workflow", "error")))
 _REQUESTS = ", ".join(f"q.{column}" for column in REQUEST_COLUMNS)
 _BOUNDS = (
@@ -52,73 +53,74 @@ _BOUNDS = (
 
 
 class RunPage:
-    """A page of runs, newest first unless the filter says otherwise. `read` it until it says that it is complete."""
+    """A page of runs, newest first unless the filter says otherwise. Call `read` until it returns True."""
 
-    def __init__(self, filter: Filter, limit: int, cursor: str | None, words: Words) -> None:
+    def __init__(self, filter: Filter, limit: int, cursor: str | None, dialect: Words) -> None:
         self._limit = page_size(limit)
-        self._runs = words.runs
-        self._where, self._values = conditions(filter, words)
+        self._runs = dialect.runs
+        self._where, self._values = conditions(filter, dialect)
         self._failure = filter.failure
         self._oldest_first = filter.oldest_first
         after, _, before = cursor.partition("-") if self._oldest_first and cursor is not None else (None, "", cursor)
         self._after, self._before = _read_cursor(after, 0), _read_cursor(before, ALL_ROWS)
         is_narrow = filter.parent_id is not None or not _NARROW.isdisjoint(self._where)
-        self._is_quick = is_narrow or self._where in ([], [_OF_WORKFLOW])
+        self._needs_no_slices = is_narrow or self._where in ([], [_OF_WORKFLOW])
         self._keys = _keys(filter)
         self._is_past = bool(filter.labels) or filter.ended_before is not None
         self._found: list[tuple[int, RunSnapshot]] = []
 
     def _narrow(self, reading: Reading, keys: str, values: list[Any]) -> None:
-        """If an index has few runs for the filter, look at no others; else begin with the newest one."""
+        """If an index has few runs for the filter, scan only those. Otherwise, start at the newest of them."""
         some = f"SELECT count(*) FROM ({keys} LIMIT {_FEW + 1}) e"  # noqa: S608 - fixed
-        counted = reading.rows(some, values)  # no row at all for a text that cannot be stored
-        if not counted or counted[0][0] <= _FEW:
+        count = scalar(reading.rows(some, values), 0)  # no row at all for a text that cannot be stored
+        if count <= _FEW:
             self._where.append(f"r.key IN ({keys})")
             self._values += values
-            self._is_quick = True
+            self._needs_no_slices = True
         elif self._is_past:
-            newest = reading.rows(f"SELECT max(key) FROM ({keys}) e", values)[0][0]  # noqa: S608 - fixed
+            newest = scalar(reading.rows(f"SELECT max(key) FROM ({keys}) e", values))  # noqa: S608 - fixed
             self._before = min(self._before, newest + 1)
 
     def read(self, reading: Reading) -> bool:
-        """Look at the next slice."""
+        """Scan the next slice, and return whether the page is complete."""
         if self._oldest_first and self._before == ALL_ROWS:
-            # All pages end with the run that is the newest now, or a bulk retry would go on with its own retries.
-            self._before = (reading.rows(_RUNS_BEFORE, (ALL_ROWS, 1))[0][1] or 0) + 1
+            # All pages end with the run that is the newest now, or a bulk retry would reach its own retries.
+            [(_, newest)] = reading.rows(_RUNS_BEFORE, (ALL_ROWS, 1))
+            self._before = (newest or 0) + 1
         if self._keys is not None:
             self._narrow(reading, *self._keys)
             self._keys = None
         first, last = self._after + 1, self._before - 1
-        if not self._is_quick:
+        if not self._needs_no_slices:
             if self._oldest_first:
-                first, last = reading.rows(_RUNS_BETWEEN, (self._after, self._before, ROWS_AT_ONCE))[0]
+                [(first, last)] = reading.rows(_RUNS_BETWEEN, (self._after, self._before, ROWS_AT_ONCE))
             else:
-                first, last = reading.rows(_RUNS_BEFORE, (self._before, ROWS_AT_ONCE))[0]
+                [(first, last)] = reading.rows(_RUNS_BEFORE, (self._before, ROWS_AT_ONCE))
             if first is None:
                 return True
         condition = " AND ".join(("r.key BETWEEN ? AND ?", *self._where))
         left = self._limit + 1 - len(self._found)
         most = left if self._failure is None else _FAILURES_AT_ONCE
         order = "ASC" if self._oldest_first else "DESC"
-        # Only fixed text is joined here; what a caller gives is in the values.
+        # Only fixed text is joined here; the caller's values are bound.
         sql = f"SELECT {self._runs} FROM runs r WHERE {condition} ORDER BY r.key {order} LIMIT {most}"  # noqa: S608
         rows = reading.shown(sql, (first, last, *self._values))
-        found = rows if self._failure is None else [row for row in rows if self._has_failed_so(row)][:left]
+        found = rows if self._failure is None else [row for row in rows if self._matches_failure(row)][:left]
         reading.prepare(found)
         for row in found:
-            self._found.append((row[0], _shown_run(reading, row)))
+            self._found.append((row[_KEY], _shown_run(reading, row)))
         is_whole = len(rows) < most
         if self._oldest_first:
-            self._after = last if is_whole else rows[-1][0]
+            self._after = last if is_whole else rows[-1][_KEY]
         else:
-            self._before = first if is_whole else rows[-1][0]
-        return len(self._found) > self._limit or (is_whole and self._is_quick)
+            self._before = first if is_whole else rows[-1][_KEY]
+        return len(self._found) > self._limit or (is_whole and self._needs_no_slices)
 
-    def _has_failed_so(self, row: tuple[Any, ...]) -> bool:
+    def _matches_failure(self, row: tuple[Any, ...]) -> bool:
         return reason_in(*(row[column] for column in _READ_FOR_REASON)).id == self._failure
 
     def page(self) -> Page[RunSnapshot]:
-        """What was found."""
+        """Return the page."""
         page = _page(self._found, self._limit)
         if self._oldest_first and page.next_cursor is not None:
             return Page(items=page.items, next_cursor=f"{page.next_cursor}-{self._before}")
@@ -133,15 +135,16 @@ def _shown_run(reading: Reading, row: tuple[Any, ...]) -> RunSnapshot:
 
 
 def _page(found: Sequence[tuple[int, Any]], limit: int) -> Page[Any]:
-    following = str(found[limit - 1][0]) if len(found) > limit else None
+    keys = [key for key, _ in found]
+    following = str(keys[limit - 1]) if len(keys) > limit else None
     return Page(items=tuple(item for _, item in found[:limit]), next_cursor=following)
 
 
 def _read_cursor(cursor: str | None, first: int) -> int:
-    """The row that a cursor names.
+    """Return the row key in a cursor, or `first` without a cursor.
 
     Raises:
-        InvalidOptionError: it is none that a page gave.
+        InvalidOptionError: it is not the cursor of a page.
     """
     if cursor is None:
         return first
@@ -150,8 +153,8 @@ def _read_cursor(cursor: str | None, first: int) -> int:
     return int(cursor)
 
 
-def conditions(filter: Filter, words: Words) -> tuple[list[str], list[Any]]:
-    """What a filter says of the table `r` of runs, in SQL, and the values in it. Whoever reads judges `failure`."""
+def conditions(filter: Filter, dialect: Words) -> tuple[list[str], list[Any]]:
+    """Return a filter's SQL conditions on the runs table `r`, and their values. The caller checks `failure`."""
     where: list[str] = []
     values: list[Any] = []
     status = _statuses(filter)
@@ -172,11 +175,11 @@ def conditions(filter: Filter, words: Words) -> tuple[list[str], list[Any]]:
             "labels", f"{len(filter.labels)} labels are over the limit LABELS_PER_RUN = {_limits.LABELS_PER_RUN}"
         )
     for name, value in filter.labels.items():
-        where.append(words.has_label)
+        where.append(dialect.has_label)
         values += [name, value]
     if filter.text:
-        where.append(words.mentions)
-        values += 3 * [words.pattern_of(_searched(filter.text))]
+        where.append(dialect.mentions)
+        values += 3 * [dialect.pattern_of(_searched(filter.text))]
     for name, column, sign in _BOUNDS:
         bound = getattr(filter, name)
         if bound is not None:
@@ -193,7 +196,7 @@ def conditions(filter: Filter, words: Words) -> tuple[list[str], list[Any]]:
 
 
 def one_of(column: str, values: Collection[str]) -> str:
-    """The condition that a column has one of some values, with a placeholder for each."""
+    """Return the condition that a column has one of some values, with a placeholder for each."""
     return f"{column} IN ({', '.join('?' * len(values))})" if values else "1 = 0"
 
 
@@ -202,19 +205,19 @@ def _statuses(filter: Filter) -> tuple[RunStatus, ...]:
 
 
 def _named(statuses: Iterable[RunStatus]) -> str:
-    """Statuses in the text of a query, so that it fits the conditions of indexes."""
+    """Return statuses as SQL literals, so that the query matches the conditions of partial indexes."""
     return ", ".join(f"'{one.value}'" for one in statuses)
 
 
 def _keys(filter: Filter) -> tuple[str, list[Any]] | None:
-    """The keys of the runs that may fit a filter, where an index has them, and the values in that."""
+    """Return a query, and its values, for the keys of the runs that may match a filter; None if no index has them."""
     if filter.labels:
         return "SELECT run AS key FROM labels WHERE name = ? AND value = ?", [*next(iter(filter.labels.items()))]
     return _ended(filter) if filter.ended_after is not None and filter.children is False else None
 
 
 def _ended(filter: Filter) -> tuple[str, list[Any]]:
-    """The keys of the runs that ended in the period of a filter, as its index has them, and the values in that."""
+    """Return an indexed query, and its values, for the keys of the runs that ended in the period of a filter."""
     of_workflow, name = "IN (SELECT workflow FROM ended_runs)", list[Any]()
     if filter.workflow is not None:
         of_workflow, name = "= ?", [filter.workflow]
@@ -227,7 +230,7 @@ def _ended(filter: Filter) -> tuple[str, list[Any]]:
 
 
 def ended_bounds(filter: Filter) -> tuple[int, int]:
-    """Between which instants the runs of a filter ended."""
+    """Return the instants between which the runs of a filter ended."""
     after, before = filter.ended_after, filter.ended_before
     return (
         0 if after is None else instant_of("ended_after", after),
@@ -236,7 +239,7 @@ def ended_bounds(filter: Filter) -> tuple[int, int]:
 
 
 def _searched(text: str) -> str:
-    """The text as it would be stored.
+    """Return a search text as it would be stored.
 
     Raises:
         InvalidOptionError: it is too long.
@@ -247,7 +250,7 @@ def _searched(text: str) -> str:
 
 
 def instant_of(name: str, moment: datetime) -> int:
-    """The instant that an option of a filter names.
+    """Return the instant of a filter's option.
 
     Raises:
         InvalidOptionError: it has no time zone.
@@ -258,8 +261,14 @@ def instant_of(name: str, moment: datetime) -> int:
         raise InvalidOptionError(name, str(error)) from None
 
 
+class _RequestRow(NamedTuple):
+    state: RequestState
+    run_id: str
+    workflow: str
+
+
 class RequestPage:
-    """A page of requests, oldest first. `read` it until it says that it is complete."""
+    """A page of requests, oldest first. Call `read` until it returns True."""
 
     def __init__(self, filter: RequestFilter, limit: int, cursor: str | None, now: int) -> None:
         self._limit = page_size(limit)
@@ -274,7 +283,7 @@ class RequestPage:
             self._where.append("q.kind = ?")
             self._values.append(filter.kind)
         else:
-            self._where.append("q.kind <> 'message'")  # no person is asked
+            self._where.append("q.kind <> 'message'")  # these wait for a program, not a person
         if filter.run_id is not None:
             self._where.append("q.run = (SELECT key FROM runs WHERE id = ?)")
             self._values.append(filter.run_id)
@@ -282,11 +291,11 @@ class RequestPage:
             # As an expression, or the database would begin with all runs of these workflows.
             self._where.append(one_of("r.workflow || ''", filter.workflows))
             self._values += filter.workflows
-        self._is_quick = filter.open or filter.run_id is not None or not self._where
+        self._needs_no_slices = filter.open or filter.run_id is not None or not self._where
         self._found: list[tuple[int, Request]] = []
 
     def _candidates(self, reading: Reading, last: int) -> list[tuple[Any, ...]]:
-        """The next requests that fit the filter, its person aside, with the id and workflow of their runs."""
+        """Return the next requests that match the filter, except for its person, with run id and workflow."""
         if is_indexed(self._filter):
             if self._inboxes is None:
                 self._inboxes = inboxes_for(reading.ask, self._filter, self._now)
@@ -299,26 +308,29 @@ class RequestPage:
         return reading.shown(sql, (self._after + 1, last, *self._values))
 
     def read(self, reading: Reading) -> bool:
-        """Look at the next slice."""
-        last = ALL_ROWS if self._is_quick else reading.rows(_REQUESTS_AFTER, (self._after, ROWS_AT_ONCE))[0][0]
+        """Scan the next slice, and return whether the page is complete."""
+        last = ALL_ROWS if self._needs_no_slices else scalar(reading.rows(_REQUESTS_AFTER, (self._after, ROWS_AT_ONCE)))
         if last is None:
             return True
-        rows = self._candidates(reading, last)
-        found = [(RequestState._make(columns), run_id, workflow) for *columns, run_id, workflow in rows if run_id]
+        rows = [
+            _RequestRow(RequestState._make(columns), run_id, workflow)
+            for *columns, run_id, workflow in self._candidates(reading, last)
+        ]
+        found = [row for row in rows if row.run_id]
         if self._filter.person is not None:
-            person, standings = self._filter.person, {}
-            ask = cache(reading.ask)  # the users are the same for each workflow
-            for workflow in {one[2] for one in found}:
-                states = [one[0] for one in found if one[2] == workflow]
-                standings[workflow] = standing_of(
-                    ask, person, states, self._now, strict=self._filter.strict, workflow=workflow
+            person, eligibility_by_workflow = self._filter.person, {}
+            query = cache(reading.ask)  # the users are the same for each workflow
+            for workflow in {row.workflow for row in found}:
+                states = [row.state for row in found if row.workflow == workflow]
+                eligibility_by_workflow[workflow] = standing_of(
+                    query, person, states, self._now, strict=self._filter.strict, workflow=workflow
                 )
-            found = [one for one in found if may_answer(one[0], person, standings[one[2]])]
-        self._found += [(state.key, shown_request(state, run_id, workflow)) for state, run_id, workflow in found]
+            found = [row for row in found if may_answer(row.state, person, eligibility_by_workflow[row.workflow])]
+        self._found += [(row.state.key, shown_request(*row)) for row in found]
         is_whole = len(rows) <= self._limit
-        self._after = last if is_whole else rows[-1][0]
+        self._after = last if is_whole else rows[-1].state.key
         return len(self._found) > self._limit or (is_whole and last == ALL_ROWS)
 
     def page(self) -> Page[Request]:
-        """What was found."""
+        """Return the page."""
         return _page(self._found, self._limit)

@@ -1,4 +1,4 @@
-"""Finding a run or a request by its id, which may be shortened while it is unambiguous."""
+"""Finds a run or a request by its id, or by a unique prefix of it."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from osprotocol.protocol.request import Request
 
 
 def find_run(reading: Reading, run_id: str) -> RunState:
-    """The run with that id.
+    """Return the run with that id or prefix.
 
     Raises:
-        RunNotFoundError, AmbiguousRunIdError: there is none, or several begin so.
+        RunNotFoundError, AmbiguousRunIdError: nothing matches, or several do.
     """
     found = reading.find(run_id)
     if found is None and run_id:
-        matches = tuple(row[0] for row in reading.rows("find_ids", (run_id,)))
+        matches = tuple(match for (match,) in reading.rows("find_ids", (run_id,)))
         if len(matches) > 1:
             raise AmbiguousRunIdError(run_id, matches)
         found = reading.find(matches[0]) if matches else None
@@ -27,18 +27,18 @@ def find_run(reading: Reading, run_id: str) -> RunState:
 
 
 def find_request(reading: Reading, request_id: str) -> Request:
-    """The request with that id.
+    """Return the request with that id or prefix.
 
     Raises:
-        RequestNotFoundError, AmbiguousRunIdError: there is none, or several begin so.
+        RequestNotFoundError, AmbiguousRunIdError: nothing matches, or several do.
     """
     rows = reading.shown("request_with_run", (request_id,))
     if not rows and request_id:
-        matches = tuple(row[0] for row in reading.shown("find_request", (request_id,)))
+        matches = tuple(match for (match,) in reading.shown("find_request", (request_id,)))
         if len(matches) > 1:
             raise AmbiguousRunIdError(request_id, matches)
         rows = reading.shown("request_with_run", matches) if matches else []
-    if not rows or rows[0][-1] is None:
-        raise RequestNotFoundError(request_id.rpartition("-")[0], request_id)
-    *columns, run_id, workflow = rows[0]
-    return shown_request(RequestState._make(columns), run_id, workflow)
+    for *columns, run_id, workflow in rows:
+        if workflow is not None:  # None if the request has lost its run
+            return shown_request(RequestState._make(columns), run_id, workflow)
+    raise RequestNotFoundError(request_id.rpartition("-")[0], request_id)

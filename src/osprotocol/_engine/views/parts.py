@@ -1,4 +1,4 @@
-"""`PartsReader`: what the running steps of a run send, as one reader gets it at its own pace."""
+"""`PartsReader`: reads the parts that a run's steps stream, at one reader's own pace."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _LATER_S = 0.2
 
 
 class PartsReader:
-    """Reads on from where it was. Nothing is kept for it: who comes too late for the oldest parts has missed them.
+    """Reads parts from its own cursor. Nothing is retained for it, so a late reader misses the oldest parts.
 
     Args:
         run_id: the run.
@@ -27,12 +27,12 @@ class PartsReader:
         owner: the worker of this process; None if it has none.
 
     Attributes:
-        bell: rung when there may be more.
+        wakeup: set when there may be more parts.
         is_over: the run has ended, and everything was read.
     """
 
     def __init__(self, run_id: str, key: int, owner: int | None) -> None:
-        self.bell = asyncio.Event()
+        self.wakeup = asyncio.Event()
         self.is_over = False
         self._run_id = run_id
         self._key = key
@@ -44,19 +44,19 @@ class PartsReader:
         self._pause_s = _SOON_S
 
     def on_update(self, update: Update | None) -> None:
-        """Something happened to the run."""
+        """Wake the reader because the run has changed."""
         self._pause_s = _SOON_S
-        self.bell.set()
+        self.wakeup.set()
 
     async def wait(self) -> None:
-        """Wait until there may be more. Other processes do not tell what their steps send: it is looked for."""
+        """Wait until there may be more parts. Other processes send no notification of theirs, so these are polled."""
         with suppress(TimeoutError):
             async with asyncio.timeout(self._pause_s if self._is_elsewhere else None):
-                await self.bell.wait()
+                await self.wakeup.wait()
         self._pause_s = min(2 * self._pause_s, _LATER_S)
 
     def read(self, reading: Reading) -> list[Part]:
-        """What was sent since the last time.
+        """Return the parts that were sent since the last call.
 
         Raises:
             RunNotFoundError: the run was deleted.
@@ -79,7 +79,7 @@ class PartsReader:
         return found
 
     def _take(self, number: int, key: str, step: str, attempt: int, sent_before: int, data: str | None) -> list[Part]:
-        """The parts of a row."""
+        """Return the parts in a row, and advance the cursor."""
         assert self._ended_before is not None
         values: list[Any] = [] if data is None else decode(data)
         self._last = number + max(len(values) - 1, 0)

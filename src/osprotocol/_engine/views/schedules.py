@@ -1,4 +1,4 @@
-"""Schedules as people see them, with what keeps one from starting its runs."""
+"""Schedules in their wire form, with any problem that keeps one from starting its runs."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import cast
 from osprotocol._clock import US_PER_S, to_datetime
 from osprotocol._error_log import describe
 from osprotocol._lifecycle.schedules import Schedule
-from osprotocol._runtime.versions import codes_in
+from osprotocol._runtime.versions import Peer, codes_in
 from osprotocol._store.reader import Reading
 from osprotocol._values.json import decode
 from osprotocol.protocol.schedule import Overlap, ScheduleInfo
@@ -19,12 +19,12 @@ _REPEATED_SKIPS = 2
 
 
 def all_schedules(reading: Reading, now: int) -> list[ScheduleInfo]:
-    """Every schedule, by name."""
+    """Return every schedule, ordered by name."""
     return [info_of(reading, Schedule._make(row), now) for row in reading.rows("all_schedules")]
 
 
 def info_of(reading: Reading, schedule: Schedule, now: int) -> ScheduleInfo:
-    """A schedule as it looks from outside."""
+    """Return a schedule in its wire form."""
     ticks, error = list[int](), schedule.error
     overdue_at = schedule.next_at if schedule.next_at is not None and schedule.next_at < now - _OVERDUE_US else None
     if schedule.next_at is not None:
@@ -58,7 +58,8 @@ def info_of(reading: Reading, schedule: Schedule, now: int) -> ScheduleInfo:
 def _problem(reading: Reading, schedule: Schedule, error: str | None, *, is_overdue: bool) -> str | None:
     if not is_overdue:
         return None if error is None else f"cannot start its runs: {error}"
-    if not any(schedule.workflow in codes_in(row[3]) for row in reading.shown("living_workers")):
+    peers = map(Peer._make, reading.shown("living_workers"))
+    if not any(schedule.workflow in codes_in(peer.workflows) for peer in peers):
         return f"is overdue: no running worker has workflow {schedule.workflow}; start one, or delete the schedule"
     return f"is overdue: {error or 'its workers do not start it; see their logs'}"
 

@@ -1,4 +1,4 @@
-"""Runs as they look from outside the engine: updates and snapshots, made only when somebody reads them."""
+"""Updates and snapshots of runs, built only when they are read."""
 
 from __future__ import annotations
 
@@ -7,11 +7,12 @@ from typing import Any
 
 from osprotocol._clock import to_datetime
 from osprotocol._engine.runs import admission, deadlocks
-from osprotocol._engine.views import events as listing
+from osprotocol._engine.views.events import shown_event, waiting_below
 from osprotocol._engine.views.workers import has_worker
 from osprotocol._lifecycle.snapshot import damaged_request, damaged_run, request_of, snapshot_of
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._store.interface import Reading
+from osprotocol._store.queries import scalar
 from osprotocol._values.json import decode
 from osprotocol.engine import Update
 from osprotocol.errors import CorruptDatabaseError
@@ -22,14 +23,14 @@ from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 
 _COUNTED_AHEAD = 1_000
-"""A run is told its position in a line up to this one; to count them all would cost as much as the line is long."""
+"""A run's position in its queue is counted up to here: the cost grows with the length of the queue."""
 
 
 class StoredUpdate(Update):
-    """What a change means for those who watch the run.
+    """A change of a run, as its listeners receive it.
 
     Attributes:
-        is_damaged: the record of its result is; the run can be looked at all the same.
+        is_damaged: the record of its result is damaged; the rest of the run can still be read.
     """
 
     __slots__ = ("_events", "_kept", "_reading", "_state", "is_damaged")
@@ -47,7 +48,7 @@ class StoredUpdate(Update):
                     break
 
     def keep(self, reading: Reading) -> None:
-        """Read the whole run now; what is asked for later is asked of another `reading`."""
+        """Read and cache the snapshot now, and use another reader for all later reads."""
         self._kept, self._reading = self.read(), reading
 
     def read(self) -> RunSnapshot:
@@ -63,26 +64,26 @@ class StoredUpdate(Update):
         return [with_whole_value(self._reading, one) if whole_bytes(one) else one for one in found]
 
     def attention_below(self) -> list[tuple[str, str, str]]:
-        # From the few such requests upward: the run may have thousands of children, and is told of each of them.
+        # Searched upward from the few such requests: the run may have thousands of children, and an update for each.
         return self._reading.shown("attention_below", (self._state.key,)) if self._state.children_waiting else []
 
     def events(self) -> list[wire.Event]:
-        return [listing.shown_event(self.run_id, 0, event) for event in self._events]
+        return [shown_event(self.run_id, 0, event) for event in self._events]
 
 
 def whole_update(reading: Reading, state: RunState) -> StoredUpdate:
-    """Where a run stands, with its result if it has one."""
+    """Return the current state of a run, with its result if it has one."""
     update = StoredUpdate(reading, state)
     if state.status is RunStatus.COMPLETED:
         try:
             update.result = reading.result_of(state)
-        except CorruptDatabaseError:  # who awaits its result is told
+        except CorruptDatabaseError:  # awaiting the result raises the error
             update.is_damaged = True
     return update
 
 
 def with_whole_value(reading: Reading, holder: Holder) -> Holder:
-    """An event, step or request with its large value in place of the preview."""
+    """Return an event, step or request with its large value instead of the preview."""
     assert holder.large is not None, "only for holders of a large value"
     try:
         return with_value(holder, decode(reading.value(holder.large.digest)))
@@ -91,43 +92,43 @@ def with_whole_value(reading: Reading, holder: Holder) -> Holder:
 
 
 def snapshot_in(reading: Reading, state: RunState) -> RunSnapshot:
-    """The run, with who holds it and why it may be stuck; what there is to see of it where it is damaged."""
+    """Return the snapshot of a run, with its worker and why it may be stuck; of a damaged run, what is readable."""
     try:
         return snapshot_of(
             state,
             worker=_worker_name(reading, state.owner),
             stuck=_stuck(reading, state),
-            below=(*listing.waiting_below(reading, state), *waiting_for_slot(reading, state)),
+            below=(*waiting_below(reading, state), *waiting_for_slot(reading, state)),
         )
     except CorruptDatabaseError:
         return damaged_run(state)
 
 
 def waiting_for_slot(reading: Reading, state: RunState) -> tuple[Waiting, ...]:
-    """What there is to say of a run that waits for a place: who has one, and how many stand before it."""
+    """Return the wait of a queued run: which run holds a slot, and how many runs are ahead of it."""
     if not admission.is_queued(state):
         return ()
     holders = reading.shown("places", (state.line, 1))
     [(before,)] = reading.rows("count_before", (state.line, *admission.queue_order(state), _COUNTED_AHEAD + 1))
     ahead = before if before <= _COUNTED_AHEAD else f"over {_COUNTED_AHEAD}"
-    told = f"{ahead} ahead in line" if before else "next in line"
+    prompt = f"{ahead} ahead in line" if before else "next in line"
     return (
         Waiting(
             kind="place",
             since=to_datetime(state.created_at),
             run_id=next((run_id for _, run_id in holders), None),
-            prompt=told,
+            prompt=prompt,
         ),
     )
 
 
 def _worker_name(reading: Reading, key: int | None) -> str | None:
     rows = reading.shown("worker_name", (key,)) if key is not None else []
-    return str(rows[0][0]) if rows else None
+    return str(scalar(rows)) if rows else None
 
 
 def _stuck(reading: Reading, state: RunState) -> str | None:
-    """Why a run will not go on by itself: it is in a deadlock, or nobody living knows its workflow."""
+    """Return why a run cannot continue by itself: it is in a deadlock, or no live worker has its workflow."""
     if state.ready_at is None:
         cycle = deadlocks.cycle_behind(reading, state)
         return deadlocks.described(cycle) if cycle else None
@@ -141,13 +142,13 @@ def _stuck(reading: Reading, state: RunState) -> str | None:
 
 
 def _open_requests(state: RunState) -> list[Request]:
-    """What people are asked; a message is for programs to send."""
-    asked = [request for request in state.requests if request.is_open and request.topic is None]
-    return [shown_request(request, state.id, state.workflow) for request in asked]
+    """Return the open requests to people. Waits for messages, which programs send, are omitted."""
+    found = [request for request in state.requests if request.is_open and request.topic is None]
+    return [shown_request(request, state.id, state.workflow) for request in found]
 
 
 def shown_request(state: RequestState, run_id: str, workflow: str) -> Request:
-    """The request; what there is to see of it where it is damaged."""
+    """Return a request in its wire form; of a damaged one, what is readable."""
     try:
         return request_of(state, run_id, workflow)
     except CorruptDatabaseError:

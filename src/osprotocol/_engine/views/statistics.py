@@ -1,4 +1,4 @@
-"""Counts over all runs. Ended ones are counted when they end, the others are few."""
+"""Counts over all runs. Final runs are counted when they end; the others are few enough to count here."""
 
 from __future__ import annotations
 
@@ -9,28 +9,30 @@ from typing import Any, NamedTuple
 
 from osprotocol._clock import US_PER_S, to_datetime
 from osprotocol._store.interface import Reading
+from osprotocol._store.queries import scalar
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.statistics import Statistics, WorkflowStatistics
 
 _HOUR_US = 3_600_000_000
 _NEWEST = 1_000
-"""Of so many decisions, and of the completed ones of so many runs, medians are told."""
+"""Medians cover the newest so many decisions, and the completed ones among the newest so many runs."""
 
 
 def count(reading: Reading, now: int, workflows: Container[str] | None = None) -> Statistics:
-    """How many runs and open requests there are at an instant, and how long people take; of some workflows, or all."""
+    """Count the runs and open requests at an instant, with median durations, for some workflows or for all."""
 
     def rows(query: str, *arguments: int) -> list[tuple[Any, ...]]:
-        return [row for row in reading.rows(query, arguments) if workflows is None or row[0] in workflows]
+        found = reading.rows(query, arguments)
+        return found if workflows is None else [(name, *columns) for name, *columns in found if name in workflows]
 
     counts, waits, lengths = rows("count_runs"), rows("newest_waits", _NEWEST), rows("newest_lengths", _NEWEST)
     if workflows is None:  # without looking up the run of each
         [(waiting, oldest, expiring)] = rows("count_requests", now + _HOUR_US)
         [(failed,)] = rows("count_failed", now - 24 * _HOUR_US)
     else:
-        asked = rows("count_requests_by_workflow", now + _HOUR_US)
-        waiting, expiring = sum(number for _, number, _, _ in asked), sum(number for *_, number in asked)
-        oldest = min((opened_at for _, _, opened_at, _ in asked), default=None)
+        requests = rows("count_requests_by_workflow", now + _HOUR_US)
+        waiting, expiring = sum(number for _, number, _, _ in requests), sum(number for *_, number in requests)
+        oldest = min((opened_at for _, _, opened_at, _ in requests), default=None)
         failed = sum(number for _, number in rows("count_failed_by_workflow", now - 24 * _HOUR_US))
     return Statistics(
         at=to_datetime(now),
@@ -46,7 +48,7 @@ def count(reading: Reading, now: int, workflows: Container[str] | None = None) -
 
 
 def _median(rows: list[tuple[Any, ...]], workflow: str | None = None) -> int | None:
-    """Of the times that belong to a workflow, or of all."""
+    """Return the median of the durations of one workflow, or of all."""
     found = [time_ms for name, time_ms in rows if workflow in (None, name)]
     return round(statistics.median(found)) if found else None
 
@@ -54,7 +56,7 @@ def _median(rows: list[tuple[Any, ...]], workflow: str | None = None) -> int | N
 def _by_workflow(
     counts: list[tuple[Any, ...]], waits: list[tuple[Any, ...]], lengths: list[tuple[Any, ...]]
 ) -> Iterable[WorkflowStatistics]:
-    for workflow in sorted({row[0] for row in counts}):
+    for workflow in sorted({name for name, *_ in counts}):
         yield WorkflowStatistics(
             workflow=workflow,
             runs={status: number for name, status, number, _ in counts if name == workflow},
@@ -65,12 +67,12 @@ def _by_workflow(
 
 
 def count_owned(reading: Reading, is_counted: Callable[[str], bool]) -> Counter[str]:
-    """How many runs of some workflows each worker holds, by the worker's id."""
+    """Count the runs of some workflows that each worker holds, by worker id."""
     return Counter(worker_id for worker_id, workflow in reading.rows("owned_workflows") if is_counted(workflow))
 
 
 class Decisions(NamedTuple):
-    """How people keep up.
+    """How promptly people decide requests.
 
     Attributes:
         waits_s: the median time until requests were decided, by workflow and outcome.
@@ -82,9 +84,9 @@ class Decisions(NamedTuple):
 
 
 def count_decisions(reading: Reading, now: int) -> Decisions:
-    """How people keep up at an instant."""
+    """Return how promptly people decide requests, as of `now`."""
     waits = defaultdict[tuple[str, str], list[int]](list)
     for workflow, outcome, wait_us in reading.rows("newest_decisions", (_NEWEST,)):
         waits[workflow, outcome].append(wait_us)
     medians = {one: statistics.median(took) / US_PER_S for one, took in waits.items()}
-    return Decisions(medians, reading.rows("count_late", (now,))[0][0])
+    return Decisions(medians, scalar(reading.rows("count_late", (now,))))

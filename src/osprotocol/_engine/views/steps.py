@@ -1,4 +1,4 @@
-"""A run's operations (steps, sleeps, requests, child runs) as its journal and this process know them."""
+"""A run's operations (steps, sleeps, requests, child runs), from its journal and this process's running steps."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol._runtime.replay import BEGINNINGS, CANCEL, COMPLETIONS, SETTING_ASIDE, set_aside_by
 from osprotocol._store.interface import Reading
 from osprotocol._store.queries import ALL_ROWS
-from osprotocol._store.transaction import event_of_row
+from osprotocol._store.transaction import event_in_journal_row
 from osprotocol._values.json import decode, decode_or, reads_stored
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.events import STEPS_OVER, STEPS_RUNNING, StepRecord
@@ -30,39 +30,39 @@ class StepRecords:
     def __init__(self) -> None:
         self.records: dict[str, StepRecord] = {}
         self._executing: set[str] = set()
-        self._offered: dict[str, StepRecord] = {}
+        self._reusable: dict[str, StepRecord] = {}
 
     @reads_stored
     def read(self, event: Event) -> None:
-        """Take in what an event tells."""
+        """Apply an event to the records."""
         if event.type in SETTING_ASIDE:
             forgotten, offered = set_aside_by(event)
             gone = {key: self.records.pop(key, None) for key in (*forgotten, *(offered or ()))}
-            self._offered |= {key: record for key, record in gone.items() if record is not None}
-        if self._is_given(event):
+            self._reusable |= {key: record for key, record in gone.items() if record is not None}
+        if self._restore_reused(event):
             return
         if event.type == STEPS_RUNNING:
-            for told in decode(event.value)["steps"]:
-                self.executes(told)
+            for facts in decode(event.value)["steps"]:
+                self.add_running(facts)
         elif event.type in STEPS_OVER:
             is_final = event.status is not None and event.status.is_final
             self._interrupt([*self.records] if is_final else self._executing)
         elif event.type in BEGINNINGS | COMPLETIONS and event.type not in (CANCEL, "value.recorded"):
             self._record(event)
 
-    def _is_given(self, event: Event) -> bool:
-        """Whether the code was given what it had done before the run was tried again: it is shown as it was."""
+    def _restore_reused(self, event: Event) -> bool:
+        """If an event reuses an outcome from before a retry, restore its record and return True."""
         key = event.position
         if event.started_at is not None or event.type not in COMPLETIONS or key is None or key in self.records:
             return False
-        known = self._offered.pop(key, None)
+        known = self._reusable.pop(key, None)
         if known is None or known.name != event.name:
             return False
         self.records[key] = known
         return True
 
-    def executes(self, facts: dict[str, Any]) -> None:
-        """A step executes, as `RunningStep.facts` tells."""
+    def add_running(self, facts: dict[str, Any]) -> None:
+        """Mark a step as running, from its `RunningStep.facts`."""
         key, progress = facts["key"], facts.get("progress")
         known = self.records.get(key)
         self.records[key] = StepRecord(
@@ -92,9 +92,9 @@ class StepRecords:
         self._executing.discard(key)
         known = self.records.get(key)
         if known is not None and known.kind == "step" and event.type == "request.opened":
-            return  # a person is asked what became of the step
+            return  # an attention request about the step's unknown outcome
         attempts = known.attempts if known is not None else 1
-        given = decode_or(event.value, dict, {}).get("arguments") if event.type in _FAILURES else None
+        arguments = decode_or(event.value, dict, {}).get("arguments") if event.type in _FAILURES else None
         record = StepRecord(
             key=key,
             kind=known.kind if known is not None else event.type.partition(".")[0],
@@ -103,7 +103,7 @@ class StepRecords:
             status="running",
             attempts=attempts + 1 if event.type == "step.retrying" else attempts,
             started_at=known.started_at if known is not None else to_datetime(event.started_at or event.at),
-            arguments=known.arguments if given is None and known is not None else given,
+            arguments=known.arguments if arguments is None and known is not None else arguments,
         )
         if event.type == "step.started":
             self._executing.add(key)
@@ -141,16 +141,16 @@ def _ended(record: StepRecord, event: Event) -> StepRecord:
 
 
 def read_steps(reading: Reading, run: RunState) -> StepRecords:
-    """What the journal holds of the operations of a run's chapter."""
+    """Read the operations of a run's current chapter from its journal."""
     found = StepRecords()
     for row in reading.shown("events_of_run", (run.key, run.chapter - 1, ALL_ROWS)):
-        with suppress(CorruptDatabaseError):  # the other records are shown all the same
-            found.read(event_of_row(row[2:-1]))
+        with suppress(CorruptDatabaseError):  # the other records are still shown
+            found.read(event_in_journal_row(row))
     return found
 
 
 def with_running(found: StepRecords, running: list[RunningStep]) -> list[StepRecord]:
-    """The records, with what executes in this process now, which the journal may not know yet."""
+    """Return the records, plus the steps that execute in this process, which the journal may not have yet."""
     for step in running:
-        found.executes(step.facts)
+        found.add_running(step.facts)
     return list(found.records.values())

@@ -1,4 +1,4 @@
-"""Workers as they look from outside, with what is wrong with them."""
+"""Workers in their wire form, with their problems."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from osprotocol.protocol.events import WorkerInfo
 
 
 def has_worker(reading: Reading, run: RunState) -> bool:
-    """Whether a living worker executes a run of this workflow, with these parents."""
+    """Return whether a live worker can execute this run, given its workflow and its parents."""
     peers = map(Peer._make, reading.shown("living_workers"))
     return any(peer.definition_for(run, reading.load) is not None for peer in peers)
 
 
 def worker_info(row: tuple[Any, ...], now: int) -> WorkerInfo:
-    """A row of the query ``all_workers`` as it goes out."""
+    """Return a row of the query ``all_workers`` in its wire form."""
     worker_id, name, status, started_at, seen_at, workflows, accepts, abandoned, stopped_at, runs, holds_since = row
     selected, definitions = definitions_in(workflows, accepts)
     is_working = status == "alive" and stopped_at is None

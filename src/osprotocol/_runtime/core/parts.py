@@ -137,13 +137,13 @@ class LiveParts:
     All steps share a commit, and a step that sends nothing costs none.
 
     Attributes:
-        bells: the wakeup event of each reader, with the key of its run; set when more parts are stored.
+        run_by_wakeup: the wakeup event of each reader, with the key of its run; set when more parts are stored.
     """
 
     def __init__(self, writer: Writer) -> None:
         self._writer = writer
         self._loop = asyncio.get_running_loop()
-        self.bells: dict[asyncio.Event, int] = {}
+        self.run_by_wakeup: dict[asyncio.Event, int] = {}
         self._next: WeakKeyDictionary[Attempt, int] = WeakKeyDictionary()
         self._sending: dict[RunningStep, None] = {}
         self._storing: asyncio.TimerHandle | None = None
@@ -242,6 +242,6 @@ class LiveParts:
             self._free_at = now + max(_ROUND_S, _FREE * (now - batch.began_at), size / _BYTES_PER_S)
         self._store_soon()
         runs = {row.run for row in batch.rows}
-        for wakeup, run in self.bells.items():
+        for wakeup, run in self.run_by_wakeup.items():
             if run in runs:
                 wakeup.set()
