@@ -1,8 +1,8 @@
 """Live data that the steps of an agent share with its workflow, such as the `deps` of its tools.
 
-Steps get the objects themselves, so those that run side by side see each other's changes. The record of each has what
-has changed since the record before, whoever changed it, and a replay makes these changes in the same order. Where that
-includes the work of a step that is still running, the record also says how to take it back before that one runs again.
+Steps receive the objects themselves, so concurrent steps see each other's changes. Each step's record has all changes
+since the previous record, whoever made them, and a replay applies them in the same order. If they include the work of
+a step that is still running, the record also says how to undo it before that step runs again.
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ from osprotocol._values.undoing import action_of, undo_of
 from osprotocol.errors import UsageError, WorkflowDefinitionError
 
 _PARTS_PER_TRY = 10_000
-"""So much is read to see which changes are those of a step's own task. After that, nobody knows whose they are."""
-_READINGS = 3
+"""How many parts one try reads to attribute changes to the step's own task. Later changes have no known owner."""
+_READ_TRIES = 3
 
 
-class _Seen(NamedTuple):
+class _Observation(NamedTuple):
     """Differences, the step whose task made them, if that is known, and the steps that were running."""
 
     differences: list[Difference]
@@ -37,7 +37,7 @@ class _Seen(NamedTuple):
 
 
 class SharedState:
-    """The data of one object in one pass. Steps are identified by their positions.
+    """The shared data of one object in one pass. Steps are identified by their positions.
 
     Args:
         name: of the object, for messages.
@@ -62,7 +62,7 @@ class SharedState:
         self._is_strict, self._warn, self._fail = is_strict, warn, fail
         self._running: set[str] = set()
         self._stored = self._last = Snapshot(name, None, self._is_data)
-        self._seen: list[_Seen] = []
+        self._observations: list[_Observation] = []
         self._has_overlap = False
         self._undo: dict[str, list[Callable[[], None]]] = {}
         self._doubts: dict[str, list[tuple[Any, Any]]] = {}
@@ -73,18 +73,18 @@ class SharedState:
 
     @property
     def is_needed(self) -> bool:
-        """Whether it knows something that a step needs."""
+        """Whether it still has state that a step needs."""
         return bool(self.users or self._undo or self._doubts)
 
     @property
     def is_contended(self) -> bool:
-        """Whether steps run side by side, and the next record will have changes."""
-        return self._has_overlap and bool(self._seen)
+        """Whether steps run concurrently, and the next record will have changes."""
+        return self._has_overlap and bool(self._observations)
 
     def _is_data(self, instance: Any) -> bool:
-        """The user's own classes are, except for services that all runs use. So are the collections of libraries.
+        """Return whether an object is data: a library's collection, or a user's object that is not a global service.
 
-        A library's record is, unless it holds a function or a client, as a model or an agent does.
+        A library's record is data too, unless it holds a function or a client, as a model or an agent does.
         """
         cls = type(instance)
         is_library = cls is not SimpleNamespace and self._scope.is_library(cls.__module__)
@@ -97,24 +97,24 @@ class SharedState:
     # ------------------------------------------------------------ the first pass
 
     async def watch(self, step: str, body: Callable[[], Awaitable[Any]]) -> Any:
-        """Run one try of a step, and look at the data whenever its task goes on or stops."""
+        """Run one try of a step, and compare the data whenever its task resumes or suspends."""
         return await self._watch(step, body)
 
     @coroutine
     def _watch(self, step: str, body: Callable[[], Awaitable[Any]]) -> Generator[Any, Any, Any]:
         self._begin(step)
         awaited: Any = body()  # a generator, if another state watches it too
-        inner, left = awaited if isinstance(awaited, Generator) else awaited.__await__(), _PARTS_PER_TRY
+        inner, parts_left = awaited if isinstance(awaited, Generator) else awaited.__await__(), _PARTS_PER_TRY
         resume: Callable[[], Any] = partial(inner.send, None)
         while True:
-            is_watched = (left := left - 2 * self._last.size) > 0
+            is_watched = (parts_left := parts_left - 2 * self._last.size) > 0
             try:
                 waited = resume()
             except StopIteration as stop:
                 return stop.value
             finally:
                 if is_watched:
-                    self._look(step)
+                    self._observe(step)
             try:
                 resume = partial(inner.send, (yield waited))
             except GeneratorExit:
@@ -122,75 +122,75 @@ class SharedState:
                 raise
             except BaseException as error:  # noqa: BLE001 - passed on
                 resume = partial(inner.throw, error)
-            if left > 2 * self._last.size:
-                self._look(None)
+            if parts_left > 2 * self._last.size:
+                self._observe(None)
 
     def _begin(self, step: str) -> None:
         self.catch_up()
         if self._running:
-            self._look(None)
-        else:  # what the workflow has changed meanwhile, it changes again on replay
+            self._observe(None)
+        else:  # a replay repeats the changes that the workflow has made meanwhile
             self._stored = self._last = Snapshot(self._name, self._root, self._is_data)
-            self._seen, self._has_overlap = [], False
+            self._observations, self._has_overlap = [], False
         self._running.add(step)
         self._has_overlap |= len(self._running) > 1
         if step in self._undo:
             for action in reversed(self._undo.pop(step)):
                 action()
-            self._look(step)
+            self._observe(step)
         if step in self._doubts:
             self._repeated.setdefault(step, self._last)
 
-    def _look(self, owner: str | None) -> None:
-        now = Snapshot(self._name, self._root, self._is_data)
-        if differences := self._last.differences(now):
-            self._seen.append(_Seen(differences, owner, frozenset(self._running)))
-            self._last = now
+    def _observe(self, owner: str | None) -> None:
+        snapshot = Snapshot(self._name, self._root, self._is_data)
+        if differences := self._last.differences(snapshot):
+            self._observations.append(_Observation(differences, owner, frozenset(self._running)))
+            self._last = snapshot
 
     def record(self, step: str, name: str) -> dict[str, Any] | None:
-        """What the record of a step that has ended says of the data; None if nothing has changed.
+        """Return the changes to store in the record of a step that has ended; None if nothing has changed.
 
         Raises:
             WorkflowDefinitionError: a change cannot be stored.
         """
         if step not in self._running:
             return None
-        self._look(None)
+        self._observe(None)
         self._running.remove(step)
         self._check_repetition(step, name)
-        seen, stored = self._seen, self._stored
-        self._seen, self._stored = [], self._last
-        if not seen:
+        observations, stored = self._observations, self._stored
+        self._observations, self._stored = [], self._last
+        if not observations:
             return None
-        told: dict[str, Any] = {"changes": self._changes(stored, name)}
-        if self._has_overlap and any(one.owner is None for one in seen):
-            told["settles"] = True
-        for one in seen:
-            self._add_unfinished(told, one)
-        return told if any(told.values()) else None
+        record: dict[str, Any] = {"changes": self._changes(stored, name)}
+        if self._has_overlap and any(one.owner is None for one in observations):
+            record["settles"] = True
+        for one in observations:
+            self._add_unfinished(record, one)
+        return record if any(record.values()) else None
 
     def _changes(self, stored: Snapshot, name: str) -> list[dict[str, Any]]:
-        differences, lose = stored.differences(self._last), partial(self._lose, name)
-        for _ in range(_READINGS - 1):
+        differences, report_loss = stored.differences(self._last), partial(self._report_loss, name)
+        for _ in range(_READ_TRIES - 1):
             with suppress(RuntimeError):  # the thread of another step has changed a dict that was being read
-                return PatchWriter(stored).changes(differences, lose)
-        return PatchWriter(stored).changes(differences, lose)
+                return PatchWriter(stored).changes(differences, report_loss)
+        return PatchWriter(stored).changes(differences, report_loss)
 
-    def _add_unfinished(self, told: dict[str, Any], seen: _Seen) -> None:
-        """Say what the steps that are still running have done, or may have."""
-        for step in self._running & (seen.running if seen.owner is None else {seen.owner}):
-            for difference in seen.differences:
+    def _add_unfinished(self, record: dict[str, Any], observation: _Observation) -> None:
+        """Add to a record what the steps that are still running have changed, or may have changed."""
+        for step in self._running & (observation.running if observation.owner is None else {observation.owner}):
+            for difference in observation.differences:
                 node = self._last.nodes.get(id(difference.node.holder))
                 try:
-                    undo = None if seen.owner is None else undo_of(difference, self._last)
+                    undo = None if observation.owner is None else undo_of(difference, self._last)
                 except UnstorableError:
                     undo = None
                 if undo is not None:
-                    told.setdefault("undo", {}).setdefault(step, []).append(undo)
+                    record.setdefault("undo", {}).setdefault(step, []).append(undo)
                 elif node is not None and not isinstance(difference.after, set):  # adding twice does no harm
                     with suppress(UnstorableError):  # the change itself is reported as lost
                         doubt = [path_of(node), _keys(difference)]
-                        told.setdefault("doubts", {}).setdefault(step, []).append(doubt)
+                        record.setdefault("doubts", {}).setdefault(step, []).append(doubt)
 
     def _check_repetition(self, step: str, name: str) -> None:
         doubts, before = self._doubts.pop(step, []), self._repeated.pop(step, None)
@@ -203,16 +203,19 @@ class SharedState:
                     "from that step's",
                 )
 
-    def _lose(self, name: str, difference: Difference, key: Any, error: UnstorableError) -> None:
-        """A cache or a client that is made on first use is made again after a replay. Anything else is missing."""
+    def _report_loss(self, name: str, difference: Difference, key: Any, error: UnstorableError) -> None:
+        """Warn of a change that cannot be stored, or fail the attempt.
+
+        A replay recreates a cache, or a client that is created on first use. Anything else would be missing.
+        """
         node = difference.node
-        place = node.name + ("" if key is ABSENT else f".{key}" if difference.part == "attributes" else f"[{key!r}]")
-        problem = f"has changed {place}, and a replay cannot do the same: {error}"
+        path = node.name + ("" if key is ABSENT else f".{key}" if difference.part == "attributes" else f"[{key!r}]")
+        problem = f"has changed {path}, and a replay cannot do the same: {error}"
         is_first_use = (
             key is not ABSENT and kind_of(error.part) == "object" and difference.before.get(key, ABSENT) is None
         )
         is_cache = (
-            "._" in place
+            "._" in path
             or (
                 difference.part == "attributes"
                 and key not in difference.before
@@ -226,30 +229,30 @@ class SharedState:
         self._warn(f"step {name!r} {problem}")
 
     def leave(self, step: str | None) -> None:
-        """One of its `users` is done with it. Its step may have ended without a record."""
+        """Remove one of its `users`. The step may have ended without a record."""
         self.users -= 1
         self._running -= {step}
 
     # -------------------------------------------------------------------- replay
 
-    def apply(self, told: dict[str, Any], *, has_displaced_steps: bool) -> None:
+    def apply(self, record: dict[str, Any], *, has_displaced_steps: bool) -> None:
         """Apply the changes of a record. With `has_displaced_steps`, as after a retry, warn of an overwritten value.
 
         Raises:
-            LookupError: the data has no such place, or a class is not loaded.
+            LookupError: the data has no such path, or a class is not loaded.
         """
-        overwritten = PatchReader(self._root).apply(told["changes"], self._scope.reaches)
-        if overwritten and has_displaced_steps and "settles" not in told:
-            place = "".join(one if isinstance(one, str) else repr(one) for one in overwritten[0])
+        overwritten = PatchReader(self._root).apply(record["changes"], self._scope.reaches)
+        if overwritten and has_displaced_steps and "settles" not in record:
+            path = "".join(one if isinstance(one, str) else repr(one) for one in overwritten[0])
             problem = "has overwritten it with the value from before the retry, although it has changed since"
-            self._warn(f"a step that changed {place} was not run again, and {problem}")
-        for step, undos in told.get("undo", {}).items():
+            self._warn(f"a step that changed {path} was not run again, and {problem}")
+        for step, undos in record.get("undo", {}).items():
             self._undo.setdefault(step, []).extend(action_of(undo, self._root) for undo in undos)
-        for step, places in told.get("doubts", {}).items():
-            self._doubts.setdefault(step, []).extend((PatchReader(self._root).find(at), keys) for at, keys in places)
+        for step, doubts in record.get("doubts", {}).items():
+            self._doubts.setdefault(step, []).extend((PatchReader(self._root).find(at), keys) for at, keys in doubts)
 
     def catch_up(self, until: Callable[[], None] | None = None) -> None:
-        """Do what is `waiting`: all of it, or up to one."""
+        """Run the `waiting` actions: all of them, or up to and including `until`."""
         while self.waiting and (until is None or until in self.waiting):
             self.waiting.popleft()()
 

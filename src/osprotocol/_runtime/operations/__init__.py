@@ -1,1 +1,1 @@
-"""What workflow code calls on its context: steps, requests, child runs and chapters."""
+"""The operations that workflow code calls on its context: steps, requests, child runs and chapters."""

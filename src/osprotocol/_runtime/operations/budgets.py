@@ -1,4 +1,4 @@
-"""Budgets: a run that has spent what it may asks a person before its next step."""
+"""Budgets: a run that has exhausted its budget asks a person for more before its next step."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ if TYPE_CHECKING:
 
 _STEPS_SHOWN = 10
 _UNITS = {"usd": "US dollars", "tokens": "tokens"}
-_MOST = {"usd": _limits.SPENT_USD, "tokens": _limits.SPENT_TOKENS}
+_MAX_SPENT = {"usd": _limits.SPENT_USD, "tokens": _limits.SPENT_TOKENS}
 
 
 async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> BudgetExceededError | None:
-    """Wait until the run may spend something; gives the error for its step if a person said that it may not.
+    """Wait until the run may spend again. Return the error for its step if a person denied more budget.
 
-    The question is one gate in front of the run whose budget it is. Its child runs are paused with it.
+    The request is one gate on the run that owns the budget. Its child runs are paused with it.
 
     Raises:
         Unwind, BranchStopped: as `Attempt.pass_boundary`.
@@ -38,9 +38,9 @@ async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> BudgetExce
     while is_limited(attempt.state.policy) and attempt.state.cancel == "none":
         spent, parent = used_up(attempt.state), attempt.state.parent_id
         if spent is None and parent is not None:
-            spent = await find(attempt, branch, partial(_used_up_above, parent), for_outcome=False)
+            spent = await find(attempt, branch, partial(_nearest_exhausted, parent), for_outcome=False)
         if spent is not None and not spent.is_final:
-            attempt.out.transact(partial(_ask, attempt), partial(_asked, attempt))
+            attempt.out.transact(partial(_request_budget, attempt), partial(_on_requested, attempt))
         await attempt.pass_boundary(branch, durable=True)
         if spent is None:
             return None
@@ -49,8 +49,8 @@ async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> BudgetExce
     return None
 
 
-def _used_up_above(run_id: str | None, reading: Reading) -> UsedUp | None:
-    """The nearest budget that is spent, of a run and those above it; of what is being cancelled none counts."""
+def _nearest_exhausted(run_id: str | None, reading: Reading) -> UsedUp | None:
+    """Return the nearest exhausted budget of a run or its ancestors. Stop at a run that is being cancelled."""
     while run_id is not None and (state := reading.find(run_id)) is not None and state.cancel == "none":
         if (spent := used_up(state)) is not None:
             return spent
@@ -58,42 +58,53 @@ def _used_up_above(run_id: str | None, reading: Reading) -> UsedUp | None:
     return None
 
 
-def _ask(attempt: Attempt, transaction: Transaction) -> None:
-    """Ask for more, unless somebody is asked already, or has answered meanwhile."""
+def _request_budget(attempt: Attempt, transaction: Transaction) -> None:
+    """Open a request for more budget, unless one is already open or was answered meanwhile."""
     state = transaction.state(attempt.key)
     if not state.is_owned(attempt.epoch):
         raise FencedError(attempt.id)
-    line = [state]
+    lineage = [state]
     while (spent := used_up(state)) is None and state.parent is not None and state.cancel == "none":
         state = transaction.state(state.parent)
-        line.insert(0, state)
+        lineage.insert(0, state)
     if spent is None or spent.is_final or state.is_final or state.cancel != "none":
         return
     if not any(request.is_open and is_for_budget(request) for request in state.requests):
-        question = _question(transaction.next_request_key(), spent, transaction.journal(state.key))
-        transaction.apply(state.key, question)
-    for parent, child in pairwise(line):  # each follows the one above, also where somebody had resumed it alone
+        command = _budget_request(transaction.next_request_key(), spent, transaction.journal(state.key))
+        transaction.apply(state.key, command)
+    for parent, child in pairwise(lineage):  # each follows its parent, even if a person had resumed it separately
         transaction.apply(
             child.key, c.Pause(f"run:{parent.id}", f"run {state.id} has spent its budget", following=True)
         )
 
 
-def _asked(attempt: Attempt, operation: Operation) -> None:
+def _on_requested(attempt: Attempt, operation: Operation) -> None:
     if isinstance(operation.error, StoreError | FencedError):
         attempt.refused(operation.error)
     elif isinstance(operation.error, Exception):
-        attempt.worker.give_up(attempt, operation.error)  # it has as many open requests as it may have
+        attempt.worker.give_up(attempt, operation.error)  # the limit on open requests is reached
 
 
-def _question(key: int, spent: UsedUp, events: Sequence[Event]) -> c.OpenRequest:
+def _budget_request(key: int, spent: UsedUp, events: Sequence[Event]) -> c.OpenRequest:
     unit = _UNITS[spent.unit]
     prompt = (
         f"The run has spent its budget: {spent.text}. How many more {unit} may it spend? "
         f"With 0, it gets an error instead of its next step."
     )
-    payload = {"reason": REASON, "unit": spent.unit, "proposed": spent.more, "steps": _steps(events, spent.unit)}
+    payload = {
+        "reason": REASON,
+        "unit": spent.unit,
+        "proposed": spent.more,
+        "steps": _costliest_steps(events, spent.unit),
+    }
     kind = "integer" if spent.unit == "tokens" else "number"
-    schema = {"type": kind, "title": f"More {unit}", "minimum": 0, "maximum": _MOST[spent.unit], "default": spent.more}
+    schema = {
+        "type": kind,
+        "title": f"More {unit}",
+        "minimum": 0,
+        "maximum": _MAX_SPENT[spent.unit],
+        "default": spent.more,
+    }
     return c.OpenRequest(
         epoch=None,
         key=key,
@@ -106,14 +117,14 @@ def _question(key: int, spent: UsedUp, events: Sequence[Event]) -> c.OpenRequest
     )
 
 
-def _steps(events: Sequence[Event], unit: str) -> list[dict[str, Any]]:
-    """What the costliest steps and child runs of a run have spent, those of the same name together."""
+def _costliest_steps(events: Sequence[Event], unit: str) -> list[dict[str, Any]]:
+    """Return the spending of a run's costliest steps and child runs, summed by name."""
     names = {event.position: f"child run {event.name}" for event in events if event.type == "child.started"}
     totals: dict[str, dict[str, Any]] = {}
     for event in events:
         if event.type in (SPENT, CHILD_SPENT):
             name = str(event.name if event.type == SPENT else names.get(event.name))
             total = totals.setdefault(name, {"name": name, "usd": 0, "tokens": 0})
-            told = decode(event.value)
-            total["usd"], total["tokens"] = round(total["usd"] + told["usd"], 9), total["tokens"] + told["tokens"]
+            cost = decode(event.value)
+            total["usd"], total["tokens"] = round(total["usd"] + cost["usd"], 9), total["tokens"] + cost["tokens"]
     return sorted(totals.values(), key=lambda total: total[unit], reverse=True)[:_STEPS_SHOWN]

@@ -1,4 +1,4 @@
-"""Ending a chapter of a run, and the requests that the next one continues with."""
+"""Ends a chapter of a run, and carries its requests over to the next one."""
 
 from __future__ import annotations
 
@@ -20,37 +20,37 @@ _NAME = "continue_with"
 
 
 async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], kwargs: dict[str, Any]) -> NoReturn:
-    """Take the code to its end, from the next position of a branch.
+    """End the chapter at the next position of a branch.
 
     Raises:
         InvalidValueError: the arguments do not fit the workflow's parameters.
-        ChapterEnded: else.
+        ChapterEnded: in every other case.
     """
     data, losses = attempt.workflow.parameters.dump_with_losses(args, kwargs)
     position = branch.next_position()
     if check_recorded(attempt, position, OperationCall("value", _NAME)) is None:
-        if losses:  # not of what an earlier release has accepted
+        if losses:  # only for a new call: an earlier release may have accepted a recorded one
             report_losses(attempt, attempt.workflow.parameters.what, list(losses), is_input=True)
-        # A cancel that came first is told here. The record keeps a replay from waiting for one that came later.
+        # An earlier cancel is delivered here. The record keeps a replay from waiting for a later one.
         await attempt.pass_boundary(branch, durable=False)
         attempt.out.record(c.Entry("value.recorded", position, _NAME))
     raise ChapterEnded(data)
 
 
-def take_carried(attempt: Attempt, asked: OperationCall) -> Recorded | None:
-    """The request of the chapter before that the code asks again, which is then offered no more."""
+def take_carried(attempt: Attempt, call: OperationCall) -> Recorded | None:
+    """Remove and return the request of the previous chapter that matches a call, if there is one."""
     replay = attempt.replay
-    found = next((one for one in replay.carried if one.name == asked.name and asked.can_reuse(one)), None)
+    found = next((one for one in replay.carried if one.name == call.name and call.can_reuse(one)), None)
     if found is not None:
         replay.carried = tuple(one for one in replay.carried if one is not found)
     return found
 
 
-def reuse(transaction: Transaction, attempt: Attempt, carried: Recorded, position: str, mark: str) -> Any:
-    """Let a request of the chapter before go on at a position."""
+def reuse_request(transaction: Transaction, attempt: Attempt, carried: Recorded, position: str, mark: str) -> Any:
+    """Continue a request of the previous chapter at a position."""
     assert carried.begun is not None
     request_id = decode(carried.begun.value)["requestId"]
     decision = transaction.apply(attempt.key, c.ReuseRequest(attempt.epoch, request_id, position, mark))
-    # Who looks for the newest request of this position must not find one of an earlier chapter.
+    # A query for the newest request at this position must not find one of an earlier chapter.
     transaction.change("leave_requests", attempt.key, position)
     return decision

@@ -1,4 +1,4 @@
-"""Child runs: starting one at a position of the code, and handing out how it ended."""
+"""Child runs: starts one at a position of the code, and delivers its outcome."""
 
 from __future__ import annotations
 
@@ -46,13 +46,13 @@ if TYPE_CHECKING:
     from osprotocol._store.transaction import Change, Transaction
 
 
-class _Child(OperationCall):
+class _ChildCall(OperationCall):
     """One call of `ctx.run`.
 
     Attributes:
         id: of the child run.
-        key: its row, if it began here.
-        branch: waits for it.
+        key: its row key, if this pass started it.
+        branch: the branch that waits for it.
         wait: what the code waits on.
     """
 
@@ -73,11 +73,11 @@ class _Child(OperationCall):
         if recorded.digest == self.digest:
             return None
         if self.is_first_release(recorded) or recorded.digest == old_child_digest(self.data):
-            return None  # also when the child run has been pruned
+            return None  # even if the child run has been pruned
         return None if has_input(self.attempt, recorded, self.workflow, self.data) else self.show()
 
     def is_first_release(self, recorded: Recorded) -> bool:
-        """Whether a record is the one that the first release wrote for this call."""
+        """Return whether a record is the one that the first release wrote for this call."""
         return self.attempt.state.is_from_first_release and recorded.digest == first_release.child_digest(
             without_annex(self.data)
         )
@@ -92,7 +92,7 @@ class _Child(OperationCall):
         return c.Entry(type, self.position, self.name, self.digest, None, value)
 
     def ended(self, changes: Mapping[int, Change]) -> None:
-        """It has ended, by one of these changes or before."""
+        """Deliver the outcome if the child run has ended, in one of these changes or earlier."""
         change = changes.get(self.key)
         if change is not None and change.events and change.events[-1].type == "run.completed":
             self.finish(outcome_of(change.state, change.events[-1].value, None))
@@ -100,7 +100,7 @@ class _Child(OperationCall):
             request_outcome(self.attempt, self.id, self.finish)
 
     def finish(self, outcome: str | None) -> None:
-        """Hand out how it ended, if it did and the code still waits."""
+        """Deliver the outcome, if there is one and the code still waits for it."""
         attempt = self.attempt
         if outcome is not None and is_away(outcome):
             fetch(attempt, outcome, self.finish)
@@ -109,18 +109,21 @@ class _Child(OperationCall):
             event = attempt.replay.answered.pop(self.position, None)
             if event is not None and self.id in (event.value or ""):
                 moment = Moment(event.at, event.number)
-            else:  # it ended for an earlier try, or this process is yet to be told
+            else:  # it ended during an earlier attempt, or the event has not reached this process yet
                 moment = Moment(attempt.worker.clock.now(), attempt.seen + 1)
             attempt.agenda.add(moment, self.branch, self.wait, self.entry("child.completed", outcome), outcome)
 
     def _is_cancelled_with_parent(self, outcome: str) -> bool:
-        """A queued child ends in the commit that cancels its parent. The code gets the cancel, and no failed child."""
+        """Return whether the child run was cancelled with its parent, whose code then gets the cancel instead.
+
+        A queued child run ends in the commit that cancels its parent.
+        """
         attempt = self.attempt
         is_due = attempt.state.cancel == "cancelling" and not attempt.cancel_delivered
         return is_due and decode(outcome)["status"] == "cancelled"
 
     def withdraw(self) -> None:
-        """The code does not need it any more."""
+        """Cancel the child run, whose outcome is no longer needed."""
         attempt, key = self.attempt, self.key
         cancel = c.Cancel(f"run:{attempt.id}", WITHDRAWN, following=True)
 
@@ -131,41 +134,41 @@ class _Child(OperationCall):
 
         attempt.out.transact(begin, lambda operation: None)
 
-    def stays(self, run_id: str, why: InvalidTransitionError) -> None:
-        """The run that it was to continue cannot be continued: how that one ended is its outcome."""
+    def use_previous_outcome(self, run_id: str, error: InvalidTransitionError) -> None:
+        """Use the outcome of the previous child run, because that run cannot be continued."""
 
-        def told(outcome: str | None) -> None:
+        def on_outcome(outcome: str | None) -> None:
             if outcome is None:
-                self.attempt.throw(self.wait, why)  # it goes on by itself, or is gone
+                self.attempt.throw(self.wait, error)  # it is still running, or was deleted
                 return
             self.id = run_id
             self.attempt.out.record(self.entry("child.started", encode({"runId": run_id})))
             self.finish(outcome)
 
-        request_outcome(self.attempt, run_id, told)
+        request_outcome(self.attempt, run_id, on_outcome)
 
 
 def child_digest(workflow: Workflow[..., Any], data: bytes) -> str:
-    """The digest of a child run's input: of its JSON, and behind `MARK` of what that does not say."""
+    """Return the digest of a child run's input: of its JSON and, after `MARK`, of what the JSON omits."""
     if not workflow.parameters.has_sets:
         annex = data[len(without_annex(data)) :]
         return f"{old_child_digest(data)}{MARK}{digest(annex)[:WHOLE] if annex else ''}"
-    content = Content()  # the JSON of a set has another order in each process
+    content = Content()  # the JSON of a set has a different order in each process
     parts = content.read(workflow.parameters.load(data)), sorted(map(repr, content.types))
     return MARK.join(arguments_digest((part,), {}) for part in parts)
 
 
 def old_child_digest(data: bytes) -> str:
-    """The one that 62416b8 made."""
+    """Return the digest that release 62416b8 computed."""
     return arguments_digest((without_annex(data).decode(),), {})
 
 
 def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any], data: bytes) -> bool:
-    """Whether a recorded child run has this input, as today's types read both."""
+    """Return whether a recorded child run has this input, when the current types decode both."""
     begun = recorded.begun if recorded.kind == "child" else None
-    known = begun and attempt.read(_input_of, attempt.worker.store, decode(begun.value)["runId"])
+    stored = begun and attempt.read(_input_of, attempt.worker.store, decode(begun.value)["runId"])
     with suppress(InvalidValueError):
-        return bool(known and workflow.parameters.is_same(*known, data, exactly=MARK in (recorded.digest or "")))
+        return bool(stored and workflow.parameters.is_same(*stored, data, exactly=MARK in (recorded.digest or "")))
     return False
 
 
@@ -179,7 +182,7 @@ def _input_of(store: Store, run_id: str) -> tuple[str, str] | None:
 async def run_child(
     attempt: Attempt, branch: Branch, workflow: Workflow[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> Any:
-    """The output of a child run at the next position of a branch."""
+    """Run a child run at the next position of a branch, and return its output."""
     if attempt.state.depth + 1 > _limits.CHILD_DEPTH:
         raise LimitExceededError("nested child runs", attempt.state.depth + 1, "CHILD_DEPTH", _limits.CHILD_DEPTH)
     data, losses = workflow.parameters.dump_with_losses(args, kwargs)
@@ -187,7 +190,7 @@ async def run_child(
     if workflow.run_options.idempotency_key is not None:
         raise InvalidOptionError("idempotency_key", "is not allowed for a child run, which its parent starts only once")
     position = branch.next_position()
-    child = _Child(attempt, position, workflow, data)
+    child = _ChildCall(attempt, position, workflow, data)
     recorded = check_recorded(attempt, position, child)
     if recorded is not None and recorded.completed is not None:
         ended = await fetched(attempt, branch, recorded.completed.value or "null")
@@ -196,10 +199,10 @@ async def run_child(
         return _outcome(child, ended, recorded)
     if recorded is None and attempt.replay.offers:
         await _drop_withdrawn(child, branch)
-    offered = await take_reusable(attempt, branch, position, child) if recorded is None else None
-    if offered is not None and offered.completed is not None:
-        return _outcome(child, offered.completed.value, offered)
-    if recorded is None and offered is None:  # what an earlier release has started goes on
+    reusable = await take_reusable(attempt, branch, position, child) if recorded is None else None
+    if reusable is not None and reusable.completed is not None:
+        return _outcome(child, reusable.completed.value, reusable)
+    if recorded is None and reusable is None:  # a child run that an earlier release started is not checked again
         workflow.output.check()
         if losses:
             report_losses(attempt, workflow.parameters.what, list(losses), is_input=True, strict=workflow.strict)
@@ -208,17 +211,17 @@ async def run_child(
     except BranchStopped:
         if recorded is None or recorded.begun is None:
             raise
-        # It still ran when its group was decided, and the process that was to see to its end is gone.
+        # It was still running when its group stopped, and the process that should have awaited it is gone.
         child.id = decode(recorded.begun.value)["runId"]
         if branch.has_lost:
             child.withdraw()
         if not attempt.replay.is_over:
-            raise  # the code went on without it
+            raise  # the code continued without it
     child.branch, child.wait = branch, Wait(loop=attempt.loop)
-    begun = recorded or offered
-    before = None if begun is None else await _find_begun(child, branch, begun)
+    begun = recorded or reusable
+    previous_id = None if begun is None else await _find_previous(child, branch, begun)
     if not child.id:
-        _start(child, before)
+        _start(child, previous_id)
     attempt.answers[position] = child.ended
     attempt.draining[position] = child
     if begun is not None and branch.has_lost:
@@ -232,42 +235,48 @@ async def run_child(
     return _outcome(child, outcome, recorded)
 
 
-async def _drop_withdrawn(child: _Child, branch: Branch) -> None:
-    """That a child run lost a race in an earlier try is no outcome: unless it loses again, a new one starts."""
+async def _drop_withdrawn(child: _ChildCall, branch: Branch) -> None:
+    """Discard the outcome of a child run that lost a race in an earlier attempt.
+
+    Unless the call loses again, a new child run starts.
+    """
     attempt = child.attempt
-    for offered in attempt.replay.offers.at(child.position) if branch.race is not None else ():
-        ended = offered.completed
-        if offered.kind == "child" and ended is not None and _is_withdrawn(ended):
+    for reusable in attempt.replay.offers.at(child.position) if branch.race is not None else ():
+        ended = reusable.completed
+        if reusable.kind == "child" and ended is not None and _is_withdrawn(ended):
             await attempt.pass_boundary(branch, durable=False)
             await attempt.agenda.await_old_turn(branch, ended)
-            attempt.replay.offers.take(child.position, "child", offered.name, offered.digest)
+            attempt.replay.offers.take(child.position, "child", reusable.name, reusable.digest)
 
 
 def _is_withdrawn(ended: Event) -> bool:
-    told = decode(ended.value)
-    return told["status"] != "completed" and (told.get("error") or {}).get("type") == Withdrawn.__name__
+    outcome = decode(ended.value)
+    return outcome["status"] != "completed" and (outcome.get("error") or {}).get("type") == Withdrawn.__name__
 
 
-async def _find_begun(child: _Child, branch: Branch, recorded: Recorded) -> str | None:
-    """Know the run that was begun for this call, if it is its own or completed; else give the one to continue."""
+async def _find_previous(child: _ChildCall, branch: Branch, recorded: Recorded) -> str | None:
+    """Return the id of the earlier child run to continue, if there is one.
+
+    If that run is recorded at this position, or has completed, adopt it as `child.id` instead.
+    """
     attempt = child.attempt
     if recorded.begun is None:
         return None
-    before = str(decode(recorded.begun.value)["runId"])
+    previous_id = str(decode(recorded.begun.value)["runId"])
     if child.position in attempt.replay.recorded:
-        child.id = before
+        child.id = previous_id
         return None
-    newest = attempt.read(lambda run_id: newest_of(attempt.worker.store.here.find, run_id), before)
-    before = before if newest is None else newest.id
-    ended = (await find(attempt, branch, partial(read_outcomes, [before]))).get(before)
+    newest = attempt.read(lambda run_id: newest_of(attempt.worker.store.here.find, run_id), previous_id)
+    previous_id = previous_id if newest is None else newest.id
+    ended = (await find(attempt, branch, partial(read_outcomes, [previous_id]))).get(previous_id)
     if ended is not None and decode(ended)["status"] == "completed":
-        child.id = before  # somebody has continued it meanwhile
+        child.id = previous_id  # it was continued meanwhile
         return None
-    return before
+    return previous_id
 
 
-def _start(child: _Child, before: str | None) -> None:
-    """Start it; it continues the run `before`, if there is one."""
+def _start(child: _ChildCall, previous_id: str | None) -> None:
+    """Start the child run. It continues the run `previous_id`, if there is one."""
     attempt, parent = child.attempt, child.attempt.state
     options = child.workflow.run_options
     start = attempt.worker.start_command(child.workflow, child.data, options)
@@ -276,28 +285,28 @@ def _start(child: _Child, before: str | None) -> None:
 
     def begin(transaction: Transaction) -> Any:
         transaction.apply(attempt.key, c.Record(attempt.epoch, (entry,)))
-        state = attempt.worker.start_child(transaction, start, parent, child.position, before)
+        state = attempt.worker.start_child(transaction, start, parent, child.position, previous_id)
         child.key = state.key
-        now = transaction.state(attempt.key)
-        if now.pause_at is not None:
-            # The pause came first, and told only the children that there were.
-            transaction.apply(state.key, c.Pause(f"run:{now.id}", now.pause_reason, following=True))
+        parent_state = transaction.state(attempt.key)
+        if parent_state.pause_at is not None:
+            # The pause came first, and reached only the child runs that existed then.
+            transaction.apply(state.key, c.Pause(f"run:{parent_state.id}", parent_state.pause_reason, following=True))
 
-    def begun(operation: Operation) -> None:
+    def on_started(operation: Operation) -> None:
         attempt.busy -= 1
-        if isinstance(operation.error, InvalidTransitionError) and before is not None:
-            child.stays(before, operation.error)
+        if isinstance(operation.error, InvalidTransitionError) and previous_id is not None:
+            child.use_previous_outcome(previous_id, operation.error)
         elif operation.error is not None:
             attempt.refused(operation.error)
         elif attempt.runnable == 0:
             attempt.pump()
 
-    attempt.busy += 1  # whether there is a child that can wake this run is not known before
-    attempt.out.transact(begin, begun)
+    attempt.busy += 1  # until the commit, it is unknown whether a child run exists that can wake this run
+    attempt.out.transact(begin, on_started)
     attempt.worker.remember_options(start.id, options)
 
 
-def _outcome(child: _Child, value: Any, recorded: Recorded | None) -> Any:
+def _outcome(child: _ChildCall, value: Any, recorded: Recorded | None) -> Any:
     text: str = (value.value or "null") if isinstance(value, Event) else value
     outcome = decode(text)
     workflow, position = child.workflow, child.position

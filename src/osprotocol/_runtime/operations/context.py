@@ -1,4 +1,4 @@
-"""The `Context` that the embedded engine gives to workflow code."""
+"""The `Context` that the embedded engine passes to workflow code."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ _US_PER_MS = 1_000
 
 
 class EmbeddedContext(Context):
-    """A run seen from its own code, on an `Attempt`.
+    """The context of a run's own code, backed by an `Attempt`.
 
     Parameters that `Context` lacks are old forms. A wrapper for them would cost a call and hide the caller's frame.
     """
@@ -95,13 +95,13 @@ class EmbeddedContext(Context):
     async def _sleep(self, attempt: Attempt, branch: Branch, duration: float | timedelta) -> None:
         length = duration_ms(given_span(duration, "ctx.sleep"), "ctx.sleep") or 0
         position = branch.next_position()
-        asked = OperationCall("sleep", "sleep")
-        recorded = check_recorded(attempt, position, asked)  # one that has begun keeps its end
+        call = OperationCall("sleep", "sleep")
+        recorded = check_recorded(attempt, position, call)  # a sleep that has started keeps its end time
         if recorded is not None and recorded.completed is not None:
             if not attempt.replayed(branch, position):
                 await attempt.outcome(branch, position)
             return
-        if recorded is None and await take_reusable(attempt, branch, position, asked) is not None:
+        if recorded is None and await take_reusable(attempt, branch, position, call) is not None:
             return
         await attempt.pass_boundary(branch, durable=False)
         if recorded is not None and recorded.begun is not None:
@@ -129,9 +129,11 @@ class EmbeddedContext(Context):
             for operation in operations:
                 if not asyncio.iscoroutine(operation):
                     raise WrongTaskError(f"ctx.gather with a {type(operation).__name__} that is not a coroutine")
-            return tuple(await self._branches(branch, len(operations), operations.__getitem__, None, return_exceptions))
+            return tuple(
+                await self._run_group(branch, len(operations), operations.__getitem__, None, return_exceptions)
+            )
         finally:
-            discard(operations)  # a run that leaves memory does not begin the rest
+            discard(operations)  # a run that unwinds does not start the rest
 
     def first(self, *operations: Coroutine[Any, Any, Any]) -> ContextOperation:
         return ContextOperation(self._attempt, "ctx.first", self._first, *operations)
@@ -160,8 +162,8 @@ class EmbeddedContext(Context):
     ) -> ContextOperation:
         if finish and return_exceptions:
             raise InvalidOptionError("ctx.map", "use finish or return_exceptions, not both")
-        ways = (max_concurrency, return_exceptions, finish)
-        return ContextOperation(self._attempt, "ctx.map", self._map, fn, items, *ways)
+        options = (max_concurrency, return_exceptions, finish)
+        return ContextOperation(self._attempt, "ctx.map", self._map, fn, items, *options)
 
     async def _map(
         self,
@@ -176,54 +178,58 @@ class EmbeddedContext(Context):
         if max_concurrency is not None and max_concurrency < 1:
             raise InvalidOptionError("ctx.map max_concurrency", f"must be at least 1, not {max_concurrency}")
 
-        given = list(islice(items, _limits.BRANCHES_PER_GATHER + 1))  # they may have no end
-        _check_size(len(items) if isinstance(items, list | tuple | set | frozenset) else len(given))
-        order: Sequence[int] = range(len(given))
+        values = list(islice(items, _limits.BRANCHES_PER_GATHER + 1))  # the iterable may be infinite
+        _check_size(len(items) if isinstance(items, list | tuple | set | frozenset) else len(values))
+        order: Sequence[int] = range(len(values))
         if isinstance(items, set | frozenset):
-            order = journal_order(attempt, f"{branch.prefix}{branch.count + 1}", fn, given)
+            order = journal_order(attempt, f"{branch.prefix}{branch.count + 1}", fn, values)
 
         def make(number: int) -> ContextOperation:
-            item = given[order[number]]
+            item = values[order[number]]
             return self.run(fn, item) if isinstance(fn, Workflow) else self.step(fn, item)
 
-        attempt.map_progress.begin(len(given))
+        attempt.map_progress.begin(len(values))
         try:
-            outcomes = await self._branches(
-                branch, len(given), make, max_concurrency, return_exceptions or finish, attempt.map_progress
+            outcomes = await self._run_group(
+                branch, len(values), make, max_concurrency, return_exceptions or finish, attempt.map_progress
             )
         finally:
             attempt.map_progress.end()
         if isinstance(order, list):
             outcomes = [outcomes[number] for number in sorted(range(len(order)), key=order.__getitem__)]
-        return check_finished(attempt.id, given, outcomes) if finish else outcomes
+        return check_finished(attempt.id, values, outcomes) if finish else outcomes
 
-    async def _branches(
+    async def _run_group(
         self,
         branch: Branch,
         size: int,
         make: Callable[[int], Coroutine[Any, Any, Any]],
-        at_once: int | None,
+        max_concurrency: int | None,
         return_exceptions: bool,
         map_progress: MapProgress | None = None,
     ) -> list[Any]:
         group = BranchGroup(size, not return_exceptions, map_progress)
-        await self._execute(branch, group, make, at_once)
+        await self._execute(branch, group, make, max_concurrency)
         if group.failure is not None:
             raise group.failure
         return group.outcomes
 
     async def _execute(
-        self, branch: Branch, group: BranchGroup, make: Callable[[int], Coroutine[Any, Any, Any]], at_once: int | None
+        self,
+        branch: Branch,
+        group: BranchGroup,
+        make: Callable[[int], Coroutine[Any, Any, Any]],
+        max_concurrency: int | None,
     ) -> None:
-        """Make a branch for each operation of a group, and wait until all have ended."""
+        """Start a branch for each operation of a group, and wait until all have ended."""
         attempt, size = self._attempt, group.left
         _check_size(size)
         position = branch.next_position()
         waiting: deque[int] = deque()
-        places = at_once or size
+        slots = max_concurrency or size
 
         def spawn(number: int) -> None:
-            coroutine = self._in_group(group, number, make, begin_next)
+            coroutine = self._run_branch(group, number, make, begin_next)
             group.branches.append(attempt.spawn(coroutine, f"{position}.{number + 1}.", branch, group))
 
         def begin(numbers: list[int], *, is_replayed: bool = False) -> None:
@@ -239,12 +245,12 @@ class EmbeddedContext(Context):
                 group.left -= len(waiting)
                 waiting.clear()
             if waiting:
-                begin([waiting.popleft() for _ in range(min(len(waiting), len(waiting) - group.left + places))])
+                begin([waiting.popleft() for _ in range(min(len(waiting), len(waiting) - group.left + slots))])
 
         recorded, first = attempt.replay.recorded, []
         for number in range(size):
-            # What the journal knows of has begun: it needs no place, however few there are now.
-            if at_once is not None and f"{position}.{number + 1}.1" not in recorded:
+            # A branch that is in the journal has already started: it needs no slot, even if the limit is now lower.
+            if max_concurrency is not None and f"{position}.{number + 1}.1" not in recorded:
                 waiting.append(number)
             else:
                 first.append(number)
@@ -252,14 +258,14 @@ class EmbeddedContext(Context):
         begin_next()
         try:
             if group.left:
-                await self._joined(branch, group)
+                await self._join(branch, group)
         finally:
-            # No more begin. Without these two cycles, their outcomes are freed as soon as the code lets go of them.
+            # No more start. Break both reference cycles, so that the outcomes are freed once the code drops them.
             group.branches.clear()
             waiting.clear()
             begin = None  # type: ignore[assignment]
 
-    async def _in_group(
+    async def _run_branch(
         self,
         group: BranchGroup,
         number: int,
@@ -272,15 +278,15 @@ class EmbeddedContext(Context):
                 raise Unwind
             operation = make(number)
             if hosting.get() is not None and not isinstance(operation, ContextOperation):
-                operation = self.host(operation)  # it may have tasks of its own, as the code around it
+                operation = self.host(operation)  # it may create its own tasks, like the hosted code around it
             group.outcomes[number] = await operation
             if group.is_race and not group.is_stopped:
                 group.winner = number
                 stop(attempt, group)
         except (BranchStopped, Unwind) as signal:
-            # What the code had called and not awaited goes here and now, while nobody misses it.
+            # Release the operations that the code called and never awaited now, while that is not a misuse.
             traceback.clear_frames(signal.__traceback__)
-            signal.__traceback__ = None  # its frames have the wait that has it
+            signal.__traceback__ = None  # breaks a cycle: its frames refer to the wait that refers to it
         except (Exception, asyncio.CancelledError, ChapterEnded) as error:  # noqa: BLE001 - the user's code may raise anything
             group.outcomes[number] = error
             stops = isinstance(error, ChapterEnded) or (group.stops and not isinstance(error, asyncio.CancelledError))
@@ -295,10 +301,10 @@ class EmbeddedContext(Context):
             if group.left == 0 and group.wait is not None:
                 if attempt.pacer is None:
                     attempt.resolve(group.wait)
-                else:  # behind the branches that were to begin before
+                else:  # after the branches that are already queued to start
                     attempt.pace([partial(attempt.resolve, group.wait)])
 
-    async def _joined(self, branch: Branch, group: BranchGroup) -> None:
+    async def _join(self, branch: Branch, group: BranchGroup) -> None:
         attempt = self._attempt
         cancelled: BaseException | None = None
         while group.left:
@@ -316,7 +322,7 @@ class EmbeddedContext(Context):
         if cancelled is not None:
             raise cancelled
 
-    # --------------------------------------------------------- code of others
+    # ----------------------------------------------------------- hosted code
 
     def host(self, coroutine: Coroutine[Any, Any, Any], /, *, key: str | None = None) -> ContextOperation:
         if not asyncio.iscoroutine(coroutine):
@@ -335,7 +341,7 @@ class EmbeddedContext(Context):
     def continue_with(self, *args: Any, **kwargs: Any) -> ContextOperation:
         return ContextOperation(self._attempt, "ctx.continue_with", end_chapter, args, kwargs)
 
-    # ---------------------------------------------------------------- people
+    # -------------------------------------------------------------- requests
 
     def wait_for_approval(
         self,
@@ -410,16 +416,16 @@ class EmbeddedContext(Context):
         branch = attempt.enter(called("ctx.patched"))
         if branch.task is None:
             raise InvalidOptionError("ctx.patched", "has no place in the code that ctx.host runs; call it before")
-        place = f"{branch.prefix}{branch.count + 1}", check_name(name, "patch name")
-        if place in replay.patches:
+        patch = f"{branch.prefix}{branch.count + 1}", check_name(name, "patch name")
+        if patch in replay.patches:
             return True
-        if replay.has_passed(place[0]):
+        if replay.has_passed(patch[0]):
             return False
-        replay.patches[place] = None
-        attempt.out.record(c.Entry(PATCH, *place), critical=False)  # lost only with all that follows it
+        replay.patches[patch] = None
+        attempt.out.record(c.Entry(PATCH, *patch), critical=False)  # lost only together with all later records
         return True
 
-    # ---------------------------------------------------------------- telling
+    # ----------------------------------------------------- progress and logs
 
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
         attempt = self._attempt
@@ -434,7 +440,7 @@ class EmbeddedContext(Context):
         if attempt.is_new(attempt.enter(called("ctx.log"))):
             attempt.worker.log(attempt, "info", str(message), None, fields)
 
-    # ------------------------------------------------------- time and chance
+    # --------------------------------------------------- time and randomness
 
     def now(self) -> datetime:
         attempt = self._attempt
@@ -454,12 +460,12 @@ class EmbeddedContext(Context):
 
 
 def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[], str]) -> str:
-    """The JSON of a value that is made once and without waiting, such as the time."""
+    """Return the JSON of a value that is computed once and without waiting, such as the time."""
     recorded = check_recorded(attempt, position, OperationCall("value", name))
     if recorded is not None and recorded.completed is not None:
         return recorded.completed.value or "0"
-    offered = attempt.replay.offers.take(position, "value", name, None)
-    value = make() if offered is None else offered.last.value or "0"
+    reusable = attempt.replay.offers.take(position, "value", name, None)
+    value = make() if reusable is None else reusable.last.value or "0"
     attempt.out.record(c.Entry("value.recorded", position, name, None, None, value))
     return value
 
@@ -471,17 +477,17 @@ def _check_size(size: int) -> None:
 
 
 async def execute(attempt: Attempt) -> Any:
-    """Call the workflow's function with what the run was started with."""
+    """Call the workflow's function with the run's input."""
     executing_attempt.set(attempt)
-    hosting.set(None)  # the run may have been started there
+    hosting.set(None)  # the run may have been started from hosted code
     context = EmbeddedContext(attempt)
     running.set(OwnCode(context, attempt.misused))
-    given: str | bytes = attempt.replay.input or "null"
+    stored: str | bytes = attempt.replay.input or "null"
     if attempt.replay.input is not None and attempt.replay.input[:1] == " ":
         assert attempt.root is not None
-        given = opened(await fetched(attempt, attempt.root, attempt.replay.input))
+        stored = opened(await fetched(attempt, attempt.root, attempt.replay.input))
         attempt.replay.input = None  # the code has it now
-    args, kwargs = load_input(attempt, given)
+    args, kwargs = load_input(attempt, stored)
     try:
         return await attempt.workflow.function(context, *args, **kwargs)
     finally:

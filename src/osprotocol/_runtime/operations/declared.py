@@ -1,4 +1,4 @@
-"""Exceptions that a step declares with `raises=`: what its record keeps of them, and what its workflow gets."""
+"""Exceptions that a step declares with `raises=`: how they are recorded, and rebuilt for the workflow."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from osprotocol._values.type_tags import name_of, subclass_named
 
 
 def record_of(error: Exception, declared: tuple[type[Exception], ...], lost: list[str]) -> dict[str, Any]:
-    """The fields that a failure's record gets for an exception; none if it is not declared.
+    """Return the fields to add to the failure record for an exception; none if it is not declared.
 
     The names of its parts that cannot be stored are added to `lost`.
     """
@@ -20,9 +20,9 @@ def record_of(error: Exception, declared: tuple[type[Exception], ...], lost: lis
 
 
 def error_of(declared: tuple[type[Exception], ...], info: dict[str, Any]) -> Exception | None:
-    """The exception of a record; None if the step does not declare it any more.
+    """Rebuild the exception of a record. Return None if the step no longer declares it.
 
-    Where its own class is no longer known, or cannot be made, it is one of the declared class.
+    If its own class is unknown or cannot be instantiated, the declared class is used.
     """
     own, base = (subclass_named(name, *declared) for name in info["raises"])
     if "fields" not in info:
@@ -32,7 +32,10 @@ def error_of(declared: tuple[type[Exception], ...], info: dict[str, Any]) -> Exc
 
 
 def _of_second_release(kind: Any, base: Any, info: dict[str, Any]) -> Exception | None:
-    """As 62416b8 made it, since its text may have gone to a step; unless that could not be made or printed."""
+    """Rebuild it as release 62416b8 did, since its text may have been passed to a step.
+
+    If it cannot be instantiated or printed that way, use a class that has the recorded message.
+    """
     if kind is None:
         return None
     try:

@@ -16,13 +16,13 @@ from osprotocol.protocol.retry import Retry
 
 
 def step_backoff_us(retry: Retry, n: int, fraction: float) -> int:
-    """Microseconds before retry `n` of a step. Options that were left out mean no backoff, no cap and no jitter."""
+    """Return the microseconds before retry `n` of a step. Omitted options mean no backoff, no cap and no jitter."""
     options = {name: old if name in retry._defaulted else getattr(retry, name) for name, old in RETRY_DEFAULTS.items()}
     return backoff_us(n, retry.delay_ms, fraction=fraction, **options)
 
 
 def child_digest(named_input: bytes) -> str:
-    """The digest of a child run's input, which was the bare value of its only parameter, or null."""
+    """Return the digest of a child run's input, which was the bare value of its only parameter, or null."""
     value = named_input.decode().partition(":")[2].removesuffix("}")
     return arguments_digest((value or "null",), {}, first=True)
 
@@ -31,12 +31,12 @@ def child_digest(named_input: bytes) -> str:
 
 
 def recorded_failure(info: dict[str, Any]) -> bool:
-    """Whether the first release recorded a step's failure. Later ones always store one of these fields."""
+    """Return whether the first release recorded a step's failure. Later releases always store one of these fields."""
     return "traceback" not in info and "attributes" not in info
 
 
 def declared_error(declared: tuple[type[Exception], ...], info: dict[str, Any]) -> Exception | None:
-    """A declared exception, which was rebuilt by its constructor; None if that needs more than was stored."""
+    """Rebuild a declared exception with its constructor. Return None if that needs more than was stored."""
     kind = next((kind for kind in declared if kind.__name__ == info.get("raises")), None)
     try:
         return None if kind is None else kind(*info["args"])
@@ -45,7 +45,7 @@ def declared_error(declared: tuple[type[Exception], ...], info: dict[str, Any]) 
 
 
 def restore_text(error: StepFailedError | ChildFailedError | InputExpiredError | ApprovalRejectedError) -> None:
-    """Give an error the text that it had, which was never shortened."""
+    """Restore the text that the first release gave an error, which was never truncated."""
     run_id = error.run_id
     match error:
         case StepFailedError():

@@ -45,7 +45,7 @@ class Approval(request.Approval[Any]):
 
 
 def approval_of(outcome: str) -> request.Approval[Any]:
-    """The approval of a request that the first release opened; in today's form if a newer field is in use."""
+    """Return the approval of a request that the first release opened; in the current form if it uses a newer field."""
     approval = Approval.model_validate_json(outcome)
     if any(one.changed or one.on_behalf_of or one.group for one in approval.responses):
         return request.Approval.model_validate_json(outcome)

@@ -1,4 +1,4 @@
-"""Ctrl-C, which a terminal sends to the processes that steps have started as well."""
+"""Handles Ctrl-C, which a terminal also sends to the subprocesses of steps."""
 
 from __future__ import annotations
 
@@ -13,24 +13,24 @@ if TYPE_CHECKING:
 _is_interrupted = False
 
 
-def note_interruption(came: bool = True) -> None:
-    """This process got Ctrl-C, and ends soon; or its user has decided otherwise."""
+def note_interruption(is_interrupted: bool = True) -> None:
+    """Note that this process received Ctrl-C and exits soon; with False, that its user chose to continue."""
     global _is_interrupted
-    _is_interrupted = came
+    _is_interrupted = is_interrupted
 
 
-def is_ending(attempt: Attempt) -> bool:
-    """Whether a step may have failed only because its process is ending."""
+def is_worker_stopping(attempt: Attempt) -> bool:
+    """Return whether the worker is stopping, so that a step may have failed only for that reason."""
     return _is_interrupted or not attempt.worker.accepts
 
 
-def leave_to_next(attempt: Attempt) -> None:
-    """Give the run back to the next worker, which executes again what has not ended."""
+def release_run(attempt: Attempt) -> None:
+    """Release the run to the next worker, which executes its unfinished steps again."""
     worker, key = attempt.worker, attempt.key
 
-    def leave(transaction: Transaction) -> None:
+    def release(transaction: Transaction) -> None:
         decision = transaction.apply(key, c.Yield(attempt.epoch, attempt.seen, release=True, runnable=True))
         worker.left[key] = decision.state.event
 
-    attempt.out.transact(leave)
+    attempt.out.transact(release)
     attempt.leave(None)

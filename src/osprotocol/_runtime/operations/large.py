@@ -1,4 +1,4 @@
-"""Large values that the code of a run needs: read from the store when it asks for them, and let go when it has them."""
+"""Loads large values from the store when a run's code needs them, and keeps no reference to them afterwards."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def fetch(attempt: Attempt, text: str, then: Callable[[Large], None]) -> None:
-    """Call `then` with the text of a record once its large value is at hand."""
+    """Call `then` with the text of a record once its large value is loaded."""
 
     def read(reading: Reading) -> Large:
         found = found_in(text)
@@ -28,9 +28,9 @@ def fetch(attempt: Attempt, text: str, then: Callable[[Large], None]) -> None:
 
 
 async def fetched(attempt: Attempt, branch: Branch, text: str) -> str:
-    """The text of a record with its large value, if it has one, at hand.
+    """Return the text of a record with its large value loaded, if it has one.
 
-    What the code gets in the order of the journal has to be fetched before it is its turn.
+    A value that is delivered in journal order must be fetched before its turn.
 
     Raises:
         Unwind: the run left memory.
@@ -39,8 +39,8 @@ async def fetched(attempt: Attempt, branch: Branch, text: str) -> str:
         return text
     found, wait = list[Large](), Wait(loop=attempt.loop)
 
-    def then(whole: Large) -> None:
-        found.append(whole)
+    def then(loaded: Large) -> None:
+        found.append(loaded)
         if branch.wait is wait:
             attempt.resolve(wait)
 
@@ -53,5 +53,5 @@ async def fetched(attempt: Attempt, branch: Branch, text: str) -> str:
 
 
 async def fetched_event(attempt: Attempt, branch: Branch, event: Event) -> Event:
-    """An event of the journal, with its large value at hand."""
+    """Return an event of the journal with its large value loaded."""
     return event._replace(value=await fetched(attempt, branch, event.value or "null"))

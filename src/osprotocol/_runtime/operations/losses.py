@@ -1,4 +1,4 @@
-"""What is lost of a value that a run stores: one warning in its log, or an error."""
+"""Reports what a value loses when a run stores it: as one warning in the run's log, or as an error."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ if TYPE_CHECKING:
 def report_losses(
     attempt: Attempt, what: str, losses: list[Loss], *, is_input: bool = False, strict: bool = False
 ) -> None:
-    """Warn of each loss of which the run's log does not warn yet.
+    """Warn of each loss that is not in the run's log yet.
 
     Raises:
-        InvalidValueError: this or the run's workflow is strict, or an input would lose an excluded field.
+        InvalidValueError: `strict` is set or the run's workflow is strict, or an input would lose an excluded field.
     """
     for text in check_losses(what, losses, is_input=is_input, strict=strict or attempt.workflow.strict):
         attempt.worker.warn_once(attempt, text)

@@ -9,12 +9,12 @@ from osprotocol._runtime.failures import is_terminal, summary_of
 from osprotocol.errors import ChildFailedError, PartialFailureError, StepFailedError
 
 _ITEM_CHARACTERS = 60
-_SHOWN = 10
-"""A traceback of thousands of failures is made for long, and read by nobody."""
+_FAILURES_SHOWN = 10
+"""Failures in the exception group. A traceback of thousands is slow to format, and too long to read."""
 
 
 def check_finished(run_id: str, items: Sequence[Any], outcomes: list[Any]) -> list[Any]:
-    """The outcomes of a map, if none is a failure.
+    """Return the outcomes of a map, if none is a failure.
 
     Raises:
         PartialFailureError: with the failures as its cause.
@@ -22,15 +22,15 @@ def check_finished(run_id: str, items: Sequence[Any], outcomes: list[Any]) -> li
     failures = [(index, one) for index, one in enumerate(outcomes) if isinstance(one, Exception)]
     if not failures:
         return outcomes
-    told = tuple((index, _short(items[index]), _summary(one)) for index, one in failures)
-    error = PartialFailureError(run_id, len(items), told)
+    summaries = tuple((index, _short_repr(items[index]), _summary(one)) for index, one in failures)
+    error = PartialFailureError(run_id, len(items), summaries)
     error.results = outcomes
     error.__osp_terminal__ = all(is_terminal(one) for _, one in failures)  # type: ignore[attr-defined]
-    shown = [one for _, one in failures[:_SHOWN]]
+    shown = [one for _, one in failures[:_FAILURES_SHOWN]]
     raise error from ExceptionGroup(f"{len(shown)} of the {len(failures)} failures", shown)
 
 
-def _short(item: Any) -> str:
+def _short_repr(item: Any) -> str:
     try:
         text = repr(item)
     except Exception as failed:  # noqa: BLE001 - the user's code may raise anything

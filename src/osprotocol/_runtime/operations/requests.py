@@ -1,4 +1,4 @@
-"""Asking people from workflow code: approvals, inputs, and attention for one step."""
+"""Requests from workflow code: approvals, inputs, messages, and attention for one step."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.lookups import find, look_up
 from osprotocol._runtime.core.mismatch import OperationCall, check_recorded, load
 from osprotocol._runtime.operations import first_release
-from osprotocol._runtime.operations.chapters import reuse, take_carried
+from osprotocol._runtime.operations.chapters import reuse_request, take_carried
 from osprotocol._runtime.operations.large import fetch, fetched
 from osprotocol._runtime.operations.reuse import take_reusable
 from osprotocol._runtime.replay import RUN, Recorded, describe
@@ -72,12 +72,12 @@ ACCEPT = "accept"
 _AS_GIVEN = "given"
 
 
-class _Question(OperationCall):
-    """What the code asks people, to be compared with what is open or was answered at its position.
+class _RequestCall(OperationCall):
+    """A call that opens a request. It is compared with the request that is open or was answered at its position.
 
     Attributes:
-        text: what people read. An answer counts for nothing else.
-        rules: who decides, until when, in which form. What was decided by other rules stays decided.
+        text: what people read. An answer is valid only for this text.
+        rules: who decides, until when, in which form. A decision made under other rules stands.
         config: who decides; None if no person does.
         is_from_first_release: that release opened the request, as `differing` has found.
     """
@@ -107,7 +107,7 @@ class _Question(OperationCall):
         return describe(self.kind, self.name, self.text[0])
 
     def mark(self) -> str:
-        """What the journal keeps to compare by: digests of the text, of its parts, and of the rules."""
+        """Return the digest for the journal: of the text, of its parts, and of the rules."""
         return f"{self.digest}{self.arguments.parts()}.{arguments_digest(self.rules, {})}"
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
@@ -122,7 +122,7 @@ class _Question(OperationCall):
         return _named(parts)
 
     def can_reuse(self, offered: Recorded) -> bool:
-        rules = (offered.digest or "").partition(".")[2]  # none in version 0.1, whose one digest is of them too
+        rules = (offered.digest or "").partition(".")[2]  # empty in version 0.1, whose one digest covers the rules too
         return rules in ("", arguments_digest(self.rules, {})) and super().can_reuse(offered)
 
     def as_in_0_1(self) -> tuple[Any, ...]:
@@ -132,47 +132,47 @@ class _Question(OperationCall):
         return _named(shown(self.text, {}))
 
     def command(self, key: int) -> c.OpenRequest:
-        """What opens it."""
+        """Return the command that opens the request."""
         raise NotImplementedError
 
     def before_opening(self) -> None:
-        """Called in the round in which it is queued."""
+        """Prepare for the write. Called in the loop iteration in which the command is queued."""
 
     def open(self, transaction: Transaction, command: c.OpenRequest) -> Any:
-        """Open it."""
+        """Open the request."""
         return transaction.apply(self.attempt.key, command)
 
     def withdraw(self) -> None:
-        """The code needs no answer any more, nor one that came meanwhile."""
+        """Withdraw the request. An answer that arrived meanwhile is not needed either."""
         self.attempt.out.send(c.Withdraw(self.attempt.epoch, self.position))
 
-    def leave(self, branch: Branch) -> None:
-        """The branch is stopped. Where that ends the chapter, the answer is for code that asks the same in the next."""
+    def on_branch_stopped(self, branch: Branch) -> None:
+        """Withdraw the request of a stopped branch. If the chapter ends, keep it for the same call in the next."""
         ended = branch.ended_chapter
         if ended is None or self.name == "message":
             self.withdraw()
         else:
             ended.unread[self.position] = None
 
-    def taken(self, request: RequestState) -> str | None:
-        """What the code gets of the closed request, as it goes into the journal; None if that cannot be used."""
+    def outcome_of(self, request: RequestState) -> str | None:
+        """Return the outcome of the closed request as the journal stores it; None if the answer is unusable."""
         raise NotImplementedError
 
-    def given(self, request: RequestState, moment: Moment) -> None:
-        """The code is going to get the closed request."""
+    def before_delivery(self, request: RequestState, moment: Moment) -> None:
+        """Note that the outcome of the closed request is about to be delivered."""
 
     def reopen(self, request: RequestState, problems: Iterable[tuple[str, str]]) -> None:
-        """The schema let an answer pass that the type does not take."""
-        told = "; ".join(f"{path}: {message}" for path, message in problems)
+        """Reopen the request, because its answer passed the schema but the type rejects it."""
+        reason = "; ".join(f"{path}: {message}" for path, message in problems)
         self.attempt.activate()
-        self.refuse(request, c.RefuseAnswer(self.attempt.epoch, request.id, told))
+        self.reject_answer(request, c.RefuseAnswer(self.attempt.epoch, request.id, reason))
 
-    def refuse(self, request: RequestState, command: c.RefuseAnswer) -> None:
-        """Have it answered again."""
+    def reject_answer(self, request: RequestState, command: c.RefuseAnswer) -> None:
+        """Reject the answer, so that the request can be answered again."""
         self.attempt.out.send(command)
 
     def is_settled_by(self, recorded: Recorded, request: RequestState) -> bool:
-        """Whether a request, asked by other rules, was decided before the code could see it, and that stands."""
+        """Return whether a request with other rules was decided before the code saw it, and the decision stands."""
         has_same_text = self.arguments.differing((recorded.digest or "").partition(".")[0]) is None
         return recorded.name == self.name and has_same_text and request.status not in ("open", "cancelled")
 
@@ -181,7 +181,7 @@ def _named(parts: dict[str, Any]) -> dict[str, Any]:
     return {path.replace("0", "text", 1).replace("1", "payload", 1): value for path, value in parts.items()}
 
 
-class _Approval(_Question):
+class _ApprovalCall(_RequestCall):
     """One call of `ctx.wait_for_approval`."""
 
     __slots__ = ("editable", "shown")
@@ -197,17 +197,17 @@ class _Approval(_Question):
         shown: str | None,
         editable: Editable | None,
     ) -> None:
-        facts = (
+        rules = (
             config.timeout_ms,
             config.auto_approve_on_timeout,
             list(config.approvers),
             config.required_approvals,
             config.reject_threshold,
-            *((list(config.channels),) if config.channels else ()),  # version 0.1 knew none
-            *(() if editable is None else (editable.compared_schema,)),  # version 0.1 knew none
+            *((list(config.channels),) if config.channels else ()),  # absent in version 0.1
+            *(() if editable is None else (editable.compared_schema,)),  # absent in version 0.1
             *rules_of(config),
         )
-        super().__init__(attempt, position, "approval", (message, payload), facts, config)
+        super().__init__(attempt, position, "approval", (message, payload), rules, config)
         self.editable = editable
         self.shown = shown
 
@@ -219,14 +219,14 @@ class _Approval(_Question):
         if parts is not None or recorded.completed is None:
             return parts
         decided = Approval.model_validate_json(recorded.completed.value or "null")
-        # A question with the same text may be another one, put in front for somebody else to decide.
+        # A request with the same text may be a different one, inserted earlier in the code for other approvers.
         answers = [response.model_dump(by_alias=True) for response in decided.responses]
-        asked = (*self.config.approvers, *self.config.escalate_to)
-        if not all(is_from(answer, asked) for answer in answers):
-            return {"approvers": list(asked)}
+        approvers = (*self.config.approvers, *self.config.escalate_to)
+        if not all(is_from(answer, approvers) for answer in answers):
+            return {"approvers": list(approvers)}
         if any(involves(answer, self.config.not_by) for answer in answers):
             return {"not_by": list(self.config.not_by)}
-        # People approved something else than this code would go on with.
+        # People approved a different value from the one that this code would continue with.
         is_lost = decided.value is not None and canonical(decided.value) != canonical(decode(self.shown))
         return {"edit": decided.value} if self.editable is None and is_lost else None
 
@@ -240,7 +240,7 @@ class _Approval(_Question):
         if isinstance(self.shown, WithFiles):
             self.attempt.worker.writer.has_large = True
 
-    def taken(self, request: RequestState) -> str | None:
+    def outcome_of(self, request: RequestState) -> str | None:
         attempt = self.attempt
         if self.editable is not None and request.answer is not None and request.status == "approved":
             try:
@@ -257,36 +257,36 @@ class _Approval(_Question):
         return approval.model_dump_json(by_alias=True, exclude_unset=True) + annex
 
     def _warn_of_conversions(self, request: RequestState, value: Any) -> None:
-        """Say where the type made something else of an edit: with a default, a validator or an ignored field."""
+        """Warn if the type converted an edited value: through a default, a validator or an ignored field."""
         try:
-            got = decode(approval_text(value, "approved value", is_read=False))
+            converted = decode(approval_text(value, "approved value", is_read=False))
         except (InvalidValueError, LimitExceededError):
-            return  # it is no payload any more, so there is nothing to compare
-        if changes := conversions_between(decode(request.answer), got, decode(request.schema) or {}):
+            return  # it is no longer a valid payload, so there is nothing to compare
+        if changes := conversions_between(decode(request.answer), converted, decode(request.schema) or {}):
             text = f"the type in edit= converted what was approved in request {request.id} into something else"
             self.attempt.worker.warn_once(self.attempt, f"{text}: {summary(changes, most=10)}")
 
     def value(self, outcome: str) -> Any:
-        """What was approved, as the type; the payload where nobody could change it yet."""
-        told = decode(outcome)
-        payload = encode(told["value"]) + annex_of(outcome) if "value" in told else self.shown
+        """Return the approved value as its type. If the request was not editable then, that is the payload."""
+        data = decode(outcome)
+        payload = encode(data["value"]) + annex_of(outcome) if "value" in data else self.shown
         if self.editable is None:
             return None
-        # What a release gave to the code is replayed as it was: later steps were called with it.
+        # Replay the value as the recording release delivered it: later steps were called with it.
         read = self.editable.approved if _AS_GIVEN in notes_in(outcome) else self.editable.load
         return read(payload or "null")
 
     def is_settled_by(self, recorded: Recorded, request: RequestState) -> bool:
         config, votes = self.config, decode(request.responses)
-        asked = (*config.approvers, *config.escalate_to)
+        approvers = (*config.approvers, *config.escalate_to)
         stored = parse_rules(request.rules)
         rules = stored._replace(not_by=config.not_by, four_eyes=config.four_eyes)
-        # The stored status counts only under the stored rules: a release let an editor approve alone.
+        # The stored status is valid only under the stored rules: an earlier release let an editor approve alone.
         status = request.status if stored.four_eyes else "open"
         required = required_of(
             request._replace(required=config.required_approvals, rules=text_of(rules), status=status)
         )
-        verdict = verdict_of(votes, asked, required, config.reject_threshold, rules.excluded, request.at_sign)
+        verdict = verdict_of(votes, approvers, required, config.reject_threshold, rules.excluded, request.at_sign)
         schema = None if self.editable is None else self.editable.stored_schema
         fits = request.answer is None or (
             schema is not None and not problems_in(decode(request.answer), schema, Strictness.SHAPE)
@@ -294,7 +294,7 @@ class _Approval(_Question):
         return super().is_settled_by(recorded, request) and fits and request.status in ("expired", verdict)
 
 
-class _Input(_Question):
+class _InputCall(_RequestCall):
     """One call of `ctx.wait_for_input`."""
 
     __slots__ = ("codec", "timeout_ms")
@@ -309,7 +309,7 @@ class _Input(_Question):
         config: ApprovalConfig | None = None,
         name: str = "input",
     ) -> None:
-        people = (list(config.approvers),) if config is not None and config.approvers else ()  # version 0.1 knew none
+        people = (list(config.approvers),) if config is not None and config.approvers else ()  # absent in version 0.1
         rules = () if config is None else rules_of(config)
         schema = codec.shared_schema(with_names=False)
         super().__init__(attempt, position, name, text, (schema, timeout_ms, *people, *rules), config)
@@ -323,7 +323,7 @@ class _Input(_Question):
         request = input_request(key, self.attempt.epoch, self.position, self.text[0], self.codec, self.timeout_ms)
         return request if self.config is None else request._replace(**who_may(self.config))
 
-    def taken(self, request: RequestState) -> str | None:
+    def outcome_of(self, request: RequestState) -> str | None:
         if request.status == "expired":
             return encode({"expired": True})
         answer = request.answer or "null"
@@ -341,14 +341,14 @@ class _Input(_Question):
         return is_checked_later or not problems_in(decode(request.answer), self.codec.schema(), Strictness.TYPE)
 
 
-class _Message(_Input):
+class _MessageCall(_InputCall):
     """One call of `ctx.wait_for_message`."""
 
     message_cursors: dict[str, int] | None = None
-    """`Replay.message_cursors` when it was opened: once a message was returned, nobody reads that one any more."""
+    """`Replay.message_cursors` when the request was opened. It is replaced, and unused, once a message is put back."""
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
-        """A message without a key is addressed by the run's id, and a fork has those of its source."""
+        """Also match the source's key in a fork: a message without a key is addressed by the run's id."""
         parts, state = super().differing(recorded), self.attempt.state
         if parts is not None and parts.keys() == {"payload"} and recorded.completed is not None:
             return None if self.text[1] == state.root_of_keys != state.seed else parts
@@ -364,9 +364,9 @@ class _Message(_Input):
             replay.message_cursors = {}
         self.message_cursors = replay.message_cursors
 
-    def given(self, request: RequestState, moment: Moment) -> None:
+    def before_delivery(self, request: RequestState, moment: Moment) -> None:
         if self.message_cursors is not None and request.topic is not None and moment.message:
-            self.message_cursors[request.topic] = moment.message  # messages are given in their order
+            self.message_cursors[request.topic] = moment.message  # messages are delivered in order
 
     def withdraw(self) -> None:
         attempt, command = self.attempt, c.Withdraw(self.attempt.epoch, self.position)
@@ -377,36 +377,38 @@ class _Message(_Input):
 
         attempt.out.transact(stop)
 
-    def refuse(self, request: RequestState, command: c.RefuseAnswer) -> None:
+    def reject_answer(self, request: RequestState, command: c.RefuseAnswer) -> None:
         attempt = self.attempt
 
-        def passed(_: Operation) -> None:
+        def on_skipped(_: Operation) -> None:
             attempt.pending_lookups -= 1
             attempt.pump()
 
-        attempt.pending_lookups += 1  # the next message may be there
-        attempt.out.transact(lambda transaction: messages.pass_over(transaction, attempt.key, request, command), passed)
+        attempt.pending_lookups += 1  # the next message may already be stored
+        attempt.out.transact(
+            lambda transaction: messages.pass_over(transaction, attempt.key, request, command), on_skipped
+        )
 
 
 async def ask_approval(
     attempt: Attempt, branch: Branch, message: str, config: ApprovalConfig, payload: Any, edit: Any
 ) -> Approval:
     """Ask for an approval at the next position of a branch."""
-    if not attempt.state.is_from_first_release:  # it allowed more names; `_ask` checks a new request in any case
+    if not attempt.state.is_from_first_release:  # it allowed more names; `_ask` still checks a new request
         check_config(config)
     check_prompt(message, "message of wait_for_approval")
     shown = approval_text(payload, "payload of wait_for_approval", is_read=edit is not None)
     editable = None if edit is None else Editable(edit, shown, payload)
-    question = _Approval(attempt, branch.next_position(), message, config, payload, shown, editable)
-    outcome = await _ask(branch, question)
-    if question.is_from_first_release and editable is None:
+    call = _ApprovalCall(attempt, branch.next_position(), message, config, payload, shown, editable)
+    outcome = await _ask(branch, call)
+    if call.is_from_first_release and editable is None:
         from osprotocol._runtime.operations import first_release_approval
 
         return first_release_approval.approval_of(outcome)
     approval = Approval.model_validate_json(outcome)
     if editable is None or not approval.approved:
         return approval
-    value = load(attempt, question.position, f"value of approval {message!r}", question.value, outcome)
+    value = load(attempt, call.position, f"value of approval {message!r}", call.value, outcome)
     return approval.model_copy(update={"value": value})
 
 
@@ -422,7 +424,7 @@ async def ask_input(
     check_config(config)
     check_prompt(prompt, "prompt of wait_for_input")
     position = branch.next_position()
-    return await _value(branch, _Input(attempt, position, (prompt,), codec, config.timeout_ms, config))
+    return await _ask_value(branch, _InputCall(attempt, position, (prompt,), codec, config.timeout_ms, config))
 
 
 async def ask_message(
@@ -432,72 +434,74 @@ async def ask_message(
     codec = codec_of(type, f"message {name!r}")
     timeout_ms = span_ms(timeout, "wait_for_message.timeout", least=1)
     text = check_name(name, "message name"), attempt.state.root_of_keys if key is None else str(key)
-    return await _value(branch, _Message(attempt, branch.next_position(), text, codec, timeout_ms, name="message"))
+    return await _ask_value(
+        branch, _MessageCall(attempt, branch.next_position(), text, codec, timeout_ms, name="message")
+    )
 
 
-async def _value(branch: Branch, question: _Input) -> Any:
-    attempt, prompt = question.attempt, question.text[0]
-    value = await _ask(branch, question)
+async def _ask_value(branch: Branch, call: _InputCall) -> Any:
+    attempt, prompt = call.attempt, call.text[0]
+    value = await _ask(branch, call)
     outcome = decode(value)
     if outcome["expired"]:
-        expired = InputExpiredError(outcome.get(RUN, attempt.id), prompt, question.timeout_ms)
-        if question.is_from_first_release:
+        expired = InputExpiredError(outcome.get(RUN, attempt.id), prompt, call.timeout_ms)
+        if call.is_from_first_release:
             first_release.restore_text(expired)
-        expired.__osp_position__ = question.position  # type: ignore[attr-defined]
+        expired.__osp_position__ = call.position  # type: ignore[attr-defined]
         raise expired
-    return load(attempt, question.position, f"answer to {prompt!r}", question.load, value)
+    return load(attempt, call.position, f"answer to {prompt!r}", call.load, value)
 
 
-async def _ask(branch: Branch, question: _Question) -> str:
-    """Ask, wait, and give what the code gets of the closed request: the value that goes into the journal."""
-    attempt, position, kind = question.attempt, question.position, question.name
-    recorded = check_recorded(attempt, position, question)
+async def _ask(branch: Branch, call: _RequestCall) -> str:
+    """Open a request or replay it, wait until it closes, and return its outcome as the journal stores it."""
+    attempt, position, kind = call.attempt, call.position, call.name
+    recorded = check_recorded(attempt, position, call)
     if recorded is not None and recorded.completed is not None:
         outcome = await fetched(attempt, branch, recorded.completed.value or "null")
         if not attempt.replayed(branch, position):
             await attempt.outcome(branch, position)
         if branch.is_stopped:
-            question.leave(branch)  # something else came first
+            call.on_branch_stopped(branch)  # another branch finished first
         return outcome
-    mark = (recorded and recorded.digest) or question.mark()
-    offered = await take_reusable(attempt, branch, position, question) if recorded is None else None
-    if offered is not None and offered.completed is not None:
-        return offered.completed.value or "null"
-    if position not in attempt.replay.recorded and question.config is not None:
-        # Only what is new: what somebody approved stays approved when they retry the run.
-        check_config(question.config, parse_policy(attempt.state.policy).starters)
+    mark = (recorded and recorded.digest) or call.mark()
+    reusable = await take_reusable(attempt, branch, position, call) if recorded is None else None
+    if reusable is not None and reusable.completed is not None:
+        return reusable.completed.value or "null"
+    if position not in attempt.replay.recorded and call.config is not None:
+        # Check only new requests: an approval stays valid when its approver retries the run.
+        check_config(call.config, parse_policy(attempt.state.policy).starters)
     try:
         await attempt.pass_boundary(branch, durable=False)
     except BranchStopped:
-        left = _at_hand(attempt.state, position)
+        pending = _newest_in_state(attempt.state, position)
         is_unread = recorded is not None and branch.ended_chapter is not None
         closed = attempt.replay.answered.get(position)
         has_message = closed is not None and "message" in decode(closed.value)
-        if is_unread or has_message or (left is not None and left.status == "open"):
-            question.leave(branch)  # its process died before that
+        if is_unread or has_message or (pending is not None and pending.status == "open"):
+            call.on_branch_stopped(branch)  # its process died before it could do this
         raise
     replaced = None
     if recorded is None and position in attempt.replay.recorded:
-        # The code was changed, and asks something else than what is asked here.
-        if question.config is not None:
-            check_config(question.config)
+        # The code has changed, and makes a different request from the one recorded here.
+        if call.config is not None:
+            check_config(call.config)
         recorded = attempt.replay.recorded[position]
-        replaced = await find(attempt, branch, partial(_newest, attempt.key, position))
-        if replaced is None or not question.is_settled_by(recorded, replaced):
+        replaced = await find(attempt, branch, partial(_read_newest, attempt.key, position))
+        if replaced is None or not call.is_settled_by(recorded, replaced):
             recorded = None
-    carried = take_carried(attempt, question) if recorded is None and replaced is None else None
+    carried = take_carried(attempt, call) if recorded is None and replaced is None else None
     wait = Wait(loop=attempt.loop)
 
     def take(request: RequestState) -> None:
-        value = question.taken(request) if position in attempt.answers else None
+        value = call.outcome_of(request) if position in attempt.answers else None
         if value is not None:
             attempt.answers.pop(position, None)
             entry = c.Entry("request.completed", position, kind, mark, None, value)
             moment = _moment_of(attempt, position, request)
-            question.given(request, moment)
+            call.before_delivery(request, moment)
             attempt.agenda.add(moment, branch, wait, entry, value)
 
-    def answered(request: RequestState | None) -> None:
+    def on_answered(request: RequestState | None) -> None:
         if request is None or request.status in ("open", "cancelled") or position not in attempt.answers:
             return
         if request.answer is not None and is_away(request.answer):
@@ -507,20 +511,20 @@ async def _ask(branch: Branch, question: _Question) -> str:
 
     def begin(transaction: Transaction) -> Any:
         if carried is not None:
-            return reuse(transaction, attempt, carried, position, mark)
-        command = question.command(transaction.next_request_key())
+            return reuse_request(transaction, attempt, carried, position, mark)
+        command = call.command(transaction.next_request_key())
         if replaced is not None:
             transaction.apply(attempt.key, c.Withdraw(attempt.epoch, position))
             if replaced.responses != "[]":
                 command = command._replace(message=f"the question has changed; it was {replaced.prompt!r}")
-        return question.open(transaction, command._replace(ask_digest=mark))
+        return call.open(transaction, command._replace(ask_digest=mark))
 
     if recorded is None:
-        question.before_opening()
+        call.before_opening()
     try:
-        value = await _wait_for_answer(attempt, branch, position, wait, answered, recorded is not None, begin)
+        value = await _wait_for_answer(attempt, branch, position, wait, on_answered, recorded is not None, begin)
     except BranchStopped:
-        question.leave(branch)
+        call.on_branch_stopped(branch)
         raise
     return value.value or "null" if isinstance(value, Event) else cast(str, value)
 
@@ -530,45 +534,45 @@ async def _wait_for_answer(
     branch: Branch,
     position: str,
     wait: Wait,
-    answered: Callable[[RequestState | None], None],
-    is_asked: bool,
+    on_answered: Callable[[RequestState | None], None],
+    is_opened: bool,
     begin: Callable[[Transaction], Any],
 ) -> Any:
-    def opened(operation: Operation) -> None:
+    def on_opened(operation: Operation) -> None:
         attempt.pending_lookups -= 1
         if isinstance(operation.error, StoreError | FencedError):
             attempt.refused(operation.error)
         elif isinstance(operation.error, InvalidTransitionError) and not attempt.cancel_delivered:
-            pass  # a cancel was first: it is delivered to this wait
+            pass  # a cancel came first, and is delivered to this wait
         elif operation.error is not None:
             attempt.throw(wait, operation.error)
         elif not attempt.unwinding:
-            answered(getattr(operation.result, "reply", None))  # one of the chapter before may be decided already
+            on_answered(getattr(operation.result, "reply", None))  # a carried request may be decided already
         attempt.pump()
 
-    newest = partial(_newest, attempt.key, position)
+    newest = partial(_read_newest, attempt.key, position)
 
-    def closed(changes: Mapping[int, Change]) -> None:
-        request = _at_hand(attempt.state, position)
+    def on_closed(changes: Mapping[int, Change]) -> None:
+        request = _newest_in_state(attempt.state, position)
         if request is None:
-            look_up(attempt, newest, answered)
+            look_up(attempt, newest, on_answered)
         else:
-            answered(request)
+            on_answered(request)
 
-    asked = _at_hand(attempt.state, position) if is_asked else None
-    if is_asked and (asked is None or asked.status != "open"):
-        asked = await find(attempt, branch, newest)
-    if not is_asked:
+    existing = _newest_in_state(attempt.state, position) if is_opened else None
+    if is_opened and (existing is None or existing.status != "open"):
+        existing = await find(attempt, branch, newest)
+    if not is_opened:
         # Checked here, where the error cannot arrive after the run has left memory.
         check_one_more(attempt.id, attempt.awaited_requests)
-    attempt.answers[position] = closed
+    attempt.answers[position] = on_closed
     attempt.awaited_requests += 1
     try:
-        if asked is None or asked.status == "cancelled":
-            attempt.pending_lookups += 1  # a message may be there
-            attempt.out.transact(begin, opened)
+        if existing is None or existing.status == "cancelled":
+            attempt.pending_lookups += 1  # a message may already be stored
+            attempt.out.transact(begin, on_opened)
         else:
-            answered(asked)
+            on_answered(existing)
         return await attempt.outcome(branch, position, wait)
     finally:
         attempt.awaited_requests -= 1
@@ -581,11 +585,11 @@ async def ask_attention(
     prompt: str,
     payload: dict[str, Any],
     result: Codec[Any],
-    is_asked: bool,
+    is_opened: bool,
 ) -> str | None:
-    """Ask what became of a step.
+    """Ask a person for the outcome of a step.
 
-    Returns None to run it, JSON of the value that stands for its result, or `ACCEPT` and the digest of an offer.
+    Return None to execute it, the JSON of a substitute result, or `ACCEPT` and the digest of a reusable record.
     """
     text = encode(payload)
     wait = Wait(loop=attempt.loop)
@@ -595,7 +599,7 @@ async def ask_attention(
         command = c.OpenRequest(attempt.epoch, key, "attention", position, prompt, text, digest)
         return transaction.apply(attempt.key, command)
 
-    def answered(request: RequestState | None) -> None:
+    def on_answered(request: RequestState | None) -> None:
         if request is None or request.status in ("open", "cancelled") or position not in attempt.answers:
             return
         answer = decode(request.answer)
@@ -613,7 +617,7 @@ async def ask_attention(
         attempt.agenda.add(_moment_of(attempt, position, request), branch, wait, None, value)
 
     try:
-        answer: str | None = await _wait_for_answer(attempt, branch, position, wait, answered, is_asked, begin)
+        answer: str | None = await _wait_for_answer(attempt, branch, position, wait, on_answered, is_opened, begin)
     except BranchStopped:
         attempt.out.send(c.Withdraw(attempt.epoch, position))
         raise
@@ -621,25 +625,25 @@ async def ask_attention(
 
 
 def _moment_of(attempt: Attempt, position: str, request: RequestState) -> Moment:
-    """When a closed request was decided: a message when it was sent, an expiry when the time was over."""
+    """Return when a closed request was decided. For a message that is when it was sent, for an expiry the deadline."""
     event = attempt.replay.answered.pop(position, None)
-    told = {} if event is None or event.at != request.closed_at else decode(event.value)
-    is_told = told.get("requestId") == request.id  # not if it was decided between two chapters
+    data = {} if event is None or event.at != request.closed_at else decode(event.value)
+    is_recorded = data.get("requestId") == request.id  # false if it was decided between two chapters
     if request.status == "expired":
-        return Moment(request.expires_at or 0, int(request.id.rpartition("-")[2]), is_early=not is_told)
-    if event is None or not is_told:
+        return Moment(request.expires_at or 0, int(request.id.rpartition("-")[2]), is_early=not is_recorded)
+    if event is None or not is_recorded:
         return Moment(request.closed_at or 0, attempt.seen + 1, is_early=True)
-    if "sent" in told:
-        return Moment(told["sent"]["at"], told["sent"]["afterEvent"], told["message"], is_early=True)
-    return Moment(event.at, event.number, told.get("message", 0))
+    if "sent" in data:
+        return Moment(data["sent"]["at"], data["sent"]["afterEvent"], data["message"], is_early=True)
+    return Moment(event.at, event.number, data.get("message", 0))
 
 
-def _at_hand(state: RunState, position: str) -> RequestState | None:
-    """The newest request that a run's code asked at a position, if it is open or was the last that closed."""
+def _newest_in_state(state: RunState, position: str) -> RequestState | None:
+    """Return the newest request at a position from the run's state, which has the open ones and the last closed."""
     return next((request for request in reversed(state.requests) if request.position == position), None)
 
 
-def _newest(run: int, position: str, reading: Reading) -> RequestState | None:
-    """The newest request that a run's code asked at a position."""
+def _read_newest(run: int, position: str, reading: Reading) -> RequestState | None:
+    """Read the newest request at a position from the store."""
     rows = reading.rows("request_at", (run, position))
     return RequestState._make(rows[0]) if rows else None

@@ -1,7 +1,7 @@
 """Reuses the results of an earlier attempt when the code makes the same call again. In doubt, a person decides.
 
 A retry executes again what failed. What the code did after it saw the failure may differ now, so those records lose
-their positions. But each such call that the code makes again has had its effect, and is not executed a second time.
+their positions. But if the code repeats such a call, its effect has already happened, and it is not executed again.
 """
 
 from __future__ import annotations
@@ -33,41 +33,46 @@ class Match(NamedTuple):
 
 
 def find_undone(replay: Replay, position: str, name: str, identity: Identity) -> Match | None:
-    """The step without a result that a call executes again, whose idempotency key it keeps."""
-    here = _best(replay.undone.at(position), position, name, identity)
+    """Return the step without a result that a call executes again. The call keeps its idempotency key."""
+    here = _best_match(replay.undone.at(position), position, name, identity)
     if here is not None and here.likeness is Likeness.SAME:
         return here
-    moved = _best(_equal(replay.undone, name, identity), position, name, identity)
+    moved = _best_match(_equal_records(replay.undone, name, identity), position, name, identity)
     return moved if moved is not None and moved.likeness >= Likeness.ALIKE else here
 
 
 def find_reusable(replay: Replay, position: str, name: str, identity: Identity) -> Match | None:
-    """The outcome that is, or may be, that of a call. None if the call is to be executed."""
-    offers = replay.offers
-    found = _best(chain(offers.at(position), _equal(offers, name, identity)), position, name, identity)
+    """Return the record whose outcome is, or may be, that of a call. Return None if the call must be executed."""
+    reusable = replay.offers
+    found = _best_match(
+        chain(reusable.at(position), _equal_records(reusable, name, identity)), position, name, identity
+    )
     undone = find_undone(replay, position, name, identity)
     has_failed = undone is not None and undone.likeness >= Likeness.ALIKE
     if found is not None and found.likeness is Likeness.SAME:
-        # The call that failed here and the one that succeeded elsewhere may be those of two objects that look the same.
+        # The call that failed here and the one that succeeded elsewhere may belong to two objects that look the same.
         is_twin = has_failed and undone is not None and undone.recorded.position == position != found.recorded.position
         return found._replace(likeness=Likeness.ALIKE) if is_twin and identity.has_objects else found
     if not has_failed and (found is None or found.likeness is Likeness.CHANGED):
-        others = offers.with_arguments(name, identity.arguments.digest), offers.with_other_parts(name, identity.digest)
-        found = _best(chain(offers.at(position), *others), position, name, identity)
+        others = (
+            reusable.with_arguments(name, identity.arguments.digest),
+            reusable.with_other_parts(name, identity.digest),
+        )
+        found = _best_match(chain(reusable.at(position), *others), position, name, identity)
     if found is None or (has_failed and found.likeness is Likeness.CHANGED):
         return None
     failure = found.recorded.failure
-    return found if failure is None or failure.get("terminal") else None  # to repeat a failure is what a retry is for
+    return found if failure is None or failure.get("terminal") else None  # a retry exists to try failed steps again
 
 
-def _equal(offers: ReusableRecords, name: str, identity: Identity) -> Iterable[Recorded]:
-    yield from offers.with_digest(name, identity.digest)
-    if offers.has_old_steps:
+def _equal_records(reusable: ReusableRecords, name: str, identity: Identity) -> Iterable[Recorded]:
+    yield from reusable.with_digest(name, identity.digest)
+    if reusable.has_old_steps:
         for whole in dict.fromkeys(identity.arguments.old_digests):
-            yield from offers.with_arguments(name, whole)
+            yield from reusable.with_arguments(name, whole)
 
 
-def _best(records: Iterable[Recorded], position: str, name: str, identity: Identity) -> Match | None:
+def _best_match(records: Iterable[Recorded], position: str, name: str, identity: Identity) -> Match | None:
     best: Match | None = None
     for one in records:
         if (one.kind, one.name) == ("step", name):
@@ -79,8 +84,8 @@ def _best(records: Iterable[Recorded], position: str, name: str, identity: Ident
     return best
 
 
-def question_about(match: Match, position: str, name: str) -> tuple[str, dict[str, Any]]:
-    """The prompt and the payload with which a person is asked whether a call was made before."""
+def uncertain_call_request(match: Match, position: str, name: str) -> tuple[str, dict[str, Any]]:
+    """Return the prompt and the payload of the request that asks a person whether a call was made before."""
     recorded, outcome = match.recorded, match.recorded.completed
     why = "its function, its object or an argument that is not data cannot be compared"
     if match.likeness is Likeness.CHANGED:
@@ -100,33 +105,33 @@ def question_about(match: Match, position: str, name: str) -> tuple[str, dict[st
     return prompt, payload
 
 
-async def take_reusable(attempt: Attempt, branch: Branch, position: str, asked: OperationCall) -> Recorded | None:
-    """What is offered to the operation that the code asks for; its outcome, if it had one, is recorded anew."""
+async def take_reusable(attempt: Attempt, branch: Branch, position: str, call: OperationCall) -> Recorded | None:
+    """Take the reusable record that matches a call, and record its outcome at the new position if it has one."""
     if not attempt.replay.offers:
         return None
     await attempt.pass_boundary(branch, durable=False)
-    if asked.kind == "request" and host_of(position) in attempt.replay.diverged:
-        return None  # the step that it allowed would be executed a second time
-    found = attempt.replay.offers.take(position, asked.kind, asked.name, asked.digest, asked.can_reuse)
+    if call.kind == "request" and host_of(position) in attempt.replay.diverged:
+        return None  # the step that it approved would be executed a second time
+    found = attempt.replay.offers.take(position, call.kind, call.name, call.digest, call.can_reuse)
     if found is not None:
         await record_reused(attempt, branch, position, found)
     return found
 
 
 def note_divergence(replay: Replay, position: str) -> None:
-    """A step of hosted code stands, or is about to be executed, where the outcome of another is still offered."""
+    """Mark hosted code as diverged if it has a step at a position where another step's outcome is still reusable."""
     if (host := host_of(position)) and any(one.failure is None for one in replay.offers.at(position)):
         replay.diverged.add(host)
 
 
-async def record_reused(attempt: Attempt, branch: Branch, position: str, taken: Recorded) -> None:
-    """Record at a position the outcome of an offer that was taken, if it has one."""
-    if taken.completed is None:
+async def record_reused(attempt: Attempt, branch: Branch, position: str, reused: Recorded) -> None:
+    """Record the outcome of a reused record at a position, if it has one."""
+    if reused.completed is None:
         return
-    if taken.completed.value is not None and taken.completed.value[:1] == " ":
-        taken.completed = await fetched_event(attempt, branch, taken.completed)
-    # Without an instant at which it began: so whoever reads the journal knows that nothing was done here.
-    last = taken.completed
-    entry = c.Entry(last.type, position, taken.name, taken.marked_digest, None, last.value, title=last.title)
+    if reused.completed.value is not None and reused.completed.value[:1] == " ":
+        reused.completed = await fetched_event(attempt, branch, reused.completed)
+    # No start time, so that a reader of the journal knows that nothing was executed here.
+    last = reused.completed
+    entry = c.Entry(last.type, position, reused.name, reused.marked_digest, None, last.value, title=last.title)
     await attempt.agenda.await_old_turn(branch, last)
     await attempt.conclude(branch, entry)

@@ -14,10 +14,10 @@ if TYPE_CHECKING:
 
 
 def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
-    """The arguments for the workflow's function.
+    """Return the arguments for the workflow's function.
 
     Raises:
-        Unwind: the input does not fit, so the run is left to another worker, or asks for attention.
+        Unwind: the input does not fit, so the run is released to another worker, or asks for attention.
     """
     state, unknown = attempt.state, dict[str, Any]()
 
@@ -42,15 +42,15 @@ def load_input(attempt: Attempt, stored: str | bytes) -> Arguments:
 
 
 def _check_unknown_fields(attempt: Attempt, fields: dict[str, Any]) -> None:
-    """Go on without these fields of the input only if no worker may know them, and the run has begun or loses nothing.
+    """Ignore unknown input fields only if no other worker may know them, and the run has started or loses nothing.
 
     Raises:
-        Unwind: the run is left to another worker, or asks for attention.
+        Unwind: the run is released to another worker, or asks for attention.
     """
     replay, names = attempt.replay, ", ".join(fields)
-    has_begun = bool(replay.recorded or replay.offers or replay.undone) or attempt.state.attempt > 1
+    has_started = bool(replay.recorded or replay.offers or replay.undone) or attempt.state.attempt > 1
     would_lose = any(value is not None for value in fields.values())
-    must_ask = would_lose and not has_begun and attempt.state.cancel == "none"
+    must_ask = would_lose and not has_started and attempt.state.cancel == "none"
     if not replay.is_input_accepted and (must_ask or attempt.codes_elsewhere(for_input=True)):
         text = f"The input of the run has fields that the code does not know, and would lose: {names}"
         problems = [{"path": path, "message": "is not a field of its type"} for path in fields]

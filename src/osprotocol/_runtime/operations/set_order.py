@@ -25,7 +25,7 @@ class _Item(NamedTuple):
     """The call that an item leads to.
 
     Attributes:
-        digests: that a record of it may have; today's first.
+        digests: those that a record of it may have, the current form first.
         likeness: compares it with any other record.
         is_visible: an item that looks the same would behave the same.
     """
@@ -36,48 +36,50 @@ class _Item(NamedTuple):
 
 
 def journal_order(attempt: Attempt, position: str, fn: Callable[[Any], Any], values: list[Any]) -> list[int]:
-    """For each branch of a map at a position, the index of its item.
+    """Return the index of the item for each branch of the map at a position.
 
-    An item that the journal knows keeps its branch. The others follow in the order of their digests.
+    An item that is in the journal keeps its branch. The others follow in the order of their digests.
 
     Raises:
-        InvalidOptionError: two items cannot be told apart.
-        Unwind: the journal does not tell which of two items it has; a person is asked.
+        InvalidOptionError: two items cannot be distinguished.
+        Unwind: a record matches two items equally well; a person is asked.
     """
-    items = [_child(attempt, fn, one) if isinstance(fn, Workflow) else _step(attempt, fn, one) for one in values]
+    items = [
+        _child_item(attempt, fn, one) if isinstance(fn, Workflow) else _step_item(attempt, fn, one) for one in values
+    ]
     hidden = [item.digests[0] for item in items if not item.is_visible]
     if len(set(hidden)) < len(hidden) and not attempt.replay.has_passed(position):
         raise InvalidOptionError("ctx.map", "cannot put a set in order whose objects look the same; pass a list")
-    left = dict.fromkeys(sorted(range(len(items)), key=lambda index: items[index].digests[0]))
-    by_digest: dict[str | None, list[int]] = {}
-    for index in left:
+    remaining = dict.fromkeys(sorted(range(len(items)), key=lambda index: items[index].digests[0]))
+    indexes_by_digest: dict[str | None, list[int]] = {}
+    for index in remaining:
         for digest in dict.fromkeys(items[index].digests):
-            by_digest.setdefault(digest, []).append(index)
+            indexes_by_digest.setdefault(digest, []).append(index)
     order: dict[int, int] = {}
     unmatched = {}
     for number in range(len(items)):
         if (recorded := attempt.replay.recorded.get(f"{position}.{number + 1}.1")) is not None:
-            same = [index for index in by_digest.get(recorded.digest, ()) if index in left]
+            same = [index for index in indexes_by_digest.get(recorded.digest, ()) if index in remaining]
             if same:
                 order[number] = number if number in same else same[0]
-                del left[order[number]]
+                del remaining[order[number]]
             else:
                 unmatched[number] = recorded
     for number, recorded in unmatched.items():
-        closest = _closest(attempt, recorded, {index: items[index] for index in left}, number)
+        closest = _closest(attempt, recorded, {index: items[index] for index in remaining}, number)
         if closest is not None:
             order[number] = closest
-            del left[closest]
-    rest = iter(left)
+            del remaining[closest]
+    rest = iter(remaining)
     return [order[number] if number in order else next(rest) for number in range(len(items))]
 
 
 def _closest(attempt: Attempt, recorded: Recorded, items: dict[int, _Item], number: int) -> int | None:
-    """The item that a record is of, although types or attributes have changed since; None if none fits."""
+    """Return the item that best matches a record, although types or attributes have changed; None if none matches."""
     likeness = {index: item.likeness(recorded) for index, item in items.items()}
-    most = max(likeness.values())
-    best = [index for index in items if likeness[index] is most]
-    if most is Likeness.OTHER:
+    highest = max(likeness.values())
+    best = [index for index in items if likeness[index] is highest]
+    if highest is Likeness.OTHER:
         return None
     if len(best) == 1:
         return best[0]
@@ -88,7 +90,7 @@ def _closest(attempt: Attempt, recorded: Recorded, items: dict[int, _Item], numb
     raise Unwind
 
 
-def _step(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
+def _step_item(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
     function, args, kwargs = unpacked(fn, (value,), {})
     identity = identify(attempt, step_definition(function), Arguments(args, kwargs))
     arguments = identity.arguments
@@ -101,10 +103,10 @@ def _step(attempt: Attempt, fn: Callable[[Any], Any], value: Any) -> _Item:
     return _Item((identity.digest, *old, *(one + arguments.parts() for one in old)), likeness, identity.is_visible)
 
 
-def _child(attempt: Attempt, workflow: Workflow[..., Any], value: Any) -> _Item:
+def _child_item(attempt: Attempt, workflow: Workflow[..., Any], value: Any) -> _Item:
     try:
         data = workflow.parameters.dump_with_losses((value,), {})[0]  # its branch reports them
-    except InvalidValueError:  # its branch fails with that
+    except InvalidValueError:  # its branch fails with this error
         return _Item((arguments_digest((value,), {}),), lambda _: Likeness.OTHER)
     digests = child_digest(workflow, data), old_child_digest(data), first_release.child_digest(without_annex(data))
     return _Item(digests, partial(_child_likeness, attempt, workflow, data))

@@ -1,4 +1,4 @@
-"""`SharingCodec`: stores the outcome of one step together with what has changed in the data that it shares."""
+"""`SharingCodec`: stores the outcome of one step together with the changes to the data that it shares."""
 
 from __future__ import annotations
 
@@ -21,16 +21,16 @@ if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
 
 SHARED = "$shared"
-"""Where the record of a step has the changes. A result then stands beside them."""
+"""The key of the changes in a step's record. The result is then stored next to it."""
 
 
 class SharingCodec(StepCodec[Any]):
-    """For one call. Its function runs in `watched`, and the call itself in `around`.
+    """The codec of one call. The step's function runs inside `watched`, and the call itself inside `around`.
 
     Args:
         attempt: whose code makes the call.
         name: of the step.
-        roots: the live objects, by the names that people know them by.
+        roots: the live objects, by the names that messages use for them.
         inner: stores the outcome itself; None for JSON.
     """
 
@@ -39,12 +39,12 @@ class SharingCodec(StepCodec[Any]):
         self._roots = {name: root for name, root in roots.items() if kind_of(root) != "atom"}
         self._states: dict[str, SharedState] = {}
         self._position: str | None = None
-        self._told: dict[str, Any] = {}
+        self._changes_by_name: dict[str, Any] = {}
         self._replayed: list[tuple[SharedState, Callable[[], None], bool]] = []
         self._delivered = asyncio.Event()
 
     async def watched(self, body: Callable[[], Awaitable[Any]]) -> Any:
-        """One try of the step."""
+        """Run one try of the step, and track its changes to the shared data."""
         step = running.get()
         assert isinstance(step, RunningStep)
         self._position = step.position
@@ -63,7 +63,7 @@ class SharingCodec(StepCodec[Any]):
     async def _await_turn(self) -> None:
         """Let the code react to the steps that have ended, before changes are recorded.
 
-        A replay hands those outcomes out first, so a record without the work of their hooks would undo it.
+        A replay delivers those outcomes first, so a record without the changes of their hooks would undo them.
         """
         hosted, states = hosting.get(), self._states.values()
         is_settled = False
@@ -78,10 +78,10 @@ class SharingCodec(StepCodec[Any]):
                 is_settled = True
 
     async def around(self, call: Callable[[], Awaitable[Any]]) -> Any:
-        """The outcome of the step, when the data is as it was at that outcome."""
-        known = self._attempt.replay.shared
+        """Run the call, and return its outcome once the shared data is in the state that it had at that outcome."""
+        states_by_id = self._attempt.replay.shared
         for name, root in self._roots.items():
-            self._states[name] = known[id(root)] = known.get(id(root)) or self._new_state(name, root)
+            self._states[name] = states_by_id[id(root)] = states_by_id.get(id(root)) or self._new_state(name, root)
             self._states[name].users += 1
         try:
             return await call()
@@ -95,7 +95,7 @@ class SharingCodec(StepCodec[Any]):
                 for name, state in self._states.items():
                     state.leave(self._position)
                     if not state.is_needed:
-                        del known[id(self._roots[name])]
+                        del states_by_id[id(self._roots[name])]
 
     def _new_state(self, name: str, root: Any) -> SharedState:
         attempt = self._attempt
@@ -106,7 +106,7 @@ class SharingCodec(StepCodec[Any]):
     async def _catch_up(self) -> None:
         hosted = hosting.get()
         for state, action, settles in self._replayed:
-            # The changes include those of hooks that ran when the steps before had ended.
+            # The changes include those of hooks that ran after the earlier steps had ended.
             while settles and hosted is not None and action in state.waiting:
                 is_next = state.waiting[0] is action
                 await hosted.settle()
@@ -115,27 +115,27 @@ class SharingCodec(StepCodec[Any]):
             state.catch_up(action)
 
     def changes(self) -> dict[str, Any] | None:
-        """What the record of the step says of the data. The step has ended.
+        """Return the changes to store in the step's record. Call it after the step has ended.
 
         Raises:
             WorkflowDefinitionError: a change cannot be stored.
         """
         for name, state in self._states.items() if self._position is not None else ():
-            if (told := state.record(self._position or "", self._name)) is not None:
-                self._told[name] = told
-        return {"step": self._position, "objects": self._told} if self._told else None
+            if (record := state.record(self._position or "", self._name)) is not None:
+                self._changes_by_name[name] = record
+        return {"step": self._position, "objects": self._changes_by_name} if self._changes_by_name else None
 
-    def replay(self, told: dict[str, Any]) -> None:
-        """The step's record has these changes.
+    def replay(self, record: dict[str, Any]) -> None:
+        """Queue the changes in the step's record, to be applied in order.
 
         Raises:
-            LookupError: one is to an object that the step no longer gets.
+            LookupError: one changes an object that the step no longer receives.
         """
-        for name, changes in told["objects"].items() if self._position is None else ():
+        for name, changes in record["objects"].items() if self._position is None else ():
             if name not in self._states:
                 raise LookupError(f"the step changed {name}, which it no longer gets")
             state = self._states[name]
-            state.waiting.append(action := partial(self._apply, state, told["step"], changes))
+            state.waiting.append(action := partial(self._apply, state, record["step"], changes))
             self._replayed.append((state, action, "settles" in changes))
 
     def _apply(self, state: SharedState, position: str, changes: dict[str, Any]) -> None:
@@ -149,8 +149,8 @@ class SharingCodec(StepCodec[Any]):
 
     def dump(self, value: Any) -> Any:
         data = value if self._inner is None else self._inner.dump(value)
-        told = self.changes()
-        return data if told is None and not _is_envelope(data) else {"result": data, SHARED: told}
+        changes = self.changes()
+        return data if changes is None and not _is_envelope(data) else {"result": data, SHARED: changes}
 
     def load(self, data: Any) -> Any:
         if _is_envelope(data):

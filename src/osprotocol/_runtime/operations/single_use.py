@@ -1,4 +1,4 @@
-"""What a step uses up or changes outside its own copies: iterators, streams and the data in its closure."""
+"""Tracks what a step consumes or changes outside its own copies: iterators, streams and the data in its closure."""
 
 from __future__ import annotations
 
@@ -21,23 +21,23 @@ _ADVICE = "pass a list or bytes instead, or open it in the step"
 
 
 def note_replayed(attempt: Attempt, name: str, identity: Identity) -> None:
-    """A step gets its result from the journal, and so reads nothing from its iterators."""
+    """Note that a step's result came from the journal, so that it read nothing from its iterators."""
     for source in _sources(identity):
         attempt.replay.iterator_uses[id(source)] = IteratorUse(_reference(source), name, True)
 
 
-def hand_over(attempt: Attempt, name: str, position: str, identity: Identity) -> None:
-    """Give its iterators to a step that is about to be executed.
+def register_iterators(attempt: Attempt, name: str, position: str, identity: Identity) -> None:
+    """Register the iterators of a step that is about to be executed.
 
     Raises:
-        Unwind: a replayed step has left items in one of them that it had read; a person is asked.
-        InvalidValueError: that would be so after a replay, and the workflow is strict.
+        Unwind: one of them still has items that a replayed step had consumed; a person is asked.
+        InvalidValueError: that would happen after a replay, and the workflow is strict.
     """
     iterator_uses = attempt.replay.iterator_uses
     sources = _sources(identity)
-    again = [one for one in sources if id(one) in iterator_uses and iterator_uses[id(one)].iterator() is one]
-    known = [iterator_uses[id(one)] for one in again if not identity.is_shared(one)]
-    replayed = next((reader for reader in known if reader.is_replayed), None)
+    reused = [one for one in sources if id(one) in iterator_uses and iterator_uses[id(one)].iterator() is one]
+    uses = [iterator_uses[id(one)] for one in reused if not identity.is_shared(one)]
+    replayed = next((reader for reader in uses if reader.is_replayed), None)
     if replayed is not None:
         text = (
             f"At position {position}, step {name} gets an iterator that step {replayed.step} has read from, but a "
@@ -45,8 +45,8 @@ def hand_over(attempt: Attempt, name: str, position: str, identity: Identity) ->
         )
         attempt.differs(Difference(position, f"step {replayed.step}", f"step {name} with the same iterator", text, {}))
         raise Unwind
-    if known:
-        problem = f"is an iterator that step {known[0].step} has read from, so a replay cannot continue here; {_ADVICE}"
+    if uses:
+        problem = f"is an iterator that step {uses[0].step} has read from, so a replay cannot continue here; {_ADVICE}"
         error = InvalidValueError(f"an argument of step {name!r}", (("$", problem),))
         if attempt.workflow.strict:
             raise error
@@ -56,27 +56,27 @@ def hand_over(attempt: Attempt, name: str, position: str, identity: Identity) ->
 
 
 class Bookmarks:
-    """Where the iterators of a call stand before its first try."""
+    """The read positions of a call's iterators before its first try."""
 
     def __init__(self, identity: Identity) -> None:
         self._identity = identity
         self._marks = [(one, bookmark(one)) for one in _iterators(identity)]
 
     def rewind(self, *, is_still_reading: bool) -> str | None:
-        """Bring them back for another try. Returns why that is not possible, or None."""
-        given = {id(one) for one in _in_arguments(self._identity)}
+        """Rewind the iterators for another try. Return why that is not possible, or None."""
+        argument_ids = {id(one) for one in _in_arguments(self._identity)}
         for iterator, restore in self._marks:
-            # One that the step finds outside the run is meant to go on, as a global would.
-            is_same_code = id(iterator) in given or not self._identity.is_shared(iterator)
-            if is_same_code and (is_still_reading or not restore()):
+            # An iterator from outside the run is meant to keep advancing, as a global would.
+            must_rewind = id(iterator) in argument_ids or not self._identity.is_shared(iterator)
+            if must_rewind and (is_still_reading or not restore()):
                 kind = type(iterator).__name__
                 return f"not tried again, because the last try may have read from its {kind} iterator; {_ADVICE}"
         return None
 
 
 def warn_of_changes(attempt: Attempt, name: str, identity: Identity) -> None:
-    """Say so if a step has changed data of its run that it got no copy of."""
-    for value, before in identity.seen.watched:
+    """Warn if a step has changed data of its run that was not copied for it."""
+    for value, before in identity.surroundings.watched:
         if has_changed(value, before) and not identity.is_shared(value):
             kind = type(value).__name__
             text = f"step {name!r} has changed a {kind} of its workflow, which a replay will not do; return it instead"
@@ -84,7 +84,7 @@ def warn_of_changes(attempt: Attempt, name: str, identity: Identity) -> None:
 
 
 def has_iterators(identity: Identity) -> bool:
-    """Whether a call gets something that can be read only once."""
+    """Return whether a call receives something that can be read only once."""
     return bool(_iterators(identity))
 
 
@@ -94,7 +94,7 @@ def _in_arguments(identity: Identity) -> list[Any]:
 
 
 def _iterators(identity: Identity) -> list[Any]:
-    return list({id(one): one for one in (*_in_arguments(identity), *identity.seen.iterators)}.values())
+    return list({id(one): one for one in (*_in_arguments(identity), *identity.surroundings.iterators)}.values())
 
 
 def _sources(identity: Identity) -> list[Any]:
@@ -102,7 +102,7 @@ def _sources(identity: Identity) -> list[Any]:
 
 
 def _reference(iterator: Any) -> Callable[[], Any]:
-    """A weak one where possible, so that files are closed when the workflow is done with them."""
+    """Return a reference, weak where possible, so that files are closed when the workflow is done with them."""
     try:
         return weakref.ref(iterator)
     except TypeError:

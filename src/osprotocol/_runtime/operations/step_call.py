@@ -23,19 +23,19 @@ from osprotocol.errors import (
 )
 from osprotocol.workflow import StepDefinition, step_definition
 
-Given: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
+CallArguments: TypeAlias = tuple[tuple[Any, ...], dict[str, Any]]
 
 
 class StepCall(OperationCall):
     """One call of `ctx.step`.
 
     Attributes:
-        key: by which receivers know it, if it is not named after its place.
-        title: what people read of it, if its function says so.
-        copies: of its arguments, if they have more than numbers and texts.
+        key: its idempotency key, if that is not derived from its position.
+        title: the title that people see, if its function declares one.
+        copies: of its arguments, if they contain more than numbers and strings.
         bookmarks: of its iterators, if it may be tried again.
         identity: once `identify` was called, and until the step executes.
-        remark: for the message of its failure.
+        remark: a note to append to the message of its failure.
     """
 
     __slots__ = (
@@ -56,7 +56,7 @@ class StepCall(OperationCall):
         self.attempt = attempt
         self.branch = branch
         self.definition = definition
-        self.copies: Given | None = None
+        self.copies: CallArguments | None = None
         self.position = branch.next_position()
         self.key: str | None = None
         self.title: str | None = None
@@ -65,8 +65,8 @@ class StepCall(OperationCall):
         self.identity: Identity | None = None
 
     @property
-    def given(self) -> Given:
-        """Its arguments as they were when it was called, whatever other branches do to them later."""
+    def original_arguments(self) -> CallArguments:
+        """Its arguments as they were at the call, whatever other branches do to them later."""
         return self.copies or (self.arguments.args, self.arguments.kwargs)
 
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
@@ -75,15 +75,15 @@ class StepCall(OperationCall):
         return c.Entry(type, self.position, self.name, digest, started_at, value, None, self.title)
 
     def identify(self) -> Identity:
-        """Look at its function and at its live arguments."""
+        """Return its identity, computed once from its function and its live arguments."""
         if self.identity is None:
             self.identity = identify(self.attempt, self.definition, self.arguments)
         return self.identity
 
     def find_key(self, recorded: Recorded | None) -> None:
-        """Know by which key receivers know it: the one that it had, wherever it was asked for before.
+        """Set its idempotency key: the one that it had before, at whatever position.
 
-        Where something else was asked for at this place, that must not pass for it.
+        If a different step was called at this position, the two must not share a key.
         """
         replay, root = self.attempt.replay, self.attempt.state.root_of_steps
         if (
@@ -123,10 +123,10 @@ class StepCall(OperationCall):
         return any((self.name, digest) in recorded.accepted for digest in digests)
 
     def show(self) -> dict[str, Any]:
-        return named(self.definition.function, shown(*self.given))
+        return named(self.definition.function, shown(*self.original_arguments))
 
     def excerpt(self, failures: int) -> dict[str, Any]:
-        """What only the record of its first failure tells: the arguments. All others have digests of them."""
+        """Return an excerpt of the arguments for the record of the first failure. Other records have only digests."""
         args, kwargs = self.arguments.args, self.arguments.kwargs
         if failures > 1 or not (args or kwargs):
             return {}
@@ -137,11 +137,11 @@ class StepCall(OperationCall):
 
 
 def _untyped() -> Any:
-    """The first release did not read the annotations of a partial's function."""
+    """Stand in for a partial's function, whose annotations the first release did not read."""
 
 
-def copied(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Given:
-    """Arguments whose data a step may change: its workflow would not see the change after a replay.
+def copied(args: tuple[Any, ...], kwargs: dict[str, Any]) -> CallArguments:
+    """Return copies of the arguments, which a step may change: its workflow would not see a change after a replay.
 
     Raises:
         InvalidValueError: they are nested too deeply.

@@ -1,4 +1,4 @@
-"""What the journal keeps of a failed step, and what its workflow gets."""
+"""How a failed step is recorded, and which exception its workflow receives."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from osprotocol.errors import (
 
 
 def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[str, Any]:
-    """What the journal keeps of the error with which a step is given up."""
+    """Return the record of the error with which a step fails for good."""
     info = {**error_info(error), "attempts": attempts}
     if call.remark is not None:
         info["message"] = f"{info['message']} ({call.remark})"
@@ -34,12 +34,12 @@ def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[s
     if isinstance(error, TerminalError | BudgetExceededError) or call.definition.options.at_most_once:
         info["terminal"] = True
     if isinstance(error, Withdrawn):
-        return info  # no code gets it: `ctx.host` knows it by its name
+        return info  # never delivered to code: `ctx.host` recognizes it by its name
     info |= call.excerpt(attempts)
     codec = None if isinstance(error, BudgetExceededError) else call.definition.options.codec
     if isinstance(codec, SharingCodec):
-        with suppress(WorkflowDefinitionError):  # the attempt ends with that
-            info |= {} if (told := codec.changes()) is None else {SHARED: told}
+        with suppress(WorkflowDefinitionError):  # the attempt fails with this error anyway
+            info |= {} if (changes := codec.changes()) is None else {SHARED: changes}
     if codec is not None and (own := codec.dump_error(error)) is not None:
         info["own"] = own
         return info
@@ -55,10 +55,10 @@ def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[s
 
 
 def failure_of(call: StepCall, info: dict[str, Any]) -> Exception:
-    """The exception that a failed step raises, the same on the first pass and on replay."""
+    """Return the exception that a failed step raises, which is the same on the first pass and on replay."""
     failure: Exception | None = None
     options, run_id = call.definition.options, info.get(RUN, call.attempt.id)
-    is_old = first_release.recorded_failure(info)  # by the record: a new child run may have inherited it
+    is_old = first_release.recorded_failure(info)  # judged by the record: a new child run may have inherited it
     if is_old:
         failure = first_release.declared_error(options.raises, info)
     elif "raises" in info:

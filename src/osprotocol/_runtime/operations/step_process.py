@@ -26,11 +26,11 @@ _STOP_NOTICE_S = 0.25
 async def execute_in_process(
     call: StepCall, step: RunningStep, on_begin: Callable[[], None] | None, /, *args: Any, **kwargs: Any
 ) -> tuple[bytes, Any]:
-    """Try a step once in a process. Returns the result as it is stored, and as the workflow gets it.
+    """Try a step once in a process. Return the result as it is stored, and as the workflow receives it.
 
     Args:
         call: of the step, which holds a slot.
-        step: gets what the function reports.
+        step: receives what the function reports.
         on_begin: called when the function begins, after the process has started and imported it.
         *args: for the function.
         **kwargs: for the function.
@@ -47,7 +47,7 @@ async def execute_in_process(
         try:
             event = await session.call(step, payload, modules, on_begin)
             if event is not None and not session.has_begun:
-                session.kill()  # it may have half of a module
+                session.kill()  # it may have a partly imported module
                 await asyncio.wrap_future(session.process.ended)
         finally:
             attempt.worker.processes.release(branch)

@@ -1,4 +1,4 @@
-"""Executing a step: replay, retries, timeout, thread, and the record of its outcome."""
+"""Executes a step: replay, retries, timeout, thread, and the record of its outcome."""
 
 from __future__ import annotations
 
@@ -24,16 +24,22 @@ from osprotocol._runtime.failures import error_info, summary_of, traceback_of
 from osprotocol._runtime.operations import first_release
 from osprotocol._runtime.operations.budgets import pass_budget
 from osprotocol._runtime.operations.identity import Likeness, had_iterators, own_variables
-from osprotocol._runtime.operations.interruption import is_ending, leave_to_next
+from osprotocol._runtime.operations.interruption import is_worker_stopping, release_run
 from osprotocol._runtime.operations.large import fetched_event
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.requests import ACCEPT, ask_attention
-from osprotocol._runtime.operations.reuse import Match, find_reusable, note_divergence, question_about, record_reused
+from osprotocol._runtime.operations.reuse import (
+    Match,
+    find_reusable,
+    note_divergence,
+    record_reused,
+    uncertain_call_request,
+)
 from osprotocol._runtime.operations.single_use import (
     Bookmarks,
-    hand_over,
     has_iterators,
     note_replayed,
+    register_iterators,
     warn_of_changes,
 )
 from osprotocol._runtime.operations.step_call import StepCall, copied
@@ -56,16 +62,16 @@ from osprotocol.protocol.retry import Retry, RetryLater
 from osprotocol.workflow import running, step_definition
 
 _US_PER_MS = 1_000
-_NOT_BEGUN = object()
+_NOT_STARTED = object()
 NOT_BEFORE = "__osp_delay_us__"
-"""An attribute of an error: the least delay before the next try."""
+"""An attribute of an error: the minimum delay before the next try."""
 _NEVER_RETRIED = (TerminalError, InvalidValueError, WorkflowDefinitionError, Withdrawn)
 
 
 async def execute_step(
     attempt: Attempt, branch: Branch, fn: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> Any:
-    """The result of a step: from the journal, or by executing it until it succeeds or is given up."""
+    """Return the result of a step: from the journal, or by executing it until it succeeds or fails for good."""
     if isinstance(fn, partial):
         inner, all_args, all_kwargs = unpacked(fn, args, kwargs)
         call = StepCall(attempt, branch, step_definition(inner), all_args, all_kwargs)
@@ -89,36 +95,38 @@ async def execute_step(
     else:
         call.digest = call.identify().digest
     if arguments.content is not None:
-        call.copies = copied(*call.given)
-    doubt = None
+        call.copies = copied(*call.original_arguments)
+    uncertain = None
     if recorded is None and replay.offers:
         await attempt.pass_boundary(branch, durable=False)
-        doubt = find_reusable(replay, call.position, call.name, call.identify())
-        if doubt is not None and doubt.likeness is Likeness.SAME:
-            recorded, doubt = doubt.recorded, None
+        uncertain = find_reusable(replay, call.position, call.name, call.identify())
+        if uncertain is not None and uncertain.likeness is Likeness.SAME:
+            recorded, uncertain = uncertain.recorded, None
             replay.offers.remove(recorded)
             await record_reused(attempt, branch, call.position, recorded)
             if recorded.completed is not None:
                 return _replayed(call, recorded.completed)
-        elif doubt is None:
+        elif uncertain is None:
             note_divergence(replay, call.position)
     if recorded is not None or replay.undone or replay.displaced:
         call.find_key(recorded)
     if definition.title is not None:
-        known = None if recorded is None else recorded.last.title
-        call.title = known or titled(definition.title, definition.function, *call.given)
+        recorded_title = None if recorded is None else recorded.last.title
+        call.title = recorded_title or titled(definition.title, definition.function, *call.original_arguments)
     if recorded is not None:
         call.digest = recorded.digest
-    if recorded is not None or doubt is not None:
-        outcome = await _settled(call, recorded, doubt)
+    if recorded is not None or uncertain is not None:
+        outcome = await _resume(call, recorded, uncertain)
         if outcome is not None:
             return _replayed(call, outcome)
-    identity, call.identity = call.identity, None  # most need it no longer
+    identity, call.identity = call.identity, None  # most steps no longer need it
     failures = recorded.retries if recorded is not None else 0
     if identity is not None and has_iterators(identity):
-        hand_over(attempt, call.name, call.position, identity)
+        register_iterators(attempt, call.name, call.position, identity)
         call.bookmarks = None if definition.options.retry is None else Bookmarks(identity)
-    if identity is None or not identity.seen.watched or branch.group is not None:  # or another branch may change it
+    if (
+        identity is None or not identity.surroundings.watched or branch.group is not None
+    ):  # in a group, a sibling may change it
         del identity
         return await _execute(call, failures)
     result = await _execute(call, failures)
@@ -127,7 +135,7 @@ async def execute_step(
 
 
 def _text_of(attempt: Attempt, data: bytes) -> str:
-    """A result as its record has it. It is committed beside the event loop if it is large."""
+    """Return a result as its record stores it. A large one is committed off the event loop."""
     if len(data) <= LARGE_BYTES:
         return data.decode()
     attempt.worker.writer.has_large = True
@@ -135,7 +143,7 @@ def _text_of(attempt: Attempt, data: bytes) -> str:
 
 
 def _replayed(call: StepCall, outcome: Event | c.Entry, *, may_have_read: bool = True) -> Any:
-    """What the code gets of a step that was not executed now: the result, or the failure raised."""
+    """Return the result of a step that was not executed in this pass, or raise its failure."""
     if may_have_read:
         note_replayed(call.attempt, call.name, call.identify())
     if outcome.type == "step.completed":
@@ -143,31 +151,31 @@ def _replayed(call: StepCall, outcome: Event | c.Entry, *, may_have_read: bool =
     raise failure_of(call, decode(outcome.value))
 
 
-async def _settled(call: StepCall, recorded: Recorded | None, doubt: Match | None) -> Event | c.Entry | None:
-    """Go on with a step that had begun, or may have been done: its retry delay, or the question what became of it.
+async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | None) -> Event | c.Entry | None:
+    """Resume a step that had started or may have run: wait out its retry delay, or ask a person for its outcome.
 
-    Returns the outcome that a person gave it, or None if it is to be executed.
+    Return the outcome that the person chose, or None if the step must be executed.
     """
     attempt, branch, position = call.attempt, call.branch, call.position
     begun = None if recorded is None else recorded.begun
-    if begun is None and doubt is None:
+    if begun is None and uncertain is None:
         return None
     await attempt.pass_boundary(branch, durable=False)
     if begun is not None and begun.type == "step.retrying":
-        told = decode(begun.value)
-        await _delay(call, told["until"], told["paused"], begun.number)
+        data = decode(begun.value)
+        await _delay(call, data["until"], data["paused"], begun.number)
         return None
-    if doubt is not None:
+    if uncertain is not None:
         attempt.out.record(call.entry("step.started", None if call.key is None else encode({KEY: call.key})))
-        prompt, payload = question_about(doubt, position, call.name)
+        prompt, payload = uncertain_call_request(uncertain, position, call.name)
     else:
         prompt = (
             f"Step {call.name!r} was interrupted while it was running, so it may or may not have had its effect. "
             f"Answer 'retry' to run it again, or 'skip' with the value that it should return."
         )
         payload = {"reason": "interrupted", "step": call.name, "key": position}
-    is_asked = begun is not None and begun.type == "request.opened"
-    answer = await ask_attention(attempt, branch, position, prompt, payload, call.definition.result, is_asked)
+    is_opened = begun is not None and begun.type == "request.opened"
+    answer = await ask_attention(attempt, branch, position, prompt, payload, call.definition.result, is_opened)
     if answer is None:
         return None
     if not answer.startswith(ACCEPT):
@@ -193,9 +201,9 @@ async def _execute(call: StepCall, failures: int) -> Any:
         if not attempt.may_begin(branch):
             await attempt.pass_boundary(branch, durable=True)
         if is_limited(attempt.state.policy):
-            refusal = await pass_budget(attempt, branch, call.name)
-            if refusal is not None:
-                await _fail(call, record_of_failure(call, refusal, failures), attempt.worker.clock.now())
+            budget_error = await pass_budget(attempt, branch, call.name)
+            if budget_error is not None:
+                await _fail(call, record_of_failure(call, budget_error, failures), attempt.worker.clock.now())
         if slots is not None:
             if not slots.take() and not await slots.wait(attempt, branch):
                 continue
@@ -217,11 +225,11 @@ async def _execute(call: StepCall, failures: int) -> Any:
         except Exception as error:  # noqa: BLE001 - the user's code may raise anything
             if attempt.cancel_delivered and not is_cleanup:
                 _end_cancelled(call, call.entry("step.failed", encode(error_info(error)), started_at))
-            if is_ending(attempt) and not isinstance(error, StepTimedOutError):
+            if is_worker_stopping(attempt) and not isinstance(error, StepTimedOutError):
                 if attempt.busy:  # the run is parked when its other steps have ended
                     attempt.stopping = True
                     continue
-                leave_to_next(attempt)
+                release_run(attempt)
                 raise Unwind from None
             failures += 1
             trace = traceback_of(error)
@@ -234,11 +242,11 @@ async def _execute(call: StepCall, failures: int) -> Any:
                 _end_cancelled(call, outcome)
             await attempt.conclude(branch, outcome)
             return result
-        await _fail(call, info, started_at)  # not beside the exception, which a replay does not have either
+        await _fail(call, info, started_at)  # outside the handler, so that it has no `__context__`, as on replay
 
 
 async def _record_start(call: StepCall, slots: Slots | None) -> None:
-    """Commit that the step begins, before it does."""
+    """Commit the start of the step before it executes."""
     try:
         call.attempt.out.record(call.entry("step.started", None if call.key is None else encode({KEY: call.key})))
         await call.attempt.pass_boundary(call.branch, durable=True)
@@ -249,13 +257,13 @@ async def _record_start(call: StepCall, slots: Slots | None) -> None:
 
 
 async def _fail(call: StepCall, info: dict[str, Any], started_at: int) -> NoReturn:
-    """Record that the step failed, and raise what its code gets."""
+    """Record that the step failed, and raise the error that the workflow receives."""
     await call.attempt.conclude(call.branch, call.entry("step.failed", encode(info), started_at))
     raise failure_of(call, info)
 
 
 def _end_cancelled(call: StepCall, outcome: c.Entry) -> None:
-    """The run was cancelled while the step executed, which finished all the same: its code hears of the cancel.
+    """Record the late outcome of a step that finished although its run was cancelled, and deliver the cancel.
 
     Raises:
         CancelledError: always.
@@ -277,12 +285,12 @@ class _TryTimer:
         self._timer: Timer | None = None
 
     def start(self) -> None:
-        """The function begins now."""
+        """Start the timer, as the function starts."""
         clock = self._step.run.worker.clock
         self._timer = clock.call_at(clock.now() + self.ms * _US_PER_MS, self._fire)
 
     def cancel(self) -> None:
-        """The try has ended."""
+        """Stop the timer, as the try has ended."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -360,50 +368,50 @@ async def _in_process(
 async def _in_thread(
     call: StepCall, variables: contextvars.Context, args: tuple[Any, ...], kwargs: dict[str, Any], started_at: int
 ) -> Any:
-    """Run a synchronous function in a thread; when nobody waits for it any more its result is told, not used."""
+    """Run a synchronous function in a thread. If the wait is cancelled, its result is recorded late and not used."""
     attempt = call.attempt
-    is_given_up = False
+    is_abandoned = False
 
     def run() -> Any:
-        if is_given_up:
-            return _NOT_BEGUN  # the thread was slow to start; by now the step may have been executed elsewhere
+        if is_abandoned:
+            return _NOT_STARTED  # the thread was slow to start; by now the step may have been executed elsewhere
         try:
             value = variables.run(call.definition.function, *args, **kwargs)
             # A cursor belongs to its thread, and a generator may block.
             return variables.run(call.definition.result.drain, value) if is_single_use(value) else value
         except StopIteration as stop:
-            # A future cannot carry it: it would end the coroutine that awaits, without a word.
+            # A future cannot carry it: it would silently end the awaiting coroutine.
             raise RuntimeError(f"the step raised StopIteration({stop.value!r})") from stop
 
     future = attempt.loop.run_in_executor(attempt.worker.threads, run)
     try:
         value = await asyncio.shield(future)
     except asyncio.CancelledError:
-        is_given_up = True
+        is_abandoned = True
         attempt.worker.threads.abandon(future, attempt.id, call.name)
-        future.add_done_callback(lambda done: _tell_late(call, done, started_at))
+        future.add_done_callback(lambda done: _record_late(call, done, started_at))
         raise
     return await within(variables, value) if isinstance(value, Coroutine) else value
 
 
-def _tell_late(call: StepCall, done: asyncio.Future[Any], started_at: int) -> None:
+def _record_late(call: StepCall, done: asyncio.Future[Any], started_at: int) -> None:
     if done.cancelled():
         return
     error = done.exception()
-    if error is None and done.result() is _NOT_BEGUN:
+    if error is None and done.result() is _NOT_STARTED:
         return
     if error is None:
         try:
             data = call.definition.result.dump(done.result())[0]
             call.attempt.out.record_late(call.entry("step.completed", _text_of(call.attempt, data), started_at))
             return
-        except OSProtocolError as unfit:
-            error = unfit
+        except OSProtocolError as dump_error:
+            error = dump_error
     call.attempt.out.record_late(call.entry("step.failed", encode(error_info(error)), started_at))
 
 
 async def _tries_again(call: StepCall, error: Exception, failures: int, trace: str | None) -> bool:
-    """Whether the step is tried again; if so, after its delay, which is journaled."""
+    """Return whether the step is tried again. If so, journal its retry delay and wait for it first."""
     attempt, retry = call.attempt, call.definition.options.retry
     attempt.worker.log(
         attempt,
@@ -429,10 +437,10 @@ async def _tries_again(call: StepCall, error: Exception, failures: int, trace: s
             attempt.worker.log(attempt, "warning", f"step {call.name} is {call.remark}", (call.name, call.position), {})
             return False
     until = attempt.worker.clock.now() + delay
-    told = {"attempt": failures, "error": error_info(error), "until": until, "paused": attempt.state.paused_us}
+    data = {"attempt": failures, "error": error_info(error), "until": until, "paused": attempt.state.paused_us}
     if call.key is not None:
-        told[KEY] = call.key
-    attempt.out.record(call.entry("step.retrying", encode(told | call.excerpt(failures))))
+        data[KEY] = call.key
+    attempt.out.record(call.entry("step.retrying", encode(data | call.excerpt(failures))))
     paused_us, event = attempt.state.paused_us, attempt.seen + 1
     await _on_retry(call, retry, error, failures)
     await _delay(call, until, paused_us, event)

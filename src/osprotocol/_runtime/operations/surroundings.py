@@ -1,4 +1,4 @@
-"""What a step gets besides the data in its arguments: its object, its closure, and live objects."""
+"""Inspects what a step receives besides the data in its arguments: its object, its closure, and live objects."""
 
 from __future__ import annotations
 
@@ -18,34 +18,43 @@ from osprotocol._values.streams import is_single_use, unread_content
 from osprotocol.workflow import Workflow
 
 _PARTS, _FEW_PARTS, _PARTS_PER_PASS = 50_000, 2_000, 200_000
-"""Parts of objects and closures that are read for one call; fewer once a pass has read many, as a loop would."""
-_DEPTH = 16
+"""Limits on the parts of objects and closures read for one call; lower once a pass has read many, as in a loop."""
+_MAX_DEPTH = 16
 TOPIC = "__osp_topic__"
-"""An attribute of the function of an adapter's step: what it is about, although its arguments do not say so."""
+"""An attribute of the function of an adapter's step: its topic, which its arguments do not show."""
 BLURRED = "?"
-"""Begins a topic that leaves out dates and times, so that a step at another position may be about something else."""
-_SERVICES = ("asyncio", "concurrent", "logging", "multiprocessing", "osprotocol", "queue", "threading", "unittest")
+"""The prefix of a topic that omits dates and times, so that the same topic at another position may be another step."""
+_SERVICE_LIBRARIES = (
+    "asyncio",
+    "concurrent",
+    "logging",
+    "multiprocessing",
+    "osprotocol",
+    "queue",
+    "threading",
+    "unittest",
+)
 """Libraries whose objects have state and no content."""
 
 
 class Surroundings:
-    """What can be seen of a step's function and of the live objects that it gets, by what a difference would prove.
+    """The visible facts about a step's function and its live objects, grouped by what a difference would prove.
 
     Attributes:
-        text: what a lambda says, or an adapter's step is about. Another text is another step.
+        text: the code of a lambda, or the topic of an adapter's step. A different text is a different step.
         kinds: the names of functions, and the types of data. A deploy may have renamed them.
         names: of the variables outside the run that hold an object. Another process may have other variables.
-        held: the data in a closure, or in a record whose method it is.
+        held: the data in a closure, or in the record that a method is bound to.
         attributes: those of other objects, and their classes, which may be their identity or their state.
         state: what may change although the call is the same: attributes of named objects, and where code is defined.
-        private: what libraries' objects keep to themselves, such as the headers of a mail or the pool of a client.
-        hiding: the objects that `private` is about.
+        private: the private data of library objects, such as the headers of a mail or the pool of a client.
+        hiding: the objects that `private` describes.
         iterators: those without a name that can be read only once.
-        watched: the data and the streams in memory that the step gets no copy of, each with its content.
+        watched: the data and in-memory streams that are not copied for the step, each with its content.
         mutable: the objects without a name whose content was read.
         is_opaque: a part cannot be seen, such as a lock or the inside of a library's client.
         is_unknown: a part that decides the result cannot be seen, such as the items of an iterator.
-        is_cut: it was not read to the end, so what was seen depends on where that stopped.
+        is_cut: reading stopped early, so the facts depend on where it stopped.
     """
 
     def __init__(self, scope: Scope) -> None:
@@ -63,22 +72,22 @@ class Surroundings:
         self.is_opaque = self.is_unknown = self.is_cut = False
         self._scope = scope
         self._seen: set[int] = set()
-        self._left: float = _PARTS if scope.parts_read < _PARTS_PER_PASS else _FEW_PARTS
+        self._parts_left: float = _PARTS if scope.parts_read < _PARTS_PER_PASS else _FEW_PARTS
 
     def add(self, function: Any, arguments: Content | None) -> None:
-        """Look at a function, and at what is not data in its arguments."""
-        allowed = self._left
+        """Inspect a function, and the live objects in its arguments."""
+        allowed = self._parts_left
         try:
             if function is not None:
                 self._value(function, None, self.held, 0)
             if arguments is not None:
                 self._rest_of(arguments, self.held, 0)
-        except Exception:  # noqa: BLE001 - it is too large, a thread changes it right now, or its code raises
-            self.is_cut, self._left = True, 0
-        self._scope.parts_read += allowed - self._left
+        except Exception:  # noqa: BLE001 - it is too large, a thread is changing it, or its code raises
+            self.is_cut, self._parts_left = True, 0
+        self._scope.parts_read += allowed - self._parts_left
 
     def add_variables(self, variables: list[tuple[str, Any]], run_id: str) -> None:
-        """Look at the context variables that the workflow has set, except those that name its run or trace it."""
+        """Inspect the context variables that the workflow has set, except those that name its run or trace it."""
         for name, value in variables:
             cls = type(value)
             if cls.__module__ == "builtins" or kind_of(value) == "atom" or not self._scope.is_library(cls.__module__):
@@ -96,8 +105,8 @@ class Surroundings:
                 self._state_of(value, path)
         elif kind not in LIVE:
             self._data(value, path, into, depth)
-        elif id(value) in self._seen or depth > _DEPTH:
-            self.is_unknown |= depth > _DEPTH
+        elif id(value) in self._seen or depth > _MAX_DEPTH:
+            self.is_unknown |= depth > _MAX_DEPTH
         elif kind == "callable":
             self._callable(value, path, name, into, depth + 1)
         elif kind == "iterator":
@@ -106,12 +115,12 @@ class Surroundings:
             self._object(value, path, depth + 1)
 
     def _state_of(self, named: Any, path: Path) -> None:
-        """It is certainly the same object, so its caches, logs and connections do not matter. Its settings may."""
+        """Record only the settings of a named object: its identity is certain, so caches and logs do not count."""
         settings = {name: one for name, one in self._visible(named).items() if kind_of(one) == "atom"}
         self.state.append((path, as_json(Content().read(settings))))
 
     def _visible(self, instance: Any) -> dict[str, Any]:
-        """The attributes that count. The private ones of a library's object are connections, caches and counters."""
+        """Return the attributes that count: not the private connections, caches and counters of a library object."""
         found = attributes_of(instance)
         if not self._is_hidden(type(instance)):
             return found
@@ -121,12 +130,12 @@ class Surroundings:
         return self._scope.is_library(cls.__module__) and not _is_value(cls)
 
     def _data(self, value: Any, path: Path, into: list[Any], depth: int) -> None:
-        content = Content(self._left - 1)
+        content = Content(self._parts_left - 1)
         into.append((path, text := as_json(content.read(value, path))))
         if into is self.held and kind_of(value) != "atom":
             self.watched.append((value, text))
-        self._left = content.left
-        if self._left < 0:
+        self._parts_left = content.left
+        if self._parts_left < 0:
             raise TooLargeError
         (self.kinds if into is self.held else into).extend(content.types)
         if kind_of(value) != "atom":
@@ -143,7 +152,7 @@ class Surroundings:
 
     def _iterator(self, iterator: Any, path: Path, into: list[Any]) -> None:
         content = unread_content(iterator)
-        if is_single_use(iterator) and type(iterator) is not count:  # nobody minds a gap between ids
+        if is_single_use(iterator) and type(iterator) is not count:  # a gap between ids is harmless
             self.iterators.append(iterator)
         if content is not None:
             self._data(content, path, into, 0)
@@ -236,7 +245,7 @@ class Surroundings:
 
 
 def has_changed(watched: Any, before: bytes) -> bool:
-    """Whether something that `Surroundings` has watched has another content now."""
+    """Return whether the content of a value in `Surroundings.watched` has changed."""
     try:
         return _content_of(watched) != before
     except Exception:  # noqa: BLE001 - as in `Surroundings.add`
@@ -250,13 +259,13 @@ def _content_of(value: Any) -> bytes:
 
 
 def _inside_of(instance: Any) -> list[Any]:
-    """The data in a library's object and in the objects of that library which it holds, as far as that is cheap."""
+    """Return the data in a library object and in that library's objects within it, up to `_FEW_PARTS` parts."""
     library = type(instance).__module__.partition(".")[0]
     found: list[Any] = []
     pending, seen = [instance], {id(instance)}
     with suppress(TooLargeError):
         content = Content(_FEW_PARTS)
-        for holder in pending if library not in _SERVICES else ():
+        for holder in pending if library not in _SERVICE_LIBRARIES else ():
             found.append(as_json(content.read(attributes_of(holder))))
             inner = {id(one): one for _, one in content.live if str(type(one).__module__).partition(".")[0] == library}
             pending += [one for key, one in inner.items() if key not in seen and kind_of(one) == "object"]
