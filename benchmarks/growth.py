@@ -115,11 +115,11 @@ async def _result(execution: Any) -> Any:
 class _Explaining(PostgresReading):
     """Prints how the server finds what is asked."""
 
-    def _ask(self, query: str, arguments: tuple[object, ...]) -> list[tuple[Any, ...]]:
+    def _query(self, query: str, arguments: tuple[object, ...]) -> list[tuple[Any, ...]]:
         connection = self._connected()
         plan = connection.execute(f"EXPLAIN (ANALYZE, COSTS OFF) {connection._queries[query]}", arguments).rows
         print("\n".join(f"    {line[:_WIDTH]}" for (line,) in plan))
-        return super()._ask(query, arguments)
+        return super()._query(query, arguments)
 
 
 def _explain(url: str) -> None:

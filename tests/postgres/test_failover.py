@@ -90,7 +90,7 @@ async def test_a_primary_that_hangs_is_left_for_the_one_that_took_its_place(
 ) -> None:
     """Its machine still acknowledges what is sent, so that the system does not say that nobody is there."""
     monkeypatch.setattr(failover, "_SLOW_S", 0.5)
-    monkeypatch.setattr(failover, "_LOOK_S", 0.1)
+    monkeypatch.setattr(failover, "_CHECK_EVERY_S", 0.1)
     ledger = Ledger(tmp_path / "ledger")
     async with connect(url_of(standby, primary)) as client:
         assert (await client.runs()).items == ()
@@ -110,7 +110,7 @@ async def test_a_client_closes_although_no_server_answers(
     primary: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Whoever waits for the server gets an error once the client's grace time is over."""
-    monkeypatch.setattr(failover, "_PATIENCE_S", 1e9)
+    monkeypatch.setattr(failover, "_RETRY_WINDOW_S", 1e9)
     async with connect(url_of(primary), grace=0.1) as client:
         await asyncio.to_thread(primary.stop, "immediate")
         starting = asyncio.ensure_future(client.start(pair, str(tmp_path / "ledger")))
@@ -124,7 +124,7 @@ async def test_a_run_that_a_deposed_primary_does_not_know_is_not_taken_for_delet
 ) -> None:
     """A primary that hung takes writes for a moment until it is told that it leads no more."""
     monkeypatch.setattr(failover, "_SLOW_S", 0.5)
-    monkeypatch.setattr(failover, "_LOOK_S", 0.1)
+    monkeypatch.setattr(failover, "_CHECK_EVERY_S", 0.1)
     async with connect(url_of(primary, standby)) as client:
         primary.signal(signal.SIGSTOP)
         starting = asyncio.ensure_future(client.start(asked))

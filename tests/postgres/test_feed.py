@@ -86,7 +86,7 @@ async def test_what_a_process_did_not_live_to_tell_is_found(server: Server, monk
     with stores(f"{server.url}?schema={new_schema()}", 2) as [killed, other]:
         key = start(killed, "watched")
         await until(lambda: key in other.change_queue.take())
-        monkeypatch.setattr(PostgresTransaction, "news", lambda self, me: None)
+        monkeypatch.setattr(PostgresTransaction, "notify_payload", lambda self, me: None)
         other.ready = 0
 
         def is_found() -> bool:

@@ -111,7 +111,7 @@ async def test_an_idle_worker_has_two_connections_and_sends_under_two_statements
         statements()
         store.beat(store._writer)
         per_beat = statements()
-        store.look(store._writer, None)
+        store.read_changes(store._writer, None)
         await membership._check_once()
         await engine.writer.drain()
         per_check = statements()
@@ -216,7 +216,7 @@ async def test_a_commit_tells_of_all_changes_of_others_before_it_whether_they_we
         key = start(first, "run")
         commit(second, noting(key))
         await until(lambda: first._seen_event_by_run[key] == 2)
-        monkeypatch.setattr(first, "_take", lambda state, events: None)  # the next notification is late
+        monkeypatch.setattr(first, "_queue_change", lambda state, events: None)  # the next notification is late
         commit(second, noting(key))
         group = commit(first, noting(key))
     assert [event.number for event in group.external_changes[key].events] == [2, 3]

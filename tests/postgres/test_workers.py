@@ -153,7 +153,7 @@ async def test_a_run_continues_when_its_owner_repeats_a_vote_before_it_hears_of_
         await until(lambda: run.status == "awaiting")
         [request] = run.requests
         with monkeypatch.context() as patch:
-            patch.setattr(owner._engine.store, "_take", lambda state, events: None)  # the notification is late
+            patch.setattr(owner._engine.store, "_queue_change", lambda state, events: None)  # the notification is late
             await (await other.get(run.id)).approve(request_id=request.id, by="ann")
             await run.approve(request_id=request.id, by="ann")
         assert await run.wait(PATIENCE_S) == "completed"

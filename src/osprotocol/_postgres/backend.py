@@ -1,4 +1,4 @@
-"""`PostgresMachine`: a machine whose store is on another one."""
+"""The backend for a store on a PostgreSQL server."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from osprotocol._postgres.store import Save, Store
 
 
 class PostgresMachine(Machine):
-    """The database at an address, which tells of commits by itself.
+    """Opens the database at an address. Notifications of its commits replace the watching of a file.
 
     Args:
-        address: of it.
-        save: copies all of it into a file.
+        address: of the database.
+        save: copies the whole database into a file.
     """
 
     def __init__(self, address: Address, save: Save) -> None:

@@ -1,4 +1,4 @@
-"""`ChangeQueue`: what other processes did, until the event loop takes it."""
+"""`ChangeQueue`: holds the changes of other processes until the event loop takes them."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from osprotocol._store.transaction import Change
 
 
 class ChangeQueue(Wakeup):
-    """Changes by run. Its descriptor becomes readable when there is something to look at.
+    """Changes by run. Its descriptor becomes readable when there is something to read.
 
     Attributes:
-        has_news: something was told since everything was taken.
+        has_news: `notify` was called since the last `take`.
     """
 
     is_exact = True
@@ -21,18 +21,18 @@ class ChangeQueue(Wakeup):
         self.has_news = False
 
     def add(self, key: int, change: Change) -> None:
-        """Something happened to a run after all that is known of it."""
+        """Append a change that follows all known changes of a run."""
         before = self._changes.get(key)
         events = change.events if before is None else [*before.events, *change.events]
         self._changes[key] = Change(change.state, events)
 
     def notify(self) -> None:
-        """There is something to look at."""
+        """Wake the event loop."""
         self.has_news = True
         self.set()
 
     def take(self) -> dict[int, Change]:
-        """All of it."""
+        """Remove and return all changes."""
         self.has_news = False
         changes, self._changes = self._changes, {}
         return changes

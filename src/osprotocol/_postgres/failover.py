@@ -1,4 +1,4 @@
-"""`Failover`: how long a process waits for a server that is gone, or that hangs while another has taken its place."""
+"""`Failover`: how long a process waits for a server that is gone, or that hangs after another has replaced it."""
 
 from __future__ import annotations
 
@@ -13,22 +13,22 @@ from osprotocol._error_log import ErrorLog
 from osprotocol._postgres.connection import Connection
 from osprotocol.errors import EngineError, StoreError
 
-_PATIENCE_S: Final = 60.0
-"""With a server that was there: longer than clusters take to replace it. Until then nobody gets an error."""
-_AGAIN_S: Final = 0.2
+_RETRY_WINDOW_S: Final = 60.0
+"""How long to reconnect to a server that was reachable, without an error: longer than clusters take to fail over."""
+_RETRY_EVERY_S: Final = 0.2
 _SLOW_S: Final = 15.0
-"""After so long without an answer we look whether another server leads now."""
-_LOOK_S: Final = 2.0
+"""After this long without a response, check whether another server is the primary now."""
+_CHECK_EVERY_S: Final = 2.0
 _BEHIND_S: Final = 10.0
-"""So long a server is refused that lacks what this process was told. Then it has lost that, and leads all the same."""
+"""How long to reject a server that lacks commits this process has seen. After that, they count as lost."""
 
 
 class Failover:
-    """Opens a connection again where one was cut, and cuts those that hang at a server that does not lead any more.
+    """Reopens lost connections, and cuts those that hang on a server that is no longer the primary.
 
     Args:
-        connect: opens a connection to the server that leads now.
-        is_behind: whether the server of a connection lacks what this process was told.
+        connect: opens a connection to the current primary.
+        is_behind: returns whether the server of a connection lacks commits that this process has seen.
     """
 
     def __init__(self, connect: Callable[[], Connection], is_behind: Callable[[Connection], bool]) -> None:
@@ -42,12 +42,12 @@ class Failover:
         threading.Thread(target=self._watch, name="osprotocol-patience", daemon=True).start()
 
     def watched(self, connection: Connection) -> Connection:
-        """The same connection, which is cut if it hangs.
+        """Watch a connection, so that it is cut if it hangs, and return it.
 
-        Those to another server are cut now: it may answer again, and does not know what happened since.
+        Connections to another server are cut now: that server may respond again, without the newer commits.
 
         Raises:
-            StoreError: its own server is such a one.
+            StoreError: the connection's own server lacks the newest commits.
         """
         self._check_current(connection)
         with self._lock:
@@ -68,32 +68,32 @@ class Failover:
             raise StoreError(connection.shown, "the server lacks the newest commits; another one is taking its place")
 
     def connect(self) -> Connection:
-        """A connection, or the error that there is none now."""
+        """Return a watched connection, or raise at once if none can be opened."""
         return self.watched(self._connect())
 
     def reconnect(self) -> Connection:
-        """A connection in place of one that was cut; a standby may need some time to take over. Never on the loop."""
-        until = monotonic_s() + _PATIENCE_S
+        """Replace a lost connection, retrying while a standby takes over. Never call it on the event loop."""
+        until = monotonic_s() + _RETRY_WINDOW_S
         while True:
             try:
                 return self.connect()
             except EngineError:
                 if monotonic_s() > min(until, self._until):
                     raise
-            self._ended.wait(_AGAIN_S)
+            self._ended.wait(_RETRY_EVERY_S)
 
     def set_close_timeout(self, seconds: float) -> None:
-        """Wait no longer than that from now on."""
+        """Stop waiting for the server `seconds` from now."""
         self._until = monotonic_s() + seconds
 
     def end(self) -> None:
-        """Nobody waits any more."""
+        """Stop all waiting, and the watching thread."""
         self._until = 0.0
         self._ended.set()
 
     def _watch(self) -> None:
         errors = ErrorLog()
-        while not self._ended.wait(_LOOK_S):
+        while not self._ended.wait(_CHECK_EVERY_S):
             with errors.guard("cannot check for a failover"):
                 now = monotonic_s()
                 hanging = [one for one in self._connections if now - one.asked_at > _SLOW_S]
@@ -102,6 +102,6 @@ class Failover:
                         connection.cut()
 
     def _is_replaced(self, connection: Connection) -> bool:
-        """Whether another server leads; the same one may only be slow, and so it stays."""
-        with contextlib.closing(self._connect()) as leader:
-            return leader.server != connection.server and not self._is_behind(leader)
+        """Return whether another server is the primary. If it is still the same one, it may only be slow."""
+        with contextlib.closing(self._connect()) as primary:
+            return primary.server != connection.server and not self._is_behind(primary)

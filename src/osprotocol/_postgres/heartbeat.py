@@ -1,4 +1,4 @@
-"""`Heartbeat`: signs of life of the workers, measured by whoever looks at them."""
+"""`Heartbeat`: the heartbeats of the workers, timed by each process that observes them."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from osprotocol._runtime.versions import silent_since
 
 BEAT_S: Final = 1.5
 SILENT_S: Final = 10.0
-"""A worker whose count stands still for so long is dead."""
+"""A worker whose heartbeat count does not change for this long is dead."""
 _LATE_S: Final = SILENT_S / 2
-"""A process that has not been heard for so long asks before each effect whether the run is still its own."""
+"""A process without a heartbeat for this long checks before each effect that it still owns the run."""
 GONE: Final = 0
-"""What a worker counts that says itself that it is no more."""
+"""The heartbeat count of a worker that has announced its own exit."""
 
 
 class Heartbeat:
-    """Which workers live. Each watcher measures with its own clock how long a count stands still.
+    """Tracks which workers are alive. Each observer times with its own clock how long a count stays unchanged.
 
-    No clocks are compared, and time in which nobody looked does not count: after a failover, or when a machine wakes
-    up, everybody has time to show that they live.
+    No clocks are compared, and time without observations does not count: after a failover, or when a machine wakes
+    up, every worker has time to send a heartbeat.
     """
 
     ends_with_process = False
@@ -37,7 +37,7 @@ class Heartbeat:
         self._seen: dict[int, tuple[int, float]] = {}
         self._described: list[tuple[int, int, bool]] = []
         self.revision = 0
-        self._looked_at = -SILENT_S
+        self._observed_at = -SILENT_S
         self.beaten_at = monotonic_s()
         self.on_leaving: Callable[[], None] = lambda: None
 
@@ -47,7 +47,7 @@ class Heartbeat:
             self.beaten_at = monotonic_s()
 
     def unregister(self, worker: int) -> None:
-        """It is no longer; others hear it with the next beat, which comes at once."""
+        """Mark a worker as gone. Other processes learn of it from the next heartbeat, which is sent at once."""
         with self._lock:
             if worker not in self._own:
                 return
@@ -56,50 +56,50 @@ class Heartbeat:
         self.on_leaving()
 
     def is_alive(self, worker: int) -> bool:
-        """Whether the worker's process lives, as far as the last look tells."""
+        """Return whether the worker's process is alive, as of the last heartbeat."""
         with self._lock:
             if worker in self._own:
                 return True
-            count, since = self._seen.get(worker, (1, self._looked_at))
-            return count != GONE and self._looked_at - since < SILENT_S
+            count, since = self._seen.get(worker, (1, self._observed_at))
+            return count != GONE and self._observed_at - since < SILENT_S
 
     @property
     def is_late(self) -> bool:
-        """Whether this process has shown no sign of life for a while: others may have given it up."""
+        """Whether this process has sent no heartbeat for a while, so that others may have reaped its workers."""
         return monotonic_s() - self.beaten_at > _LATE_S
 
     @property
     def is_leaving(self) -> bool:
-        """Whether somebody has to be told that a worker is no more."""
+        """Whether the exit of a worker has yet to be announced."""
         return bool(self._leaving)
 
     def beat(self, connection: Connection, clock: Clock) -> bool:
-        """Show that this process lives, and look who else does; False if others have given a worker of it up."""
-        began = monotonic_s()
+        """Send a heartbeat and read the others. Return False if another process has reaped a worker of this one."""
+        started_at = monotonic_s()
         with self._lock:
             own, leaving = list(self._own), list(self._leaving)
         if leaving:
             connection.change("stop_beating", (GONE, leaving))
-        asked_at = clock.own() if isinstance(clock, ServerClock) else 0
+        sent_at = clock.own() if isinstance(clock, ServerClock) else 0
         rows = connection.rows("beat", (numbers(own),))
-        server_time, beaten, has_orphans, *_ = rows[0]  # the same in every row
+        server_time, updated, has_orphans, *_ = rows[0]  # the same in every row
         if isinstance(clock, ServerClock):
-            clock.correct(asked_at, server_time, clock.own())
+            clock.correct(sent_at, server_time, clock.own())
         workers = [(key, count, at, digest) for *_, key, count, at, digest in rows if key is not None]
         with self._lock:
             now = monotonic_s()
-            if now - self._looked_at > 2 * BEAT_S + 1.0:
+            if now - self._observed_at > 2 * BEAT_S + 1.0:
                 self._seen.clear()
-            before, self._looked_at = self._seen, now
+            before, self._observed_at = self._seen, now
             self._seen = {
                 worker: (count, before[worker][1] if before.get(worker, (None,))[0] == count else now)
                 for worker, count, _, _ in workers
             }
             self._leaving.difference_update(leaving)
-            if beaten == len(own):
-                self.beaten_at = began  # it may have been frozen since
+            if updated == len(own):
+                self.beaten_at = started_at  # not `now`: the process may have been frozen since
         described = [(key, digest, silent_since(at, None, clock.now()) is None) for key, _, at, digest in workers]
         if has_orphans or described != self._described or not all(self.is_alive(key) for key, *_ in workers):
             self._described = described
             self.revision += 1
-        return bool(beaten == len(own))
+        return bool(updated == len(own))

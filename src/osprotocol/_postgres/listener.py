@@ -1,8 +1,8 @@
-"""`NotificationListener`: what this process and the others tell each other, on a thread and a connection of its own.
+"""`NotificationListener`: exchanges notifications with other processes, on its own thread and connection.
 
-A notification is never part of a commit: it would make the server sync one commit after another. It is a doorbell.
-What has happened is read from the journal, by the numbers of events that are known; and where no bell can be heard,
-behind a pooler, it is looked for now and then.
+A notification is never part of a commit: that would make the server sync commits one at a time. It is only a wakeup.
+The changes themselves are read from the journal, after the last known event numbers. Where notifications cannot be
+received, as behind a pooler, the listener polls instead.
 """
 
 from __future__ import annotations
@@ -25,33 +25,33 @@ from osprotocol._postgres.watermark import Watermark
 
 _SEND_EVERY_S: Final = 0.002
 _GATHER_S: Final = 0.02
-"""What is not urgent is told so often. A quick run ends before, and those who watch it read it once."""
+"""How often non-urgent changes are sent. A quick run ends sooner, so its watchers read it only once."""
 _POLL_EVERY_S: Final = 0.5
-"""Without a bell."""
+"""The polling interval without notifications."""
 _CHECK_EVERY_S: Final = 5.0
-"""With one: whoever commits may be killed before it rings."""
+"""The polling interval with notifications: a process may be killed between its commit and its notification."""
 _FOLLOW_EVERY_S: Final = 0.005
-"""While events wait for an older transaction to end; less often the longer that stays open."""
+"""How often the watermark is advanced while an older transaction holds it back; less often the longer that lasts."""
 _AGAIN_S: Final = 0.5
 
 
 class NotificationListener:
-    """Rings, listens, beats and looks until it is closed.
+    """Sends and receives notifications, sends heartbeats, and polls, until it is closed.
 
     Args:
         address: of the database, for errors.
-        horizon: advanced by this thread while events wait for an older transaction to end.
-        pulse: says when a worker of this process leaves.
-        connect: gives a connection that may listen.
+        watermark: advanced by this thread while events wait for an older transaction to end.
+        heartbeat: signals when a worker of this process leaves.
+        connect: returns a connection that may listen.
         channel: the name under which the processes of one schema notify each other.
-        may_listen: False where nobody could be heard.
+        may_listen: False if notifications are turned off.
         on_changes: reads what other processes committed: what a payload names, or everything if it gets None. Its
             last argument says that no notification reaches this process.
         on_beat: sends a heartbeat.
         on_readable: called when the watermark has advanced.
 
     Attributes:
-        ringing_backend: the server process of the writer's connection, whose notifications are this process's own.
+        writer_backend: the server process of the writer's connection, whose notifications are this process's own.
     """
 
     def __init__(
@@ -84,7 +84,7 @@ class NotificationListener:
         self._closing = False
         self._errors = ErrorLog()
         self._wakeup = Wakeup()
-        self._sent_at = self._polled_at = self._beaten_at = self._queued_at = 0.0
+        self._sent_at = self._polled_at = self._beat_at = self._queued_at = 0.0
         self._followed_at, self._follow_s = 0.0, _FOLLOW_EVERY_S
         self._gather_until: float | None = None
         heartbeat.on_leaving = self._wakeup.set
@@ -94,7 +94,7 @@ class NotificationListener:
     # -------------------------------------------------------------- any thread
 
     def send(self, payload: NotifyPayload) -> None:
-        """Let the others know what the writer has not told them itself."""
+        """Queue a payload that the writer has not sent itself."""
         with self._lock:
             if self._unsent is None:
                 self._unsent = payload
@@ -108,18 +108,18 @@ class NotificationListener:
             self._wakeup.set()
 
     def take_unsent(self) -> NotifyPayload | None:
-        """What has not been told yet, for somebody who rings now."""
+        """Remove and return the queued payload, for a caller that sends a notification now."""
         with self._lock:
             payload, self._unsent = self._unsent, None
         return payload
 
     @property
     def lag_s(self) -> float:
-        """The time between two looks if no bell can be heard; else zero."""
+        """The polling interval if notifications cannot be received; else zero."""
         return 0.0 if self._is_listening else _POLL_EVERY_S
 
     def close(self) -> None:
-        """Tell what is left, and end the thread."""
+        """Send what is still queued, and end the thread."""
         self._closing = True
         self._wakeup.set()
         self._thread.join()
@@ -132,7 +132,7 @@ class NotificationListener:
             is_last = self._closing
             try:
                 self._run_once()
-            except Exception as error:  # noqa: BLE001 - without this thread, the others take the worker for dead
+            except Exception as error:  # noqa: BLE001 - without this thread, other processes reap the worker
                 if is_last:
                     break
                 failure = failure_of(error, self._address.shown) if isinstance(error, psycopg.Error) else error
@@ -151,8 +151,8 @@ class NotificationListener:
             connection = self._open()
         now = monotonic_s()
         heartbeat, watermark = self._heartbeat, self._watermark
-        if now - self._beaten_at >= BEAT_S or heartbeat.is_leaving:
-            self._beaten_at = now
+        if now - self._beat_at >= BEAT_S or heartbeat.is_leaving:
+            self._beat_at = now
             if heartbeat.is_leaving:
                 self.send(NotifyPayload(has_workers=True))
             self._on_beat(connection)
@@ -164,7 +164,7 @@ class NotificationListener:
             self._follow_s = _FOLLOW_EVERY_S
         elif now - self._followed_at >= self._follow_s:
             before, self._followed_at = watermark.event, now
-            has_moved = watermark.look(connection) != before
+            has_moved = watermark.advance(connection) != before
             self._follow_s = _FOLLOW_EVERY_S if has_moved else min(2 * self._follow_s, _POLL_EVERY_S)
             if has_moved:
                 self._on_readable()
@@ -174,7 +174,7 @@ class NotificationListener:
             self._wait((self._wakeup.fileno(), connection.session.fileno()), self._pause_s())
             return
         if payload.has_workers:
-            self._beaten_at = 0.0
+            self._beat_at = 0.0
         self._on_changes(connection, payload, False)
 
     def _open(self) -> Connection:
@@ -184,11 +184,11 @@ class NotificationListener:
         if self._is_listening:
             connection.execute(f'LISTEN "{self._channel}"')
         self._polled_at = monotonic_s()
-        self._on_changes(connection, None, False)  # what was rung before
+        self._on_changes(connection, None, False)  # catch up on notifications that were missed
         return connection
 
     def _listen(self, connection: Connection) -> NotifyPayload | None:
-        """What others rang since the last time."""
+        """Return the merged notifications of other processes since the last call."""
         own = connection.backend, self.writer_backend
         received = [text for backend, text in connection.notifications() if backend not in own]
         if not received:
@@ -213,7 +213,7 @@ class NotificationListener:
         try:
             connection.rows("ring", (self._channel, list(payload.texts())))
         except psycopg.Error:
-            self.send(payload)  # over the next connection
+            self.send(payload)  # retried on the next connection
             raise
 
     @property
@@ -221,9 +221,9 @@ class NotificationListener:
         return _CHECK_EVERY_S if self._is_listening else _POLL_EVERY_S
 
     def _pause_s(self) -> float:
-        """How long nothing has to be done unless something happens."""
+        """Return how long the thread may sleep unless it is woken."""
         now = monotonic_s()
-        pauses = [self._beaten_at + BEAT_S - now, self._polled_at + self._poll_every_s - now]
+        pauses = [self._beat_at + BEAT_S - now, self._polled_at + self._poll_every_s - now]
         with self._lock:
             if self._gather_until is not None:
                 pauses.append(self._gather_until - now)

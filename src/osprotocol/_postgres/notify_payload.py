@@ -1,4 +1,4 @@
-"""`NotifyPayload`: what a process tells the others of its commits."""
+"""`NotifyPayload`: the notification that a process sends to the others about its commits."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._values.json import decode, encode
 
 _RUNS_AT_ONCE = 250
-"""So many fit into the 8000 bytes of a notification."""
+"""This many fit into the 8000 bytes of a notification."""
 
 
 @dataclass(slots=True)
@@ -18,11 +18,11 @@ class NotifyPayload:
 
     Attributes:
         first_by_run: the runs that changed, with the number of the first event that is new.
-        ready: how many of them wait for a worker, or became ready with those that do.
-        due_at: the earliest instant at which something of them is due.
+        ready: how many of them wait for a worker, or became ready in the same batch.
+        due_at: the earliest instant at which one of them is due.
         has_deleted: runs were deleted.
-        has_workers: workers came, changed or went.
-        is_urgent: somebody may wait for it. Else it is only about how a worker's runs go on, and is told with more.
+        has_workers: workers joined, changed or left.
+        is_urgent: a process may wait for it. Otherwise it only reports the progress of a worker's runs, and is batched.
     """
 
     first_by_run: dict[int, int] = field(default_factory=dict)
@@ -33,27 +33,27 @@ class NotifyPayload:
     is_urgent: bool = True
 
     def note(self, state: RunState, first: int) -> None:
-        """A run changed."""
+        """Add a changed run, with the number of its first new event."""
         self.first_by_run[state.key] = min(first, self.first_by_run.get(state.key, first))
         self.ready += state.ready_at is not None
-        self._is_due(state.due_at)
+        self._note_due(state.due_at)
 
-    def _is_due(self, at: int | None) -> None:
+    def _note_due(self, at: int | None) -> None:
         if at is not None:
             self.due_at = at if self.due_at is None else min(at, self.due_at)
 
-    def add(self, more: NotifyPayload) -> None:
-        """Tell both at once."""
-        for run, first in more.first_by_run.items():
+    def add(self, other: NotifyPayload) -> None:
+        """Merge another payload into this one."""
+        for run, first in other.first_by_run.items():
             self.first_by_run[run] = min(first, self.first_by_run.get(run, first))
-        self.ready += more.ready
-        self._is_due(more.due_at)
-        self.has_deleted = self.has_deleted or more.has_deleted
-        self.has_workers = self.has_workers or more.has_workers
-        self.is_urgent = self.is_urgent or more.is_urgent
+        self.ready += other.ready
+        self._note_due(other.due_at)
+        self.has_deleted = self.has_deleted or other.has_deleted
+        self.has_workers = self.has_workers or other.has_workers
+        self.is_urgent = self.is_urgent or other.is_urgent
 
     def texts(self) -> Iterator[str]:
-        """As notifications."""
+        """Yield the payload as notification texts."""
         facts = (self.due_at, self.has_deleted, self.has_workers)
         runs = [*self.first_by_run.items()]
         for start in range(0, max(1, len(runs)), _RUNS_AT_ONCE):
@@ -61,10 +61,10 @@ class NotifyPayload:
 
 
 def parse_payloads(texts: Iterable[str]) -> NotifyPayload:
-    """What several notifications say together."""
+    """Parse notification texts into one merged payload."""
     merged = NotifyPayload()
     for text in texts:
         ready, due_at, has_deleted, has_workers, runs = decode(text)
-        ready = len(runs) if ready is True else int(ready)  # 62416b8 tells only whether there are any
+        ready = len(runs) if ready is True else int(ready)  # release 62416b8 sends only whether there are any
         merged.add(NotifyPayload(dict(runs), ready, due_at, has_deleted, has_workers))
     return merged

@@ -1,4 +1,4 @@
-"""The store: groups of operations become one commit, decided again when somebody else was quicker."""
+"""The PostgreSQL store: commits a batch of operations, and decides it again after a conflict with another process."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._postgres.address import Address
 from osprotocol._postgres.arrays import numbers, texts
-from osprotocol._postgres.caller_transaction import add_starters, asking, find_joined, store_start
+from osprotocol._postgres.caller_transaction import add_starters, find_joined, query_on, store_start
 from osprotocol._postgres.change_queue import ChangeQueue
 from osprotocol._postgres.connection import CANCELLED, Connection, failure_of, log_repeat
 from osprotocol._postgres.failover import Failover
@@ -39,8 +39,8 @@ from osprotocol._store.transaction import Change, Operation, Transaction, event_
 from osprotocol.errors import EngineClosedError, OSProtocolError, StoreError
 
 _TRIES: Final = 100
-"""Each time somebody else gets on, so that this is for mistakes of ours only."""
-_REMEMBERED: Final = 100_000
+"""Each conflict means that another process made progress, so this bound only guards against our own bugs."""
+_MAX_REMEMBERED: Final = 100_000
 Save = Callable[[Address, Path, int], None]
 _COLLISIONS = (
     OutdatedError,
@@ -57,7 +57,7 @@ class Store:
     Args:
         address: where it is.
         clock: for the instant of each commit.
-        durability: ``off`` for tests. A server may crash while its workers live, so that anything else is ``full``.
+        durability: ``off`` for tests. Anything else means ``full``, because a server may crash while its workers live.
         save: copies the whole schema into a file.
     """
 
@@ -93,10 +93,10 @@ class Store:
         try:
             migrate(self._writer, address)
             self._keys = Keys(self._writer.backend)
-            self.heartbeat.beat(self._writer, clock)  # whoever joins takes over at once what nobody holds any more
-            self._scanned_to = newest_event(self._writer)  # what happens before we listen is looked for from here
+            self.heartbeat.beat(self._writer, clock)  # so a joining worker can claim orphaned runs at once
+            self._scanned_to = newest_event(self._writer)  # changes before LISTEN are scanned from here
             if address.bell not in ("", "off"):
-                self._new_listener_connection().close()  # a wrong URL is told now
+                self._new_listener_connection().close()  # report a wrong URL now
         except BaseException:
             self._writer.close()
             raise
@@ -110,7 +110,7 @@ class Store:
             lambda: self._failover.watched(self._new_listener_connection()),
             self._channel,
             may_listen=address.bell != "off",
-            on_changes=self.look,
+            on_changes=self.read_changes,
             on_beat=self.beat,
             on_readable=self.wake_readers,
         )
@@ -119,17 +119,17 @@ class Store:
         return Connection(self.address, self._queries)
 
     def _new_listener_connection(self) -> Connection:
-        bell = self.address.bell
-        url = None if bell in ("", "off") else bell
+        listener_url = self.address.bell
+        url = None if listener_url in ("", "off") else listener_url
         return Connection(self.address, self._queries, url=url)
 
     def _is_behind(self, connection: Connection) -> bool:
-        """Whether a server does not know what this process was told last: it is not the primary any more."""
+        """Return whether a server lacks the last event that this process has seen, and so is no longer the primary."""
         run, event = self._newest_seen
         return event > 0 and dict(connection.rows("latest_events", ([run],))).get(run, 0) < event
 
     def set_close_timeout(self, seconds: float) -> None:
-        """Wait for a server that does not answer no longer than that from now on."""
+        """Stop waiting for an unresponsive server `seconds` from now."""
         self._failover.set_close_timeout(seconds)
 
     @property
@@ -141,7 +141,7 @@ class Store:
         return self.heartbeat
 
     def check_usable(self) -> None:
-        """Refuse a closed store, and one that a fork inherited.
+        """Reject a closed store, and one that a fork inherited.
 
         Raises:
             EngineClosedError, ForkedProcessError: it is one of those.
@@ -151,10 +151,10 @@ class Store:
             raise EngineClosedError()
 
     def check_file(self, *, closely: bool = True) -> None:
-        """Nothing to look at: the server says it when its database is gone."""
+        """Do nothing: the server reports it when its database is gone."""
 
     def close(self) -> None:
-        """Let go of all connections; what was committed stays."""
+        """Close all connections; what was committed stays."""
         if not self._process.is_here:
             return
         with self.lock:
@@ -171,28 +171,28 @@ class Store:
     # ------------------------------------------------------------------ writing
 
     def begin_at_once(self, operations: list[Operation]) -> bool:
-        """False: a commit always waits for another machine."""
+        """Return False: a commit always waits for another machine."""
         return False
 
     def commit(self, operations: list[Operation]) -> Group:
         """Run every operation in one transaction and commit; the caller holds `lock`.
 
-        An operation that is refused has its `error`, the others go through. When the server refuses what a group
-        writes, it becomes several commits, so that one mistake keeps nobody else from going on.
+        A rejected operation gets its `error`, and the others are committed. If the server rejects the writes of a
+        batch, the batch is split into several commits, so that one bad operation does not block the others.
         """
         group = Group(operations)
         group.external_changes = self.change_queue.take()
         failure = self._try(group)
         cause = None if failure is None else failure.__cause__
-        is_refused = isinstance(cause, psycopg.Error) and not isinstance(cause, psycopg.OperationalError)
-        if is_refused and len(operations) > 1:
+        is_rejected = isinstance(cause, psycopg.Error) and not isinstance(cause, psycopg.OperationalError)
+        if is_rejected and len(operations) > 1:
             middle = len(operations) // 2
             for part in (operations[:middle], operations[middle:]):
                 group.add(self.commit(part))
         return group
 
     def _try(self, group: Group) -> OSProtocolError | None:
-        """Decide and write the whole group until nobody else was quicker; gives what kept it from being committed."""
+        """Decide and write the whole batch, again after each conflict. Return the error that prevented the commit."""
         operations = group.operations
         doubtful: list[_Sent] = []
         transaction: PostgresTransaction | None = None
@@ -215,7 +215,7 @@ class Store:
                     if committed is not None:
                         connection.end("ROLLBACK")
                         transaction = committed.restored()
-                        gaps, unsent = self._read_gaps(connection, transaction), transaction.news(self.owner)
+                        gaps, unsent = self._read_gaps(connection, transaction), transaction.notify_payload(self.owner)
                     else:
                         self._check_proven(connection, transaction)
                         gaps = self._read_gaps(connection, transaction)
@@ -227,50 +227,50 @@ class Store:
                     if isinstance(error, CANCELLED):
                         log_repeat(self.address.shown, "commit", error)
                         was_cancelled = True
-                    with contextlib.suppress(psycopg.OperationalError):  # a lost one is noticed by the next try
+                    with contextlib.suppress(psycopg.OperationalError):  # the next try notices a lost connection
                         connection.end("ROLLBACK")
                     self.owned.clear()
                 except (errors.ReadOnlySqlTransaction, errors.FeatureNotSupported):
-                    connection.close()  # a pooler leads to a standby now, which may be about to take over
+                    connection.close()  # the pooler points to a standby now, which may be about to take over
                     self.owned.clear()
                 except psycopg.Error:  # the timeouts that end a session raise no OperationalError
                     if not connection.is_lost:
                         raise
-                    if is_sent:  # it may have been committed; its events tell, now or when the next try meets them
+                    if is_sent:  # it may be committed; its events show that, now or when the next try conflicts
                         doubtful.append(_Sent(transaction, operations))
                     self.owned.clear()
                 else:
-                    merge_changes(group.external_changes, gaps)  # behind those that were heard of
+                    merge_changes(group.external_changes, gaps)  # after the changes that notifications announced
                     self._succeed(group, transaction, unsent)
                     return None
             raise StoreError(self.address.shown, f"{_TRIES} tries in a row conflicted with other processes")
-        except Exception as error:  # noqa: BLE001 - whatever fails fails this group, never the thread that commits
+        except Exception as error:  # noqa: BLE001 - any error fails this batch, never the writer's thread
             return self._fail(group, transaction, error)
 
     def _send(self, connection: Connection, transaction: PostgresTransaction) -> NotifyPayload | None:
-        """Commit, and tell the others in the same round trip. Returns what remains to be told."""
+        """Commit, and notify other processes in the same round trip. Return the payload that is still unsent."""
         if transaction.has_rows():
             transaction.write()
-        news, last = transaction.news(self.owner), transaction.last_statement(is_synced=self._is_synced)
-        # Behind a pooler we could not tell our own notifications from those of others.
-        if news is None or not news.is_urgent or connection.is_pooled:
+        payload, last = transaction.notify_payload(self.owner), transaction.last_statement(is_synced=self._is_synced)
+        # Behind a pooler, our own notifications could not be distinguished from those of others.
+        if payload is None or not payload.is_urgent or connection.is_pooled:
             written, is_notified = connection.commit(last)
         else:
-            written, is_notified = self._commit_and_notify(connection, last, news)
+            written, is_notified = self._commit_and_notify(connection, last, payload)
         if written is not None and not written.rows:
             raise WrongAssumptionError()
-        return None if is_notified else news
+        return None if is_notified else payload
 
     def _commit_and_notify(
-        self, connection: Connection, last: Call | None, news: NotifyPayload
+        self, connection: Connection, last: Call | None, payload: NotifyPayload
     ) -> tuple[Result | None, bool]:
         self._listener.writer_backend = connection.backend
         earlier, is_notified = self._listener.take_unsent(), False
         try:
             if earlier is not None:
-                news.add(earlier)
+                payload.add(earlier)
             written, is_notified = connection.commit(
-                last, connection.call("ring", self._channel, texts([*news.texts()]))
+                last, connection.call("ring", self._channel, texts([*payload.texts()]))
             )
         finally:
             if earlier is not None and not is_notified:
@@ -284,8 +284,8 @@ class Store:
         return self._writer
 
     def _check_proven(self, connection: Connection, transaction: PostgresTransaction) -> None:
-        believed = dict(transaction.unproven())
-        if believed and dict(connection.rows("latest_events", (list(believed),))) != believed:
+        assumed = dict(transaction.unproven())
+        if assumed and dict(connection.rows("latest_events", (list(assumed),))) != assumed:
             raise OutdatedError()
 
     def _fail(self, group: Group, transaction: PostgresTransaction | None, error: Exception) -> OSProtocolError:
@@ -295,7 +295,7 @@ class Store:
         if self._writer is not None:
             with contextlib.suppress(psycopg.Error):
                 self._writer.end("ROLLBACK")
-        # The claims may stand: whoever claimed gives the runs back.
+        # The claims may have been committed, so the claimer releases these runs.
         group.doubtful = [] if transaction is None else [state for state, _ in transaction.claimed]
         for operation in group.operations:
             operation.error = failure
@@ -318,15 +318,15 @@ class Store:
             self._listener.send(unsent)
 
     def _remember(self, state: RunState) -> None:
-        """Everything up to this event of the run is told here."""
+        """Note that this process has seen a run up to its current event."""
         self._seen_event_by_run.pop(state.key, None)
         self._seen_event_by_run[state.key] = state.event
         self._newest_seen = state.key, state.event
-        if len(self._seen_event_by_run) > _REMEMBERED:
+        if len(self._seen_event_by_run) > _MAX_REMEMBERED:
             del self._seen_event_by_run[next(iter(self._seen_event_by_run))]
 
     def _read_gaps(self, connection: Connection, transaction: PostgresTransaction) -> dict[int, Change]:
-        """What others did to the runs of a transaction right before it, if nobody here has heard of that yet."""
+        """Return the changes that other processes made to a transaction's runs before it, if they are unseen here."""
         # A change without events, such as a repeated vote, may also have seen newer ones.
         firsts = {run.state.key: run.state.event - len(run.events) + 1 for run in transaction.altered}
         gaps = {
@@ -343,58 +343,58 @@ class Store:
         }
 
     async def join_within(self, connection: Any, start: Start, quota: Quota) -> tuple[int, str] | None:
-        """Row and id of the run that a start joins, as a connection of the caller sees the line."""
-        return await find_joined(asking(connection, self.address.schema), start, quota, self.clock.now())
+        """Return key and id of the run that a start joins, as the caller's connection sees the queue."""
+        return await find_joined(query_on(connection, self.address.schema), start, quota, self.clock.now())
 
     async def start_within(self, connection: Any, start: Start) -> tuple[RunState, bool]:
-        """Store a run in the transaction that a connection of the caller is in; False if its id was there."""
-        ask = asking(connection, self.address.schema)
+        """Store a run in the caller's transaction. Return its state, with False if its id already existed."""
+        query = query_on(connection, self.address.schema)
         while True:
             now = self.clock.now()
             decision = decide(None, start._replace(key=self._keys.next(now, 0)), now)
-            key = await store_start(ask, decision, self._channel)
+            key = await store_start(query, decision, self._channel)
             if key is not None:
                 return decision.state.but(key=key), key == decision.state.key
 
     async def add_starters_within(self, connection: Any, key: int, names: tuple[str, ...]) -> None:
-        """Add starters to a run that only the transaction of that connection has so far."""
-        await add_starters(asking(connection, self.address.schema), key, names)
+        """Add starters to a run that exists only in the caller's transaction so far."""
+        await add_starters(query_on(connection, self.address.schema), key, names)
 
-    # ------------------------------------------------------------------ others
+    # --------------------------------------------------------- other processes
 
-    def look(self, connection: Connection, news: NotifyPayload | None, is_polling: bool = False) -> None:
-        """Find out what others did. Called by the neighbours' thread.
+    def read_changes(self, connection: Connection, payload: NotifyPayload | None, is_polling: bool = False) -> None:
+        """Read the changes of other processes. Called on the listener's thread.
 
         Args:
             connection: of that thread.
-            news: what they told; None to look for what nobody told.
+            payload: their notification; None to scan for changes that were not notified.
             is_polling: no notification reaches this process.
         """
-        settled = self._scanned_to if news is not None else self.watermark.look(connection)
-        touched = self._missed(connection) if news is None else news.first_by_run
-        if news is not None and news.has_deleted:
-            self._newest_seen = 0, 0  # it may be gone
+        settled = self._scanned_to if payload is not None else self.watermark.advance(connection)
+        touched = self._missed(connection) if payload is None else payload.first_by_run
+        if payload is not None and payload.has_deleted:
+            self._newest_seen = 0, 0  # that run may be deleted
         wanted = self.watched_among(set(touched)) | (touched.keys() & self.owned.keys())
-        states, events = self._read_on(
+        states, events = self._read_since(
             connection, {key: self._seen_event_by_run.get(key, touched[key] - 1) for key in wanted}
         )
-        ready, due = connection.rows("work_left")[0] if news is None else (news.ready, news.due_at)
-        if ready and news is None and is_polling:
-            ready = max(1, sum(first == 1 for first in touched.values()))  # nobody tells how many: count the new
+        ready, due = connection.rows("work_left")[0] if payload is None else (payload.ready, payload.due_at)
+        if ready and payload is None and is_polling:
+            ready = max(1, sum(first == 1 for first in touched.values()))  # no count was sent: count new runs
         with self.lock:
             for key, state in states.items():
-                self._take(state, events.get(key, []))
+                self._queue_change(state, events.get(key, []))
             self.ready += ready
             self.due_at = min((at for at in (self.due_at, due) if at is not None), default=None)
-            self.deletions += (news is not None and news.has_deleted) or len(states) < len(wanted)
-            self.has_external_commits = self.has_external_commits or news is None or news.has_workers
+            self.deletions += (payload is not None and payload.has_deleted) or len(states) < len(wanted)
+            self.has_external_commits = self.has_external_commits or payload is None or payload.has_workers
         self._scanned_to = max(settled, self._scanned_to)
         self.wake_readers()
 
-    def _read_on(
+    def _read_since(
         self, connection: Connection, known: dict[int, int]
     ) -> tuple[dict[int, RunState], dict[int, list[Event]]]:
-        """Some runs as they are now, and their events after those that are known."""
+        """Return the current states of some runs, and their events after the `known` ones."""
         if not known:
             return {}, {}
         keys = numbers(list(known))
@@ -404,12 +404,12 @@ class Store:
         return with_requests(connection, runs.rows), _by_run(events.rows)
 
     def _missed(self, connection: Connection) -> dict[int, int]:
-        """The runs that changed since the last look and were not told here, each with its first new event."""
+        """Return the runs with unseen changes since the last scan, each with its first new event."""
         rows = connection.rows("runs_changed_after", (self._scanned_to,))
         return {run: first for run, first, last in rows if self._seen_event_by_run.get(run, 0) < last}
 
-    def _take(self, state: RunState, events: list[Event]) -> None:
-        """Somebody else changed a run, unless it is known already."""
+    def _queue_change(self, state: RunState, events: list[Event]) -> None:
+        """Queue another process's change of a run, unless it was seen already."""
         known = self._seen_event_by_run.get(state.key, 0)
         fresh = [event for event in events if known < event.number <= state.event]
         if not fresh:
@@ -423,12 +423,12 @@ class Store:
                 self.owned[state.key] = state
 
     def wake_readers(self) -> None:
-        """Something can be read that could not be before."""
+        """Signal that something new can be read."""
         self.news += 1
         self.change_queue.notify()
 
     def beat(self, connection: Connection) -> None:
-        """Give a sign of life, see who else lives, and close idle connections. Called by the neighbours' thread."""
+        """Send a heartbeat, read the other workers', and close idle connections. Called on the listener's thread."""
         revision = self.heartbeat.revision
         if not self.heartbeat.beat(connection, self.clock):
             self.has_external_commits = True
@@ -439,7 +439,7 @@ class Store:
             reading.release_if_idle()
 
     def poll(self) -> dict[int, Change] | None:
-        """What other processes did; None while a commit is under way."""
+        """Return the changes of other processes; None while a commit is in progress."""
         self.check_usable()
         if not self.lock.acquire(blocking=False):
             return None
@@ -449,13 +449,13 @@ class Store:
             self.lock.release()
 
     def is_behind(self) -> bool:
-        """Whether something was told since we looked last."""
+        """Return whether a notification has arrived since the last poll."""
         return self.change_queue.has_news
 
     # ------------------------------------------------------------------ reading
 
     def open_reading(self, is_abandoned: Callable[[], bool]) -> PostgresReading:
-        """One more connection for questions, for any thread; it is closed with the store."""
+        """Open another read connection, for any thread. It is closed with the store."""
         self.check_usable()
         return self._new_reading(self._failover.reconnect)
 
@@ -465,7 +465,7 @@ class Store:
         return reading
 
     def shrink(self) -> bool:
-        """Nothing to do: autovacuum makes the space of deleted rows reusable."""
+        """Do nothing: autovacuum makes the space of deleted rows reusable."""
         return False
 
     def backup(self, target: Path, now: int) -> None:
@@ -482,7 +482,7 @@ def _by_run(rows: list[tuple[Any, ...]]) -> dict[int, list[Event]]:
 
 
 class _Sent:
-    """A transaction that was sent and never answered, with what its operations had come to."""
+    """A transaction whose commit was sent and never acknowledged, with the results of its operations."""
 
     def __init__(self, transaction: PostgresTransaction, operations: list[Operation]) -> None:
         self.transaction = transaction
@@ -491,7 +491,7 @@ class _Sent:
         ]
 
     def restored(self) -> PostgresTransaction:
-        """It was committed: that is what came of the operations."""
+        """Restore the results of the operations, now that the transaction is known to be committed, and return it."""
         for operation, result, error in self._outcomes:
             operation.result, operation.error = result, error
         return self.transaction

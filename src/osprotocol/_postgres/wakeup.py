@@ -8,7 +8,7 @@ import threading
 
 
 class Wakeup:
-    """A pipe to oneself. Any thread may ring it, also when it is closed: then nobody hears it."""
+    """A self-pipe. Any thread may set it; after it is closed, that has no effect."""
 
     def __init__(self) -> None:
         self._readable, self._writable = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
@@ -18,20 +18,20 @@ class Wakeup:
     def set(self) -> None:
         """Make the descriptor readable."""
         with self._lock, contextlib.suppress(BlockingIOError):
-            if not self._is_closed:  # from then on its number may be that of another file
+            if not self._is_closed:  # after closing, its number may belong to another file
                 os.write(self._writable, b"\0")
 
     def fileno(self) -> int:
         return self._readable
 
     def drain(self) -> None:
-        """Not readable any more, until it is rung again."""
+        """Empty the pipe, so that it is not readable until it is set again."""
         with contextlib.suppress(BlockingIOError):
             while len(os.read(self._readable, 4_096)) == 4_096:
                 pass
 
     def close(self) -> None:
-        """Give the descriptors back."""
+        """Close the descriptors."""
         with self._lock:
             if not self._is_closed:
                 self._is_closed = True

@@ -1,7 +1,7 @@
-"""`Watermark`: up to which event everybody's commits are visible.
+"""`Watermark`: the event up to which the commits of all processes are visible.
 
-Events get their numbers before they are committed, so a lower one may appear after a higher one. Whoever reads all
-events in order has to know how far nothing can be missing any more.
+Events get their numbers before they are committed, so a lower one may appear after a higher one. A consumer that
+reads all events in order must know up to which number none can still appear.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from osprotocol._clock import monotonic_s, stand_still
 from osprotocol._postgres.connection import Connection
 
 _COMMIT_S: Final = 0.2
-"""A transaction that stays open for longer is one of somebody's own, which at most starts runs."""
+"""A transaction that stays open for longer is an application's own, which at most starts runs."""
 
 
 class _Mark(NamedTuple):
@@ -27,13 +27,13 @@ class _Mark(NamedTuple):
 class Watermark:
     """The highest event up to which the order is final.
 
-    A transaction has its own number before its events have theirs. So when we first look at the last event and then
-    take a number ourselves, each transaction with an event up to there has a lower one; once all of those have ended,
-    nothing up to that event can appear any more. A write transaction that stays open, of whatever database of the
-    server, holds this back, and nothing else.
+    A transaction gets its id before its events get their numbers. So if we read the last event and then take a
+    transaction id, every transaction with an event up to there has a lower id; once all of those have ended, nothing
+    up to that event can still appear. An open write transaction, in any database of the server, holds back the
+    watermark and nothing else.
 
-    A server that crashes gives numbers again that no commit had brought to its disk. So this is never beyond what is
-    committed; and since a crash cuts all connections, what was noted is noted anew with each new one.
+    After a crash, a server reuses the numbers that no commit had written to disk. So the watermark never passes what
+    is committed; and since a crash cuts all connections, the marks are taken again with each new connection.
     """
 
     def __init__(self) -> None:
@@ -47,8 +47,8 @@ class Watermark:
         """Whether there are events beyond it."""
         return bool(self._marks)
 
-    def look(self, connection: Connection) -> int:
-        """Where it is now. The connection must be in no transaction."""
+    def advance(self, connection: Connection) -> int:
+        """Advance the watermark as far as possible, and return it. The connection must not be in a transaction."""
         with self._lock:
             if connection.number > self._newest:
                 self._newest, self._seen = connection.number, 0
@@ -65,7 +65,7 @@ class Watermark:
 
 
 def newest_event(connection: Connection) -> int:
-    """The last event, once the commits that are under way have ended: what is committed from now on comes after it."""
+    """Return the last event once the commits in flight have ended, so that all later commits come after it."""
     [(last, number)] = connection.rows("horizon_mark", (-1,))
     until = monotonic_s() + _COMMIT_S
     while True:

@@ -1,4 +1,4 @@
-"""`SqliteMachine`: a machine whose store is a file on it."""
+"""The backend for a store in a local SQLite file."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from osprotocol._store.interface import Notice
 
 
 class SqliteMachine(Machine):
-    """Its disk, and its notices of writes."""
+    """Opens the store on the local disk, and watches its file for writes."""
 
     def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> Store:
         refuse_second_library()

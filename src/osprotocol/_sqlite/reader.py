@@ -1,4 +1,4 @@
-"""`SqliteReading`: a connection that only reads, and what is asked of it."""
+"""A read-only connection to SQLite, and its queries."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ from osprotocol.errors import CorruptDatabaseError
 
 
 class SqliteReading(Reading):
-    """Questions to a database, each answered as of now. Used by one thread at a time.
+    """Runs queries, each against the current state of the database. Used by one thread at a time.
 
     Args:
         path: the file, for errors.
         reader: the connection.
-        locks: of this process on the file; None where nobody else works on it.
-        check: called before each question; raises when it can be known that no answer would come.
+        locks: of this process on the file; None if no other process uses it.
+        check: called before each query; raises if it is already known that the query cannot succeed.
     """
 
     def __init__(
@@ -42,7 +42,7 @@ class SqliteReading(Reading):
 
     @contextlib.contextmanager
     def reading(self) -> Iterator[apsw.Connection]:
-        """The connection, while nobody overwrites what is read."""
+        """Yield the connection, and keep what it reads from being overwritten meanwhile."""
         self._check()
         with translated(self.path), self._reads():
             yield self.reader
@@ -58,22 +58,22 @@ class SqliteReading(Reading):
                     reader.execute("ROLLBACK")
 
     def rows(self, query: str, arguments: Iterable[object] = ()) -> list[tuple[Any, ...]]:
-        """The rows of a named query, or of SQL made by `pages`."""
+        """Return the rows of a named query, or of SQL that a list view built."""
         with self.reading() as reader:
             try:
                 return reader.execute(QUERIES.get(query, query), tuple(arguments)).fetchall()
             except UnicodeEncodeError:
-                return []  # a lone surrogate is in no row
+                return []  # no row can contain a lone surrogate
 
     def each(self, query: str) -> Iterator[tuple[Any, ...]]:
         with self.reading() as reader:
             yield from reader.execute(QUERIES[query])
 
     def prepare(self, runs: Sequence[tuple[Any, ...]]) -> None:
-        """Nothing to do: a question takes microseconds."""
+        """Do nothing: a query takes microseconds."""
 
     def shown(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
-        """As `rows`, for people to look at: what is no text has marks in its place, and hides nothing else."""
+        """Like `rows`, for display: invalid text gets replacement characters, so that the rest stays readable."""
         try:
             return self.rows(query, arguments)
         except CorruptDatabaseError as error:
@@ -85,7 +85,7 @@ class SqliteReading(Reading):
 
             names = [f"c{number}" for number, _ in enumerate(query_info(reader, sql).description)]
             raw = ", ".join(f"iif(typeof({name}) = 'text', CAST({name} AS BLOB), {name})" for name in names)
-            # Only names made here are joined to a query of ours.
+            # Only names generated here are interpolated into one of our own queries.
             found = reader.execute(f"WITH found ({', '.join(names)}) AS ({sql}) SELECT {raw} FROM found", arguments)  # noqa: S608
             return [
                 tuple(one.decode("utf-8", "replace") if isinstance(one, bytes) else one for one in row) for row in found
@@ -93,7 +93,7 @@ class SqliteReading(Reading):
 
 
 def load_run(connection: apsw.Connection, key: int) -> RunState | None:
-    """The run in that row with its open requests."""
+    """Return the run with that key, with its open requests."""
     row = connection.execute(QUERIES["load_run"], (key,)).fetchone()
     return None if row is None else _with_requests(connection, run_of_row(row))
 

@@ -1,7 +1,7 @@
-"""A rehearsal: unfinished runs are replayed with the code of this process until something new would happen.
+"""The replay check: replays unfinished runs with the code of this process, up to their first new operation.
 
-Nothing does: no step is executed, nothing is written, no callback is called. Code between the steps runs, as it does in
-every replay.
+It has no effects: no step is executed, nothing is written, no callback is called. Code between the steps runs, as it
+does in every replay.
 """
 
 from __future__ import annotations
@@ -41,12 +41,12 @@ from osprotocol.workflow import Workflow, known_workflows
 
 @dataclass(frozen=True, slots=True)
 class Rehearsed:
-    """What came of one run.
+    """The result of the replay check for one run.
 
     Attributes:
-        problem: why it would stop, or end failed; None if it goes on.
+        problem: why it would stop or fail; None if it would continue.
         difference: where code and journal disagree, if that is the problem.
-        asks_anew: it withdraws a question that is open and asks another.
+        asks_anew: it would withdraw an open request and open a different one.
     """
 
     run_id: str
@@ -60,7 +60,7 @@ async def rehearse(database: Path, workflow: str | None) -> AsyncIterator[Rehear
     """Replay every unfinished run of a database, or those of one workflow, with the workflows of this process.
 
     Args:
-        database: the file, at work or not. It is copied, so nothing happens to it.
+        database: the file, which may be in use. It is copied, and never changed.
         workflow: the name of one; None means all.
     """
     with tempfile.TemporaryDirectory(prefix="osp-check-") as folder:
@@ -74,8 +74,8 @@ async def rehearse(database: Path, workflow: str | None) -> AsyncIterator[Rehear
                     try:
                         state = engine.store.here.load(last)
                         assert state is not None, "nobody else has the copy"
-                        yield await _rehearse_one(engine.worker, state)
-                    except OSProtocolError as error:  # this one is damaged; the others are told all the same
+                        yield await _check_run(engine.worker, state)
+                    except OSProtocolError as error:  # this run is damaged; the others are still checked
                         yield Rehearsed(run_id, name, str(error))
         finally:
             await engine.close()
@@ -89,7 +89,7 @@ def _copy(database: Path, copy: Path) -> None:
         writing.execute("DROP TABLE IF EXISTS replica")
 
 
-async def _rehearse_one(worker: Worker, state: RunState) -> Rehearsed:
+async def _check_run(worker: Worker, state: RunState) -> Rehearsed:
     workflow = known_workflows().get(state.workflow)
     if workflow is None:
         advice = f"if you renamed the function, add @workflow(name={state.workflow!r})"
@@ -97,24 +97,24 @@ async def _rehearse_one(worker: Worker, state: RunState) -> Rehearsed:
     rows = worker.store.here.rows("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))
     events = [event_in_journal_row(row) for row in rows]
     run = Rehearsal(worker, workflow, state, events)
-    with contextlib.redirect_stdout(sys.stderr):  # what the code prints is no data of ours
+    with contextlib.redirect_stdout(sys.stderr):  # keep what the code prints out of the command's output
         for_nobody().run(run.start, execute(run))
         problem = await run.result()
     return Rehearsed(state.id, state.workflow, problem, run.difference, bool(run.replaced))
 
 
 class Rehearsal(Attempt):
-    """An attempt that leaves memory where it would do something."""
+    """An attempt that unwinds where it would do something new."""
 
     def __init__(self, worker: Worker, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
         super().__init__(worker, workflow, state, read_journal(events))
-        self.out = _Silence(self)
+        self.out = _DiscardingBuffer(self)
         self.difference: Difference | None = None
         self._problem: str | None = None
         self._ended = asyncio.Event()
 
     async def result(self) -> str | None:
-        """Why the run does not go on; None if it does."""
+        """Return why the run would not continue; None if it would."""
         try:
             async with asyncio.timeout(_limits.REHEARSAL_MS / 1_000):
                 await self._ended.wait()
@@ -124,11 +124,11 @@ class Rehearsal(Attempt):
         return self._problem
 
     def _is_gated(self, branch: Branch) -> bool:
-        """Nothing new begins, whichever way it asks."""
+        """Return True: nothing new starts, whichever operation the branch calls."""
         return True
 
     def pump(self) -> None:
-        """Hand out what is next; when all is handed out, and everything stands still, the run goes on."""
+        """Deliver the next outcome. When all are delivered and every branch is suspended, the run has passed."""
         if self.runnable or self.unwinding:
             return
         if not self.replay.is_over:
@@ -137,11 +137,11 @@ class Rehearsal(Attempt):
             self.leave(None)
 
     def is_new(self, branch: Branch | None) -> bool:
-        """Nothing is told."""
+        """Return False, so that no logs or progress are emitted."""
         return False
 
     def codes_elsewhere(self, *, for_input: bool = False) -> set[str]:
-        """A copy has no workers."""
+        """Return no versions: a copy has no workers."""
         return set()
 
     def differs(self, difference: Difference) -> None:
@@ -158,19 +158,19 @@ class Rehearsal(Attempt):
     def _judge(self, error: BaseException | None) -> None:
         error = self.verdict(error)
         if isinstance(error, ChapterEnded):
-            error = None  # it goes on in the next chapter
+            error = None  # it continues in the next chapter
         how = "it returned" if error is None else f"it raised {summary_of(error)}"
         replay = self.replay
         if not replay.is_over and replay.order[replay.cursor] in replay.recorded:
             position = replay.order[replay.cursor]
             self.differs(unasked(position, replay.recorded[position], how))
         elif not (error is None or self.cancel_delivered or causes_of(error)):
-            # Not for what failed in the journal: such a run ends so with the old code as well.
+            # Not for a failure in the journal: such a run fails with the old code as well.
             self._problem = f"It would fail: {how}"
 
 
-class _Silence(Outbox):
-    """Sends nothing."""
+class _DiscardingBuffer(Outbox):
+    """A write buffer that discards everything."""
 
     def _put(self, operation: Sent, *, critical: bool = True, is_seen: bool = True) -> None:
         pass

@@ -1,7 +1,7 @@
-"""Keeping Python's `sqlite3` away from databases that this process works on.
+"""Keeps Python's `sqlite3` from opening the databases that this process has open.
 
-It is a second SQLite in the same process. To the system the locks of both are one process's, so neither keeps the other
-out: both would write at once, and what one reads the other overwrites. apsw, whose SQLite is ours, is no problem.
+It is a second SQLite library in the same process. File locks belong to the process, so neither library excludes the
+other: both would write at once, and one would overwrite what the other reads. apsw shares our SQLite, and is safe.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from osprotocol.errors import SecondLibraryError
 
 @cache
 def refuse_second_library() -> None:
-    """From now on `sqlite3.connect` refuses the databases that this process has open."""
-    sys.addaudithook(_on_event)  # for ever: such a hook cannot be taken back
+    """Make `sqlite3.connect` reject the databases that this process has open, from now on."""
+    sys.addaudithook(_on_event)  # permanent: an audit hook cannot be removed
 
 
 def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
@@ -28,6 +28,6 @@ def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
         name = os.fsdecode(arguments[0])
         if name.startswith("file:"):
             name = unquote(name.removeprefix("file:").partition("?")[0])
-        with contextlib.suppress(ValueError):  # a name that is none
+        with contextlib.suppress(ValueError):  # not a valid path
             if is_held(name):
                 raise SecondLibraryError(name)

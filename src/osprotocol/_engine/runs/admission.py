@@ -1,9 +1,10 @@
-"""Limits: runs with one stand in a line and begin when they have a place. Whoever frees a place lets the next one in.
+"""Admission under limits: a run with a limit waits in a queue, and starts when it has a slot.
 
-Places are counted from the runs themselves, in the commit that joins or leaves a line; there is no counter to drift.
-A child run uses the place of an ancestor in the same line. It stands in a side line, which shares only the rate.
+Slots are counted from the runs themselves, and filled in the commit that changes a queue; there is no counter to drift.
+A child run uses the slot of an ancestor in the same queue. It waits in a side queue, which shares only the rate.
 
-A rate is checked twice: when a run gets its place, and when a worker claims it, which may be much later.
+A rate is checked twice: when a run gets its slot, and when a worker claims it, which may be much later.
+The store calls a queue `line`, and a slot `place`.
 """
 
 from __future__ import annotations
@@ -27,11 +28,11 @@ from osprotocol.protocol.limit import Limit
 from osprotocol.workflow import Workflow
 
 SIDE = "+"
-"""Appended to a line, it names the side line."""
+"""The suffix that turns the name of a queue into that of its side queue."""
 SETTING = "limit "
-"""Before the name of a workflow, it names the setting with its deployed limit."""
+"""With the name of a workflow appended, the key of the setting that holds its deployed limit."""
 _AT_ONCE = 200
-"""How many runs one commit admits to a line. A timer that is due immediately admits the next ones."""
+"""How many runs one commit admits from a queue. A timer that is due immediately admits the next ones."""
 _BLOCK = 256
 """How many starts of a rate's period are read at once."""
 _SOURCE_CHARACTERS = 12
@@ -49,22 +50,22 @@ class Deployed(NamedTuple):
 
 
 def queue_of(workflow: Workflow[..., Any], data: bytes, limit: Limit) -> str:
-    """What a run shares its limit with."""
+    """Return the name of a run's queue: the name of its limit, and its key."""
     return encode([limit.name or workflow.name, workflow._key_of(limit, data)])
 
 
-def main_queue(line: str) -> str:
-    """The line to which a side line belongs; any other line itself."""
-    return line.removesuffix(SIDE)
+def main_queue(queue: str) -> str:
+    """Return the queue to which a side queue belongs; for any other queue, that queue."""
+    return queue.removesuffix(SIDE)
 
 
 def source_of(workflow: Workflow[..., Any], limit: Limit) -> str:
-    """A digest of what assigns runs to lines. If it differs, a run's line may differ too, and has to be computed."""
+    """Return a digest of what assigns runs to queues. If it differs, a run's queue must be computed again."""
     return digest(encode([limit.name, limit.key, workflow._key_code]).encode())[-_SOURCE_CHARACTERS:]
 
 
 def deployed_limit(rows: Rows, workflow: str) -> Deployed | None:
-    """The limit that workers have deployed for a workflow; None if it never had one."""
+    """Return the limit that workers have deployed for a workflow; None if it never had one."""
     found = rows("find_setting", (SETTING + workflow,))
     if not found:
         return None
@@ -73,79 +74,79 @@ def deployed_limit(rows: Rows, workflow: str) -> Deployed | None:
 
 
 class Quotas:
-    """Which numbers apply to a run: those of its own limit, or those that are deployed for its workflow."""
+    """Finds the quota that applies to a run: that of its own limit, or the one deployed for its workflow."""
 
     def __init__(self, rows: Rows) -> None:
         self._rows = rows
-        self._deployed: dict[str, Deployed | None] = {}
+        self._deployed_by_workflow: dict[str, Deployed | None] = {}
 
     def of(self, run: RunState | c.Start) -> Quota:
-        """The numbers for a run, or for a start."""
+        """Return the quota of a run or a start."""
         policy = parse_policy(run.policy)
         if run.limit_source in (None, OWN_LIMIT):
             return policy.quota
-        if run.workflow not in self._deployed:
-            self._deployed[run.workflow] = deployed_limit(self._rows, run.workflow)
-        deployed = self._deployed[run.workflow]
+        if run.workflow not in self._deployed_by_workflow:
+            self._deployed_by_workflow[run.workflow] = deployed_limit(self._rows, run.workflow)
+        deployed = self._deployed_by_workflow[run.workflow]
         return policy.quota if deployed is None else deployed.quota
 
 
 def rows_in(transaction: Transaction) -> Rows:
-    """The queries of a transaction, called like those of a `Reading`."""
+    """Return a function that runs a transaction's queries, with the signature of `Reading.rows`."""
     return lambda query, arguments: transaction.rows(query, *arguments)
 
 
-def lock(transaction: Transaction, line: str) -> None:
-    """Keep other processes from changing who has a place in a line until the transaction ends."""
-    transaction.lock(f"line {main_queue(line)}")
+def lock(transaction: Transaction, queue: str) -> None:
+    """Keep other processes from changing the slots of a queue until the transaction ends."""
+    transaction.lock(f"line {main_queue(queue)}")
 
 
-def lock_all(transaction: Transaction, lines: Iterable[str]) -> list[str]:
-    """Lock lines in the order that all processes use. Returns them in that order, without side lines."""
-    ordered = sorted(set(map(main_queue, lines)))
-    transaction.lock(*(f"line {line}" for line in ordered))
+def lock_all(transaction: Transaction, queues: Iterable[str]) -> list[str]:
+    """Lock queues in the order that all processes use. Return them in that order, without side queues."""
+    ordered = sorted(set(map(main_queue, queues)))
+    transaction.lock(*(f"line {queue}" for queue in ordered))
     return ordered
 
 
-def prefetch(transaction: Transaction, lines: Sequence[str], quotas: Quotas) -> None:
-    """Read together what `fill` is about to ask of each of some lines, which are locked."""
-    transaction.prefetch("count_places", ((line,) for line in lines))
-    heads = (_head_of(transaction, one) for line in lines for one in (line, line + SIDE))
+def prefetch(transaction: Transaction, queues: Sequence[str], quotas: Quotas) -> None:
+    """Read in one batch what `fill` will query for each of these locked queues."""
+    transaction.prefetch("count_places", ((queue,) for queue in queues))
+    heads = (_head_of(transaction, one) for queue in queues for one in (queue, queue + SIDE))
     if transaction.prefetch("next_in_line", heads):
         transaction.preload(
             key
-            for line in lines
-            for key in transaction.keys("next_in_line", *_head_of(transaction, line))[
-                : 2 * len(transaction.altered_in_queues(line)) + 1
+            for queue in queues
+            for key in transaction.keys("next_in_line", *_head_of(transaction, queue))[
+                : 2 * len(transaction.altered_in_queues(queue)) + 1
             ]
         )
-    rates = ((line, quotas.of(one.state)) for line in lines for one in transaction.altered_in_queues(line)[:1])
+    rates = ((queue, quotas.of(one.state)) for queue in queues for one in transaction.altered_in_queues(queue)[:1])
     _prefetch_starts(transaction, "starts_in_line", rates)
 
 
-def fill(transaction: Transaction, line: str, quotas: Quotas) -> None:
-    """Give the free places of a line, which is locked, to the runs that are next."""
-    taken: int | None = None  # counted only for a limit with places: a rate alone lets any number have one
+def fill(transaction: Transaction, queue: str, quotas: Quotas) -> None:
+    """Admit the next runs of a locked queue to its free slots."""
+    taken: int | None = None  # counted only under a concurrency limit: a rate alone has unlimited slots
     starts: dict[Quota, RecentStarts] = {}
-    main, side = _waiting(transaction, line), _waiting(transaction, line + SIDE)
+    main, side = _waiting(transaction, queue), _waiting(transaction, queue + SIDE)
 
-    def while_there_is_room() -> Iterator[RunState]:
-        # `merge` asks for the next run only after the loop below has admitted the one before.
+    def while_slots_are_free() -> Iterator[RunState]:
+        # `merge` pulls the next run only after the loop below has admitted the previous one.
         nonlocal taken
         for state in main:
             runs = quotas.of(state).runs
             if runs is not None:
-                taken = count_taken_slots(transaction, line) if taken is None else taken
+                taken = count_taken_slots(transaction, queue) if taken is None else taken
                 if taken >= runs:
                     return
             yield state
 
-    for number, state in enumerate(merge(while_there_is_room(), side, key=queue_order)):
+    for number, state in enumerate(merge(while_slots_are_free(), side, key=queue_order)):
         quota = quotas.of(state)
         until = transaction.now if number == _AT_ONCE else None
         if until is None and quota.starts is not None:
             if quota not in starts:
-                starts[quota] = RecentStarts(transaction, line, quota)
+                starts[quota] = RecentStarts(transaction, queue, quota)
             if (oldest := starts[quota].nth(quota.starts)) is not None:
                 until = oldest + quota.per_ms * US_PER_MS
         if until is not None:
@@ -154,41 +155,41 @@ def fill(transaction: Transaction, line: str, quotas: Quotas) -> None:
             return
         transaction.apply(state.key, c.TakePlace(quota))
         if taken is not None:
-            taken += state.line == line
+            taken += state.line == queue
         for recent in starts.values():
             recent.add_now()
 
 
-def _has_place(state: RunState | None, line: str) -> bool:
-    return state is not None and state.line == line and state.placed_at is not None and not state.is_final
+def _has_slot(state: RunState | None, queue: str) -> bool:
+    return state is not None and state.line == queue and state.placed_at is not None and not state.is_final
 
 
-def count_taken_slots(transaction: Transaction, line: str) -> int:
-    """How many places are taken, as this transaction leaves it."""
-    stored: int = scalar(transaction.rows("count_places", line))
-    altered = transaction.altered_in_queues(line)
-    return stored + sum(_has_place(one.state, line) - _has_place(one.before, line) for one in altered)
+def count_taken_slots(transaction: Transaction, queue: str) -> int:
+    """Return how many slots are taken, including the changes of this transaction."""
+    stored: int = scalar(transaction.rows("count_places", queue))
+    altered = transaction.altered_in_queues(queue)
+    return stored + sum(_has_slot(one.state, queue) - _has_slot(one.before, queue) for one in altered)
 
 
-def _head_of(transaction: Transaction, line: str) -> tuple[str, int]:
-    """The arguments of ``next_in_line``."""
-    return line, _AT_ONCE + 1 + len(transaction.altered_in_queues(line))
+def _head_of(transaction: Transaction, queue: str) -> tuple[str, int]:
+    """Return the arguments of ``next_in_line``."""
+    return queue, _AT_ONCE + 1 + len(transaction.altered_in_queues(queue))
 
 
-def _waiting(transaction: Transaction, line: str) -> Iterator[RunState]:
-    """Those who wait in a line, whose turn it is next first."""
-    altered = {one.state.key: one.state for one in transaction.altered_in_queues(line)}
-    stored = [key for key in transaction.keys("next_in_line", *_head_of(transaction, line)) if key not in altered]
+def _waiting(transaction: Transaction, queue: str) -> Iterator[RunState]:
+    """Return the runs that wait in a queue, in admission order."""
+    altered = {one.state.key: one.state for one in transaction.altered_in_queues(queue)}
+    stored = [key for key in transaction.keys("next_in_line", *_head_of(transaction, queue)) if key not in altered]
     joined = (
         one
         for one in altered.values()
-        if one.line == line and one.placed_at is one.wake_at is one.pause_at is one.ended_at is None
+        if one.line == queue and one.placed_at is one.wake_at is one.pause_at is one.ended_at is None
     )
     return merge(_states(transaction, stored), sorted(joined, key=queue_order), key=queue_order)
 
 
 def _states(transaction: Transaction, keys: list[int]) -> Iterator[RunState]:
-    """Runs, read in batches that grow: where the line is full, one is read."""
+    """Yield the states of runs, read in growing batches: if all slots are taken, only one is read."""
     first = 0
     while batch := keys[first : 4 * first + 1]:
         transaction.preload(batch)
@@ -197,56 +198,56 @@ def _states(transaction: Transaction, keys: list[int]) -> Iterator[RunState]:
 
 
 def queue_order(state: RunState) -> tuple[int, int]:
-    """Whose turn it is before whose."""
+    """Return the sort key for the order of admission."""
     return state.created_at - state.head_start, state.key
 
 
 class RecentStarts:
-    """When runs of a locked line got their places in the current period of a rate, as this transaction leaves it."""
+    """When the runs of a locked queue were admitted in the current period of a rate, including in this transaction."""
 
-    def __init__(self, transaction: Transaction, line: str, quota: Quota) -> None:
-        self._transaction, self._line, self._quota = transaction, line, quota
-        lines, since = (line, line + SIDE), _period_start(transaction, quota)
+    def __init__(self, transaction: Transaction, queue: str, quota: Quota) -> None:
+        self._transaction, self._queue, self._quota = transaction, queue, quota
+        queues, since = (queue, queue + SIDE), _period_start(transaction, quota)
 
         def start_of(state: RunState | None) -> int:
-            return since if state is None or state.line not in lines or state.placed_at is None else state.placed_at
+            return since if state is None or state.line not in queues or state.placed_at is None else state.placed_at
 
-        moves = [(start_of(one.before), start_of(one.state)) for one in transaction.altered_in_queues(*lines)]
+        moves = [(start_of(one.before), start_of(one.state)) for one in transaction.altered_in_queues(*queues)]
         self._removed = sorted((old for old, new in moves if since < old != new), reverse=True)
         self._added = sorted(new for old, new in moves if since < new != old)
 
     def add_now(self) -> None:
-        """Another run has got its place."""
+        """Count another run as admitted now."""
         self._added.append(self._transaction.now)
 
     def nth(self, rank: int) -> int | None:
-        """The start with that rank, where 1 is the newest; None if there are fewer. This commit's count as newest."""
+        """Return the start with a rank, where 1 is the newest; None if there are fewer. This commit's are newest."""
         if rank <= len(self._added):
             return self._added[-rank]
         rank -= len(self._added)
-        stored = partial(_stored_start, self._transaction, "starts_in_line", self._line, self._quota)
+        stored = partial(_stored_start, self._transaction, "starts_in_line", self._queue, self._quota)
         for removed in self._removed:
             at = stored(rank)
             rank += at is not None and removed >= at
         return stored(rank)
 
 
-def _stored_start(transaction: Transaction, query: str, line: str, quota: Quota, rank: int) -> int | None:
-    """The stored start with that rank in the current period. The database skips the newer ones, once in a commit."""
-    block = _block_of(transaction, line, quota, rank)
+def _stored_start(transaction: Transaction, query: str, queue: str, quota: Quota, rank: int) -> int | None:
+    """Return the stored start with a rank in the current period. The database skips newer ones, once per commit."""
+    block = _block_of(transaction, queue, quota, rank)
     if (query, block) not in transaction.stored_starts:
         transaction.stored_starts[query, block] = transaction.keys(query, *block)
     instants, index = transaction.stored_starts[query, block], (rank - 1) % _BLOCK
     return instants[index] if index < len(instants) else None
 
 
-def _block_of(transaction: Transaction, line: str, quota: Quota, rank: int) -> tuple[object, ...]:
-    """The arguments of the query for the block of starts that has a rank."""
-    return line, line + SIDE, _period_start(transaction, quota), _BLOCK, (rank - 1) // _BLOCK * _BLOCK
+def _block_of(transaction: Transaction, queue: str, quota: Quota, rank: int) -> tuple[object, ...]:
+    """Return the query arguments for the block of starts that contains a rank."""
+    return queue, queue + SIDE, _period_start(transaction, quota), _BLOCK, (rank - 1) // _BLOCK * _BLOCK
 
 
 def _prefetch_starts(transaction: Transaction, query: str, rates: Iterable[tuple[str, Quota]]) -> None:
-    blocks = (_block_of(transaction, line, quota, quota.starts) for line, quota in rates if quota.starts is not None)
+    blocks = (_block_of(transaction, queue, quota, quota.starts) for queue, quota in rates if quota.starts is not None)
     transaction.prefetch(query, blocks)
 
 
@@ -259,35 +260,35 @@ def prefetch_for_claims(transaction: Transaction, states: Iterable[RunState]) ->
     rates = []
     for state in states:
         if state.line is not None:
-            with suppress(CorruptDatabaseError):  # its claim sets the run aside
+            with suppress(CorruptDatabaseError):  # its claim quarantines the run
                 if is_rated(state):
                     rates.append((main_queue(state.line), parse_policy(state.policy).quota))
     if rates:
-        lock_all(transaction, (line for line, _ in rates))
+        lock_all(transaction, (queue for queue, _ in rates))
         _prefetch_starts(transaction, "begun_in_line", rates)
 
 
 def is_rated(state: RunState) -> bool:
-    """Whether a claim would begin a run that was admitted under a rate. One that is being cancelled never waits."""
-    is_about_to_begin = state.ready_at is not None and state.started_at is None and state.cancel == "none"
-    return is_about_to_begin and state.placed_at is not None and parse_policy(state.policy).quota.starts is not None
+    """Return whether a claim would start a run that was admitted under a rate. A cancelling run never waits."""
+    is_about_to_start = state.ready_at is not None and state.started_at is None and state.cancel == "none"
+    return is_about_to_start and state.placed_at is not None and parse_policy(state.policy).quota.starts is not None
 
 
 def requeue_if_over_rate(transaction: Transaction, key: int) -> bool:
-    """Before a run begins: queue it again if as many have begun as its rate allows. Returns whether it was queued.
+    """Queue a run again before it starts, if its rate is exhausted. Return whether it was queued.
 
-    Only runs that have begun count here, so one that has a place and is never claimed holds up no other.
+    Only runs that have started count here, so one that has a slot and is never claimed delays no other.
     """
     state = transaction.state(key)
     if state.line is None or not is_rated(state):
         return False
-    line, quota = main_queue(state.line), parse_policy(state.policy).quota
+    queue, quota = main_queue(state.line), parse_policy(state.policy).quota
     assert quota.starts is not None, "is_rated has checked it"
-    lines = line, line + SIDE
-    lock(transaction, line)
-    begun = sum(one.state.line in lines and _has_just_begun(one) for one in transaction.altered_in_queues(*lines))
-    left = quota.starts - begun
-    oldest = _stored_start(transaction, "begun_in_line", line, quota, left) if left > 0 else transaction.now
+    queues = queue, queue + SIDE
+    lock(transaction, queue)
+    started = sum(one.state.line in queues and _has_just_started(one) for one in transaction.altered_in_queues(*queues))
+    remaining = quota.starts - started
+    oldest = _stored_start(transaction, "begun_in_line", queue, quota, remaining) if remaining > 0 else transaction.now
     if oldest is None:
         return False
     transaction.apply(key, c.WaitInLine(oldest + quota.per_ms * US_PER_MS))
@@ -295,7 +296,7 @@ def requeue_if_over_rate(transaction: Transaction, key: int) -> bool:
     return True
 
 
-def _has_just_begun(run: Altered) -> bool:
+def _has_just_started(run: Altered) -> bool:
     return run.state.started_at is not None and (run.before is None or run.before.started_at is None)
 
 
@@ -307,20 +308,20 @@ def remember_starts(transaction: Transaction, states: Iterable[RunState], quotas
         if state.line is not None and state.placed_at is not None
     ]
     transaction.change_many(
-        "add_deleted_start", ((line, at, until) for line, at, until in starts if until > transaction.now)
+        "add_deleted_start", ((queue, at, until) for queue, at, until in starts if until > transaction.now)
     )
 
 
-def queue_of_child(transaction: Transaction, line: str | None, parent: int | None) -> str | None:
-    """The line of a child run: the side line if an ancestor has a place, or both would wait for ever."""
-    while line is not None and parent is not None:
+def queue_of_child(transaction: Transaction, queue: str | None, parent: int | None) -> str | None:
+    """Return the queue of a child run: the side queue if an ancestor has a slot, or the two would deadlock."""
+    while queue is not None and parent is not None:
         state = transaction.state(parent)
-        if state.line == line and not state.is_final:
-            return line + SIDE
+        if state.line == queue and not state.is_final:
+            return queue + SIDE
         parent = state.parent
-    return line
+    return queue
 
 
 def is_queued(state: RunState) -> bool:
-    """Whether a run is due, and waits for its limit."""
+    """Return whether a run is due, and waits for its limit."""
     return state.line is not None and state.placed_at is None and not state.is_final and state.wake_at is None

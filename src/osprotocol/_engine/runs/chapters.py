@@ -1,4 +1,4 @@
-"""Chapters in the store: ending one, what is kept of earlier ones, and runs made from a run in a later one."""
+"""Chapters in the store: ends one, prunes earlier ones, and retries or forks a run that is in a later one."""
 
 from __future__ import annotations
 
@@ -16,47 +16,47 @@ from osprotocol._values.json import decode
 from osprotocol._values.large import found_in
 from osprotocol.errors import CorruptDatabaseError
 
-_ASKING = ("request.opened", "request.reused")
+_OPENING_EVENTS = ("request.opened", "request.reused")
 _AT_ONCE = 1_000
-"""Events of earlier chapters are deleted so many at a time: looking for them costs more than they do."""
+"""Events of earlier chapters are deleted in batches of this size: finding them costs more than storing them."""
 
 
 def begin_next(
     transaction: Transaction, key: int, epoch: int, chapter: int, input: str, unread: Collection[str]
 ) -> Decision:
     """End the current chapter of a run and begin the next. The requests at the `unread` positions carry over."""
-    before = transaction.state(key).chapter
-    asked = _asked_at(transaction, key, unread)
-    request_ids = [str(decode(event.value)["requestId"]) for event in asked]
+    previous = transaction.state(key).chapter
+    openings = _opening_events(transaction, key, unread)
+    request_ids = [str(decode(event.value)["requestId"]) for event in openings]
     decision = transaction.apply(key, c.ContinueWith(epoch, chapter, input, tuple(request_ids)))
-    for event, request_id in zip(asked, request_ids, strict=True):
+    for event, request_id in zip(openings, request_ids, strict=True):
         transaction.apply(key, c.CarryOver(request_id, event.digest or ""))
-    transaction.change("settle_messages", key)  # the next wait at the same position does not get them again
-    _forget(transaction, decision.state, before)
+    transaction.change("settle_messages", key)  # so the next wait at the same position does not receive them
+    _prune_earlier(transaction, decision.state, previous)
     return decision
 
 
-def _asked_at(transaction: Transaction, key: int, positions: Collection[str]) -> list[Event]:
-    """The events with which the code asked at some positions of its chapter last."""
+def _opening_events(transaction: Transaction, key: int, positions: Collection[str]) -> list[Event]:
+    """Return the last event that opened or reused a request at each of these positions of the current chapter."""
     if not positions:
         return []
-    asked = {event.position: event for event in transaction.journal(key) if event.type in _ASKING}
-    return [asked[position] for position in positions if position in asked]
+    openings = {event.position: event for event in transaction.journal(key) if event.type in _OPENING_EVENTS}
+    return [openings[position] for position in positions if position in openings]
 
 
-def _forget(transaction: Transaction, state: RunState, before: int) -> None:
-    """Delete what is too far before the chapter that begins, and was not when the last one, `before`, did.
+def _prune_earlier(transaction: Transaction, state: RunState, previous: int) -> None:
+    """Delete the events that have fallen out of the retained range since the previous chapter began.
 
-    The first event stays: it has what the run was started with.
+    The first event stays: it has the run's input.
     """
     first, last = (
-        max(0, chapter - _limits.EARLIER_EVENTS_PER_RUN) // _AT_ONCE * _AT_ONCE for chapter in (before, state.chapter)
+        max(0, chapter - _limits.EARLIER_EVENTS_PER_RUN) // _AT_ONCE * _AT_ONCE for chapter in (previous, state.chapter)
     )
     if first == last:
         return
     key = state.key
     if has_unread_events(transaction, key, active_consumers(transaction), last):
-        return  # a webhook is that far behind: they stay as long as the run
+        return  # a webhook is that far behind: they are kept as long as the run
     transaction.change("forget_events", key, max(first, 2), last)
     transaction.change("forget_requests", key, len(state.id) + 2, last)
     own = f'%,"{state.root_of_keys}"]'
@@ -74,7 +74,7 @@ def _forget(transaction: Transaction, state: RunState, before: int) -> None:
 
 
 def first_input(transaction: Transaction, key: int, events: list[Event]) -> str | None:
-    """JSON of what a run was started with; `events` are those of its chapter.
+    """Return the JSON of a run's original input. `events` are those of its current chapter.
 
     Raises:
         CorruptDatabaseError: the record is missing.
@@ -88,10 +88,10 @@ def first_input(transaction: Transaction, key: int, events: list[Event]) -> str 
     return first.value
 
 
-def named_after(state: RunState, *, repeats: bool) -> dict[str, str]:
-    """What the origin of a run tells that is made from another in a later chapter: after what that one names things.
+def origin_fields(state: RunState, *, repeats: bool) -> dict[str, str]:
+    """Return the origin fields for a retry or fork of a run in a later chapter: the roots of its ids and keys.
 
-    One that repeats what the other did has keys of its own for its steps.
+    A run that repeats the source's work gets its own idempotency keys for its steps.
     """
     if state.root_of_chapter is None:
         return {}
@@ -99,7 +99,7 @@ def named_after(state: RunState, *, repeats: bool) -> dict[str, str]:
 
 
 def continue_in_chapter(transaction: Transaction, key: int, events: list[Event]) -> None:
-    """Let a new run begin in the chapter of another, with its events."""
+    """Start a new run in the chapter of its source, whose `events` are given."""
     first = events[0]
     if first.type == CONTINUED:
         transaction.apply(key, c.TakeOver((c.Entry(CONTINUED, None, first.name, value=first.value),)))

@@ -1,8 +1,8 @@
-"""Deadlocks: runs that hold the places of a limit while they wait for child runs that can get no place.
+"""Deadlocks: runs that hold the slots of a limit while they wait for child runs that can get no slot.
 
-A queued run waits for the runs that hold the places of its line, and a parent waits for its children. A run is
-deadlocked if nothing that it waits for, directly or through others, can move. This is derived on each read, so it is
-never out of date.
+A queued run waits for the runs that hold the slots of its queue, and a parent waits for its children. A run is
+deadlocked if nothing that it waits for, directly or through others, can progress. This is derived on each read, so it
+is never out of date.
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ from osprotocol._store.interface import Reading
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._values.json import decode
 
-_NAMED = 5
+_MAX_NAMED = 5
 _NAMED_RUNS = re.compile(r"\Adeadlock on .*: runs (.+?)(?: and \d+ more)? hold places", re.DOTALL)
 WITHOUT_NAMES = "deadlock with runs of another workflow; cancel one of the runs, or raise the limit"
-"""`described`, for somebody who may not see all the runs."""
+"""Replaces the text of `described` for a person who may not see all the runs."""
 
 
 class Holder(NamedTuple):
-    """A run that holds a place in a cycle, and the name of that limit."""
+    """A run that holds a slot in a cycle, and the name of that limit."""
 
     run_id: str
     workflow: str
@@ -31,7 +31,7 @@ class Holder(NamedTuple):
 
 
 def cycle_behind(reading: Reading, state: RunState) -> tuple[Holder, ...]:
-    """The cycle that keeps a run from ever continuing; empty if there is none."""
+    """Return the cycle that keeps a run from ever continuing; empty if there is none."""
     if not admission.is_queued(state) and not _only_waits_for_children(state):
         return ()
     quotas, runs = admission.Quotas(reading.shown), {state.key: state}
@@ -46,7 +46,7 @@ def cycle_behind(reading: Reading, state: RunState) -> tuple[Holder, ...]:
         runs[key], first_wait[key] = run, awaited[0]
         pending += [one for one in awaited if one not in seen]
         seen.update(awaited)
-    # The row of a run that is still in a worker's memory does not say that it sleeps.
+    # The row of a run that is still in a worker's memory does not show that it sleeps.
     if any(run.executing and reading.rows("unfinished_sleep", (run.key, run.chapter)) for run in runs.values()):
         return ()
     path: dict[int, None] = {}
@@ -60,26 +60,26 @@ def cycle_behind(reading: Reading, state: RunState) -> tuple[Holder, ...]:
 
 
 def _only_waits_for_children(run: RunState) -> bool:
-    """Whether nothing but the end of a child lets the code go on, as far as its row says."""
+    """Return whether only the end of a child run can resume the code, as far as the run's row shows."""
     is_idle = run.executing or (not run.wake and run.wake_at is None and run.retry_at is None)
     return is_idle and run.children_moving > 0 and not run.open_requests and run.cancel == "none" and not run.is_final
 
 
 def _awaited(reading: Reading, run: RunState, quotas: admission.Quotas) -> list[int]:
-    """The runs of which one has to move before this one can; empty if it does not depend on that."""
+    """Return the runs of which one must progress before this one can; empty if it depends on none."""
     if _only_waits_for_children(run):
         return sorted(key for (key,) in reading.rows("awaited_children", (run.key,)))
     if not admission.is_queued(run) or run.line is None or run.line.endswith(admission.SIDE):
         return []
-    most = quotas.of(run).runs
-    if most is None or reading.shown("holder_without_children", (run.line,)):
+    slots = quotas.of(run).runs
+    if slots is None or reading.shown("holder_without_children", (run.line,)):
         return []
     holders = [key for key, _ in reading.rows("places", (run.line, ALL_ROWS))]
-    return sorted(holders) if len(holders) >= most else []
+    return sorted(holders) if len(holders) >= slots else []
 
 
 def all_cycles(reading: Reading) -> list[tuple[Holder, ...]]:
-    """The deadlocks of the database, each once."""
+    """Return the deadlocks of the database, each once."""
     found: dict[tuple[Holder, ...], None] = {}
     for (key,) in reading.rows("holders_with_children"):
         state = reading.load(key)
@@ -89,11 +89,11 @@ def all_cycles(reading: Reading) -> list[tuple[Holder, ...]]:
 
 
 def described(cycle: tuple[Holder, ...]) -> str:
-    """What is wrong, and after a semicolon what to do."""
+    """Return a description of the deadlock and, after a semicolon, the remedy."""
     names = list(dict.fromkeys(repr(holder.limit) for holder in cycle))
-    limits = f"limit {names[0]}" if len(names) == 1 else f"limits {', '.join(names[:_NAMED])}"
-    runs = ", ".join(holder.run_id for holder in cycle[:_NAMED])
-    more = f" and {len(cycle) - _NAMED} more" if len(cycle) > _NAMED else ""
+    limits = f"limit {names[0]}" if len(names) == 1 else f"limits {', '.join(names[:_MAX_NAMED])}"
+    runs = ", ".join(holder.run_id for holder in cycle[:_MAX_NAMED])
+    more = f" and {len(cycle) - _MAX_NAMED} more" if len(cycle) > _MAX_NAMED else ""
     return (
         f"deadlock on {limits}: runs {runs}{more} hold places that each other's child runs wait for; "
         f"cancel one of them, or raise the limit"
@@ -101,6 +101,6 @@ def described(cycle: tuple[Holder, ...]) -> str:
 
 
 def runs_named_in(text: str) -> list[str]:
-    """The ids in a text from `described`; none for any other text."""
+    """Return the run ids in a text from `described`; none for any other text."""
     found = _NAMED_RUNS.match(text)
     return found[1].split(", ") if found else []

@@ -1,6 +1,6 @@
-"""The ticks whose runs were deleted or pruned, so that nothing starts them again.
+"""Records the ticks whose runs were deleted or pruned, so that nothing starts them again.
 
-Ticks at equal distances share one row. The rows do not depend on the schedule's rule, and outlive the schedule, as the
+Evenly spaced ticks share one row. The rows do not depend on the schedule's rule, and outlive the schedule, as the
 ids of its runs do.
 """
 
@@ -15,7 +15,7 @@ from osprotocol._store.transaction import Transaction
 
 
 def record(transaction: Transaction, deleted: Iterable[RunState]) -> None:
-    """Remember the ticks of runs that are being deleted."""
+    """Record the ticks of runs that are being deleted."""
     ticks = sorted({tick for state in deleted if (tick := tick_of(state.seed, state.labels)) is not None})
     for name, of_schedule in groupby(ticks, lambda tick: tick.schedule):
         transaction.lock(f"schedule {name}")
@@ -34,6 +34,6 @@ def _add(transaction: Transaction, name: str, tick: int) -> None:
 
 
 def among(transaction: Transaction, name: str, ticks: Sequence[int]) -> set[int]:
-    """Which of some ticks of a schedule, in ascending order, had a run that was deleted."""
+    """Return those of a schedule's `ticks`, given in ascending order, whose run was deleted."""
     rows = transaction.rows("deleted_ticks_between", name, ticks[0], ticks[-1]) if ticks else []
     return {tick for first, last, step in rows for tick in ticks if first <= tick <= last and not (tick - first) % step}

@@ -1,4 +1,4 @@
-"""Which decisions of people a run made from another has to ask for again."""
+"""Decides which approvals and inputs a retry or fork must request again."""
 
 from __future__ import annotations
 
@@ -18,66 +18,68 @@ from osprotocol._values.json import decode
 from osprotocol.engine import Acting
 
 Judge = Callable[[RequestState], bool]
-"""Whether whoever makes a run could alone have decided a request that it takes over."""
+"""Returns whether the person who creates a run could have decided an inherited request alone."""
 
 
 def judge_for(transaction: Transaction, by: str, who: Acting | None) -> Judge:
-    """The judge where a person makes a run, who then is one of those who started it."""
+    """Return the judge for a run that a person creates. That person counts as one of its starters."""
 
     def judge(request: RequestState) -> bool:
         if request.required > 1 or (who is not None and not who.answers):
             return False
         rules = parse_rules(request.rules)
         rules = rules._replace(starters=(by, *rules.starters), handed=())
-        asked = request._replace(rules=text_of(rules), responses="[]")
-        standing = standing_of(transaction.rows, by, [asked], transaction.now, strict=who is not None and who.strict)
-        seat = seat_of(asked, by, standing._replace(covers=frozenset()))
-        return isinstance(seat, Seat)
+        unanswered = request._replace(rules=text_of(rules), responses="[]")
+        standing = standing_of(
+            transaction.rows, by, [unanswered], transaction.now, strict=who is not None and who.strict
+        )
+        slot = seat_of(unanswered, by, standing._replace(covers=frozenset()))
+        return isinstance(slot, Seat)
 
     return judge
 
 
-def nobody(request: RequestState) -> bool:
-    """The judge where nobody who could answer makes the run."""
+def deny_all(request: RequestState) -> bool:
+    """Return False: the judge for a run whose creator could answer no request."""
     return False
 
 
-def ask_again(transaction: Transaction, kept: Replay, judge: Judge) -> None:
-    """Take out the decisions that whoever makes the new run could not have made alone.
+def drop_decisions(transaction: Transaction, kept: Replay, judge: Judge) -> None:
+    """Drop the decisions that the creator of the new run could not have made alone.
 
-    One vote is for one payment: with a fork behind it anybody could have made more. What was done behind the question
-    is offered, so a yes repeats nothing.
+    One vote authorizes one payment: otherwise anyone could make more by forking after it. The operations after the
+    request stay reusable, so a new approval repeats none of them.
     """
     for one in list(kept.offers):
-        if one.kind == "request" and not _stands(transaction, one, judge):
+        if one.kind == "request" and not _is_inherited(transaction, one, judge):
             kept.offers.take(one.position, one.kind, one.name, one.digest)
     requests = [position for position, one in kept.recorded.items() if one.kind == "request"]
-    asked = {position for position in requests if not _stands(transaction, kept.recorded[position], judge)}
-    kept.set_aside([*asked], [position for position in behind(kept.recorded, asked) if position not in asked])
+    dropped = {position for position in requests if not _is_inherited(transaction, kept.recorded[position], judge)}
+    kept.set_aside([*dropped], [position for position in behind(kept.recorded, dropped) if position not in dropped])
 
 
-def _stands(transaction: Transaction, one: Recorded, judge: Judge) -> bool:
-    """Whether a decision is taken over: one vote was enough for it, and this person could have given it."""
+def _is_inherited(transaction: Transaction, one: Recorded, judge: Judge) -> bool:
+    """Return whether a decision is inherited: one vote was enough for it, and this person could have cast it."""
     request_id = "" if one.begun is None else decode(one.begun.value)["requestId"]
     found = transaction.rows("request_by_id", request_id)
     if not found:
-        return False  # its run was deleted, and with it who had to decide
+        return False  # its run was deleted, and with it the rules for who decides
     request = RequestState._make(found[0])
     is_for_anybody = request.approvers == "[]" and not parse_rules(request.rules).excluded
     return (request.kind == "input" and is_for_anybody) or judge(request)
 
 
 def copy_gates(transaction: Transaction, source: RunState, key: int, last: int, judge: Judge | None) -> None:
-    """Put the approvals in front of the new run that stood in front of the other by event `last`.
+    """Copy to the new run the approval gates that the source had by event `last`.
 
-    Those that were given stay given, unless `judge` says that this person could not have given them.
+    A gate that was passed stays passed, unless `judge` says that this person could not have passed it.
     """
     for gate in transaction.requests(source.key):
-        is_one = gate.position is None and gate.kind == "approval"
+        is_gate = gate.position is None and gate.kind == "approval"
         was_passed = gate.status == "approved" or (gate.status == "expired" and gate.auto_approve)
         was_passed = was_passed or (gate.status == "rejected" and gate.on_reject == "continue")
-        stood = not was_passed or int(gate.id.rpartition("-")[2]) <= last  # whoever holds a run holds its copies
-        if not (is_one and stood) or (was_passed and (judge is None or judge(gate))):
+        applies = not was_passed or int(gate.id.rpartition("-")[2]) <= last  # an open gate holds copies too
+        if not (is_gate and applies) or (was_passed and (judge is None or judge(gate))):
             continue
         rules, approvers = parse_rules(gate.rules), decode(gate.approvers)
         if rules.escalated:
@@ -109,5 +111,5 @@ def copy_gates(transaction: Transaction, source: RunState, key: int, last: int, 
 
 
 def _after_ms(gate: RequestState, at: int | None) -> int | None:
-    """How long after it was asked an instant is."""
+    """Return the milliseconds from the opening of a gate to an instant."""
     return None if at is None else max(1, (at - gate.opened_at) // 1_000)

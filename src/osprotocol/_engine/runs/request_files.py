@@ -12,12 +12,12 @@ from osprotocol.protocol.request import Request
 
 
 def writes_files(command: c.Command) -> bool:
-    """Whether the commit of a command writes files."""
+    """Return whether the commit of a command writes files."""
     return isinstance(command, c.OpenRequest) and isinstance(command.payload, WithFiles)
 
 
 async def read_file(engine: Engine, request: Request, digest: str) -> bytes:
-    """The content of a file, checked against its digest.
+    """Return the content of a file, checked against its digest.
 
     Raises:
         AttachmentNotFoundError: the payload has no such file, or only its description.
@@ -32,6 +32,6 @@ async def read_file(engine: Engine, request: Request, digest: str) -> bytes:
 
 
 def payload_to_copy(transaction: Transaction, request: RequestState) -> str | None:
-    """The payload of a request for one of another run, which then keeps its files too."""
+    """Return a request's payload for a request of another run, which then keeps its files too."""
     stored = [digest for digest in digests_in(request.payload) if transaction.rows("find_use", request.run, digest)]
     return request.payload and with_files(request.payload, dict.fromkeys(stored))

@@ -1,4 +1,4 @@
-"""Operations on whole runs: deleting and pruning."""
+"""Deletes and prunes whole runs."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from osprotocol.protocol.run import RunStatus
 
 _PRUNE_AT_ONCE = 100
 _TOUCHED_CHARACTERS = 32_768
-_ROWS_OF_A_RUN = (
+_DELETE_QUERIES = (
     "delete_run",
     "delete_journal",
     "delete_notifications",
@@ -46,7 +46,7 @@ def delete(transaction: Transaction, key: int, run: str, who: Acting | None) -> 
 
     Raises:
         InvalidTransitionError: it, or a child of it, is not final; or an unfinished run may still continue it.
-        RunNotFoundError: somebody else removed it meanwhile.
+        RunNotFoundError: another caller removed it meanwhile.
     """
     transaction.check_reply(who)
     family = transaction.rows("family", key)
@@ -57,19 +57,19 @@ def delete(transaction: Transaction, key: int, run: str, who: Acting | None) -> 
             raise InvalidTransitionError(run_id, "delete", "not final", "it has not ended; cancel it first")
     members = {member for member, _, _ in family}
     transaction.preload(members)
-    user = _used_by(transaction, members)
-    if user is not None:
-        raise InvalidTransitionError(run, "delete", "still needed", f"unfinished run {user} may need it")
+    dependent = _needed_by(transaction, members)
+    if dependent is not None:
+        raise InvalidTransitionError(run, "delete", "still needed", f"unfinished run {dependent} may need it")
     _remove(transaction, members)
     transaction.note("run.delete", who, run, {"runs": len(family)}, by=operating_system_user())
 
 
 def prune(transaction: Transaction, before: int, who: Acting | None, after: int = 0) -> tuple[int, int | None]:
-    """Remove some of the final runs that ended before an instant, but none that a webhook has yet to read.
+    """Remove a batch of the final runs that ended before an instant, except those that a webhook has yet to read.
 
-    A child run goes with its parent, or by itself once the parent has begun a later chapter.
+    A child run is removed with its parent, or separately once the parent has begun a later chapter.
 
-    Gives how many, and after which row to go on, so that each is looked at once; None when there are none left.
+    Return how many were removed, and the cursor for the next batch; None if there are no more.
     """
     keys = transaction.keys("prunable", after, before, _PRUNE_AT_ONCE)
     transaction.prefetch("family", ((key,) for key in keys))
@@ -79,7 +79,7 @@ def prune(transaction: Transaction, before: int, who: Acting | None, after: int 
     transaction.preload(candidates)
     transaction.prefetch("types_of_run_since", ((key, one.cursor, ALL_ROWS) for key in candidates for one in webhooks))
     ended = [family for family in ended if not any(has_unread_events(transaction, key, webhooks) for key in family)]
-    members = {key for family in ended if _used_by(transaction, family, before) is None for key in family}
+    members = {key for family in ended if _needed_by(transaction, family, before) is None for key in family}
     removed = len(members)
     if removed:
         _remove(transaction, members)
@@ -88,7 +88,10 @@ def prune(transaction: Transaction, before: int, who: Acting | None, after: int 
 
 
 async def reclaim_space(store: Store, thread: DatabaseThread) -> None:
-    """Shrink the store in steps, between which others commit. A failure is logged: the runs are deleted by now."""
+    """Shrink the store in steps, so that others can commit between them. A `StoreError` is only logged.
+
+    The runs are already deleted by then.
+    """
     outcomes: asyncio.Queue[bool | Exception] = asyncio.Queue()
 
     def shrink() -> bool | Exception:
@@ -110,10 +113,10 @@ async def reclaim_space(store: Store, thread: DatabaseThread) -> None:
         raise outcome
 
 
-def _used_by(transaction: Transaction, family: set[int], before: int | None = None) -> str | None:
-    """An unfinished run outside the family that continues one of it, or began it; it looks there for what is done.
+def _needed_by(transaction: Transaction, family: set[int], before: int | None = None) -> str | None:
+    """Return an unfinished run outside the family that continues or started a member, and may read its results.
 
-    For a prune of what ended `before` an instant, also a younger run whose retry would continue a child in the family.
+    When pruning runs that ended `before` an instant, also a newer run whose retry would continue a child in the family.
     """
     for state in map(transaction.state, family):
         parent = None if state.parent is None else transaction.state(state.parent)
@@ -127,7 +130,7 @@ def _used_by(transaction: Transaction, family: set[int], before: int | None = No
 
 
 def _later_retry(transaction: Transaction, family: set[int], before: int | None) -> str | None:
-    """The newest retry of a family, if it may still need a child run: those in between may never have reached it."""
+    """Return the newest retry of a family if it may still need a child run, which earlier retries may have missed."""
     states = list(map(transaction.state, family))
     children = [state for state in states if state.parent in family and not state.successor]
     successor = next((state.successor for state in states if state.parent not in family), None)
@@ -136,8 +139,8 @@ def _later_retry(transaction: Transaction, family: set[int], before: int | None)
         return None
     if newest.ended_at is None:
         return newest.id
-    stays = before is not None and newest.ended_at >= before
-    return newest.id if stays and any(child.status is not RunStatus.COMPLETED for child in children) else None
+    is_kept = before is not None and newest.ended_at >= before
+    return newest.id if is_kept and any(child.status is not RunStatus.COMPLETED for child in children) else None
 
 
 def _remove(transaction: Transaction, members: set[int]) -> None:
@@ -148,7 +151,7 @@ def _remove(transaction: Transaction, members: set[int]) -> None:
     keys, quotas = [(member,) for member in sorted(members)], admission.Quotas(admission.rows_in(transaction))
     transaction.change("forget_deleted_starts", transaction.now)
     admission.remember_starts(transaction, states, quotas)
-    for query in _ROWS_OF_A_RUN:
+    for query in _DELETE_QUERIES:
         transaction.change_many(query, keys)
     transaction.prefetch("uses_of", keys)
     holders = [key for key in keys if transaction.rows("uses_of", *key)]
@@ -158,7 +161,7 @@ def _remove(transaction: Transaction, members: set[int]) -> None:
 
 
 def _forget_successors(transaction: Transaction, members: set[int]) -> None:
-    """The runs from which these were made, as far as they stay, no longer name them."""
+    """Clear the successor of each remaining run from which one of these was retried or forked."""
     for member in members:
         state = transaction.state(member)
         origin = None if state.origin is None else transaction.find(decode(state.origin)["runId"])
@@ -167,15 +170,18 @@ def _forget_successors(transaction: Transaction, members: set[int]) -> None:
 
 
 def touch(transaction: Transaction) -> None:
-    """Write as much as a small run takes, to see whether it can be done, and take most of it back."""
+    """Probe whether the store is writable: write as much as a small run takes, then free most of it."""
     for value in ("." * _TOUCHED_CHARACTERS, str(transaction.now)):
         transaction.change("put_setting", "touched", value)
 
 
 def raise_if_decided(transaction: Transaction, key: int, command: c.Vote | c.Respond | c.Delegate) -> None:
-    """Nothing waits for the answer: if somebody else's came first, say what became of the request."""
+    """For an answer that no request waits for, raise the error that says how the last request was decided."""
     kinds = {c.Vote: ("approval",), c.Respond: ("input", "attention")}.get(type(command), ("approval", "input"))
-    asked, state = [request for request in transaction.requests(key) if request.kind in kinds], transaction.state(key)
-    if asked:
-        answered = [response["by"] for response in decode(asked[-1].responses)]
-        check_winner(state.id, state.is_final, asked[-1].id, asked[-1].status, answered)
+    requests, state = (
+        [request for request in transaction.requests(key) if request.kind in kinds],
+        transaction.state(key),
+    )
+    if requests:
+        answered = [response["by"] for response in decode(requests[-1].responses)]
+        check_winner(state.id, state.is_final, requests[-1].id, requests[-1].status, answered)

@@ -1,4 +1,4 @@
-"""Making a new run from another's journal: retry and fork."""
+"""Retry and fork: creates a new run from the journal of another."""
 
 from __future__ import annotations
 
@@ -24,14 +24,14 @@ _DONE = ("step.completed", "step.failed", "child.started")
 
 
 class NewRun(NamedTuple):
-    """How a run is made from another.
+    """The parameters of a retry or fork.
 
     Attributes:
         id: of the new run.
         kind: ``retry`` or ``fork``.
-        after_step: a fork takes the journal over up to there.
-        again: a retry although there was one before.
-        by: who makes it.
+        after_step: a fork copies the journal up to this step.
+        again: retry even if the run was retried before.
+        by: who creates it.
         who: for whom a server acts.
     """
 
@@ -47,30 +47,30 @@ def take_over(transaction: Transaction, key: int, new: NewRun) -> Change:
     """Start a new run with part of another's journal.
 
     Raises:
-        InvalidTransitionError: the other run is not in a state from which that makes sense.
-        AlreadyRetriedError: it has a successor, and is not to be retried `again`.
-        InvalidOptionError: `after_step` is none of its completed steps.
+        InvalidTransitionError: the state of the source run does not allow it.
+        AlreadyRetriedError: it has a successor, and `again` is not set.
+        InvalidOptionError: `after_step` is not one of its completed steps.
     """
-    transaction.check_reply(new.who)  # before anything is refused: what was done under the key is done
-    # A second retry does again what the first may have done: for people it is a fork.
+    transaction.check_reply(new.who)  # first, so that a repeated request gets its stored reply and no error
+    # A second retry repeats what the first may have done, so approvals treat it as a fork.
     repeats = new.kind == "fork" or transaction.state(key).successor is not None
     origin = {"kind": new.kind, "runId": transaction.state(key).id, "afterStep": new.after_step, "repeats": repeats}
-    origin |= chapters.named_after(transaction.state(key), repeats=repeats)
-    state = _named_successor(transaction, key, new)
+    origin |= chapters.origin_fields(transaction.state(key), repeats=repeats)
+    state = _set_successor(transaction, key, new)
     family = transaction.rows("family", key) if new.kind == "retry" else []
-    living = [run_id for member, run_id, ended_at in family if ended_at is None and member != key]
-    if living:
-        advice = f"its child run {living[0]} has not ended; try again when it has"
+    unfinished = [run_id for member, run_id, ended_at in family if ended_at is None and member != key]
+    if unfinished:
+        advice = f"its child run {unfinished[0]} has not ended; try again when it has"
         raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
     events = transaction.journal(key)
     last = state.event if new.kind == "retry" else _last_kept(events, new.after_step)
-    some = [event for event in events if event.number <= last]
-    kept = _kept_for_retry(state, events) if new.kind == "retry" else _kept_for_fork(some)
+    copied = [event for event in events if event.number <= last]
+    kept = _kept_for_retry(state, events) if new.kind == "retry" else _kept_for_fork(copied)
     if new.kind == "retry":
         _check_children(transaction, state, kept)
     judge = reapproval.judge_for(transaction, new.by, new.who) if repeats else None
     if judge is not None:
-        reapproval.ask_again(transaction, kept, judge)
+        reapproval.drop_decisions(transaction, kept, judge)
     is_early = new.kind == "retry" and state.wake_at is not None and state.wake_at > transaction.now
     start = c.Start(
         key=transaction.next_run_key(),
@@ -90,21 +90,21 @@ def take_over(transaction: Transaction, key: int, new: NewRun) -> Change:
         limit_source=state.limit_source,
         head_start=state.head_start,
     )
-    begun = transaction.apply(None, start)
+    started = transaction.apply(None, start)
     detail = {"as": new.id, "afterStep": new.after_step}
     transaction.note(f"run.{new.kind}", new.who, state.id, detail, by=new.by, made=new.id)
     chapters.continue_in_chapter(transaction, start.key, events)
-    _hand_over(transaction, start.key, kept, state.id)
+    _copy_records(transaction, start.key, kept, state.id)
     messages.hand_over(transaction, key, start.key, {one.position for one in (*kept.recorded.values(), *kept.offers)})
     reapproval.copy_gates(transaction, state, start.key, last, judge)
-    return Change(transaction.state(start.key), begun.events)
+    return Change(transaction.state(start.key), started.events)
 
 
-def _named_successor(transaction: Transaction, key: int, new: NewRun) -> RunState:
-    """The run, which now names the new one.
+def _set_successor(transaction: Transaction, key: int, new: NewRun) -> RunState:
+    """Record the new run as the source's successor, and return the source's state.
 
     Raises:
-        AlreadyRetriedError: it is continued already; the error names the run that continues it now.
+        AlreadyRetriedError: it already has a successor; the error names the newest one.
     """
     try:
         return transaction.apply(key, c.Continue(new.kind, new.id, new.again)).state
@@ -116,10 +116,10 @@ def _named_successor(transaction: Transaction, key: int, new: NewRun) -> RunStat
 
 
 def _check_children(transaction: Transaction, state: RunState, kept: Replay) -> None:
-    """Refuse to continue a run whose children could not be continued: each would end the new run at once.
+    """Reject the retry of a run whose child runs cannot be continued: each would end the new run at once.
 
     Raises:
-        InvalidTransitionError: one of them has cleaned up, or is continued already and has not ended.
+        InvalidTransitionError: one of them has run its cleanup, or has a retry that has not ended.
     """
     for one in kept.offers:
         begun = one.begun if one.kind == "child" and one.completed is None else None
@@ -135,37 +135,37 @@ def _check_children(transaction: Transaction, state: RunState, kept: Replay) -> 
                 raise InvalidTransitionError(state.id, "retry", state.status.value, advice) from None
 
 
-def retry_child(transaction: Transaction, start: c.Start, before: str) -> RunState:
-    """Start a child run. It continues the one `before` that did the same for its parent and did not complete.
+def retry_child(transaction: Transaction, start: c.Start, previous_id: str) -> RunState:
+    """Start a child run that continues `previous_id`, the unsuccessful child run of the same call.
 
     Raises:
-        InvalidTransitionError: that one cannot be continued: it has not ended, was deleted, or its cleanup has run.
+        InvalidTransitionError: that run cannot be continued: it has not ended, was deleted, or its cleanup has run.
     """
-    earlier = transaction.find(before)
+    earlier = transaction.find(previous_id)
     if earlier is None:
-        raise InvalidTransitionError(before, "retry", "deleted")
+        raise InvalidTransitionError(previous_id, "retry", "deleted")
     events = transaction.journal(earlier.key)
     kept = _kept_for_retry(earlier, events)
-    # A child that this same run began is its own.
+    # The parent's origin does not matter if this same parent started the earlier child.
     parent = None if start.parent in (None, earlier.parent) else transaction.state(start.parent).origin
-    # What people decided for the first is not theirs to have decided for a copy, as in `take_over`.
-    judge = reapproval.nobody if earlier.successor is not None or (decode(parent) or {}).get("repeats") else None
+    # A decision made for the original does not count for a copy, as in `take_over`.
+    judge = reapproval.deny_all if earlier.successor is not None or (decode(parent) or {}).get("repeats") else None
     if judge is not None:
-        reapproval.ask_again(transaction, kept, judge)
+        reapproval.drop_decisions(transaction, kept, judge)
     transaction.apply(earlier.key, c.Continue("retry", start.id, again=True))
     repeats = judge is not None
     origin = {
         "kind": "retry",
         "runId": earlier.id,
         "repeats": repeats,
-        **chapters.named_after(earlier, repeats=repeats),
+        **chapters.origin_fields(earlier, repeats=repeats),
     }
     if judge is None:
         origin["keys"] = earlier.root_of_keys
     policy = continued(start.policy, earlier.policy)
     transaction.apply(None, start._replace(origin=encode(origin), seed=earlier.seed, policy=policy))
     chapters.continue_in_chapter(transaction, start.key, events)
-    _hand_over(transaction, start.key, kept, earlier.id)
+    _copy_records(transaction, start.key, kept, earlier.id)
     messages.hand_over(
         transaction, earlier.key, start.key, {one.position for one in (*kept.recorded.values(), *kept.offers)}
     )
@@ -174,7 +174,7 @@ def retry_child(transaction: Transaction, start: c.Start, before: str) -> RunSta
 
 
 def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
-    """What a new run keeps that continues a failed or cancelled one.
+    """Return the records that the retry of a failed or cancelled run keeps.
 
     Raises:
         InvalidTransitionError: it has not ended, or its cleanup steps have run.
@@ -185,7 +185,7 @@ def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
     if any(event.type in _DONE for event in events[delivered:]):
         advice = "its cleanup steps have run; use fork(after_step=...) with an earlier step"
         raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
-    # What ended after the cancel had begun before it: cleanup was refused above.
+    # What ended after the cancel had started before it: a run with cleanup steps was rejected above.
     before = _without_cancelled_children(events[:delivered])
     replay = read_journal([*before, *(event for event in events[delivered:] if event.type == LATE)])
     details = (decode(state.error) or {}).get("details") or {}
@@ -194,7 +194,7 @@ def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
     elif state.status is RunStatus.FAILED and "timeoutMs" not in details:
         replay.set_aside(*replay.after_failure(()))
     elif state.cancel_by is None and (rejected := _rejected(replay)):
-        replay.set_aside(*replay.after_failure((rejected,)))  # the code ended for it: it is asked again
+        replay.set_aside(*replay.after_failure((rejected,)))  # the rejection ended the run, so ask again
     for position, late in replay.late.items():
         known = replay.recorded.get(position)
         if known is None or known.completed is None:
@@ -209,7 +209,7 @@ def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
 
 
 def _without_cancelled_children(events: list[Event]) -> list[Event]:
-    """The events without the ends of child runs that followed the cancel of this run, which releases recorded."""
+    """Return the events without the child cancellations that followed this run's cancel, which releases recorded."""
     cancelled = next((event.number for event in events if event.type == "run.cancelling"), None)
     if cancelled is None:
         return events
@@ -221,7 +221,7 @@ def _without_cancelled_children(events: list[Event]) -> list[Event]:
 
 
 def _rejected(replay: Replay) -> str | None:
-    """Where the code was given the last approval that was none."""
+    """Return the position of the last approval that was delivered as not approved."""
     for position in reversed(replay.order):
         one = replay.recorded[position]
         if one.name == "approval" and one.completed is not None and not decode(one.completed.value)["approved"]:
@@ -230,7 +230,7 @@ def _rejected(replay: Replay) -> str | None:
 
 
 def _last_kept(events: list[Event], after_step: str | None) -> int:
-    """The number of the last event that a fork takes over: the one that completed the named step."""
+    """Return the number of the last event that a fork copies: the one that completed the named step."""
     if after_step is None:
         return 0
     named = [one for position, one in read_journal(events).recorded.items() if after_step in (position, one.name)]
@@ -247,21 +247,21 @@ def _last_kept(events: list[Event], after_step: str | None) -> int:
 
 
 def _kept_for_fork(events: list[Event]) -> Replay:
-    """What a fork keeps: what was complete by then."""
+    """Return the records that a fork keeps: the operations that are complete in these events."""
     replay = read_journal(events)
     for position in [position for position, one in replay.recorded.items() if one.completed is None]:
         del replay.recorded[position]
     return replay
 
 
-def _hand_over(transaction: Transaction, key: int, kept: Replay, source: str) -> None:
-    """Write into the journal of a new run what it keeps of the run `source`, and what it is offered."""
+def _copy_records(transaction: Transaction, key: int, kept: Replay, source: str) -> None:
+    """Write the kept and the reusable records of the run `source` into the journal of a new run."""
     for one in (*kept.recorded.values(), *kept.offers):
         if one.completed is not None and one.kind != "child" and (failure := one.failure) is not None:
             one.completed = one.completed._replace(value=encode({RUN: source, **failure}))
-    offered = {id(one) for one in kept.offers}
-    # First what is not done: by it the new run knows whether it asks for the same, and under which key.
-    undone = {id(one): one for one in (*kept.displaced.values(), *kept.undone) if id(one) not in offered}
+    reusable = {id(one) for one in kept.offers}
+    # Unfinished steps first: they let the new run recognize the same call, and keep its idempotency key.
+    undone = {id(one): one for one in (*kept.displaced.values(), *kept.undone) if id(one) not in reusable}
     for code, layer in _layers(undone.values()):
         transaction.apply(key, c.TakeOver(_entries(layer.values()), forgotten=tuple(layer), code=code))
     for code, layer in _layers(kept.offers):
@@ -271,10 +271,10 @@ def _hand_over(transaction: Transaction, key: int, kept: Replay, source: str) ->
         transaction.apply(key, c.TakeOver((*_entries(kept.recorded.values()), *patches)))
 
 
-def _layers(known: Iterable[Recorded]) -> list[tuple[str | None, dict[str, Recorded]]]:
-    """The same by the code that made them and by position, in as many parts as there are for one position."""
+def _layers(records: Iterable[Recorded]) -> list[tuple[str | None, dict[str, Recorded]]]:
+    """Group records into layers, each with one code version and at most one record per position."""
     layers: list[tuple[str | None, dict[str, Recorded]]] = []
-    for one in known:
+    for one in records:
         layer = next((layer for code, layer in layers if code == one.code and one.position not in layer), None)
         if layer is None:
             layers.append((one.code, layer := {}))
@@ -282,25 +282,25 @@ def _layers(known: Iterable[Recorded]) -> list[tuple[str | None, dict[str, Recor
     return layers
 
 
-def _entries(known: Iterable[Recorded]) -> tuple[c.Entry, ...]:
-    """Records of operations in the order in which they were made."""
-    found = [numbered for one in known for numbered in _entries_of(one)]
+def _entries(records: Iterable[Recorded]) -> tuple[c.Entry, ...]:
+    """Return the journal entries of operations, in their original order."""
+    found = [numbered for one in records for numbered in _entries_of(one)]
     return tuple(entry for _, entry in sorted(found, key=lambda numbered: numbered[0]))
 
 
 def _entries_of(one: Recorded) -> Iterator[tuple[int, c.Entry]]:
     if one.begun is not None and one.kind == "step" and one.completed is None:
-        told = None if one.key is None else encode({KEY: one.key})
-        yield one.begun.number, c.Entry("step.started", one.position, one.name, one.marked_digest, value=told)
+        value = None if one.key is None else encode({KEY: one.key})
+        yield one.begun.number, c.Entry("step.started", one.position, one.name, one.marked_digest, value=value)
     elif one.begun is not None and one.kind != "step":
         begun = one.begun
         yield begun.number, c.Entry(begun.type, one.position, begun.name, one.digest, begun.started_at, begun.value)
     if one.completed is not None:
         last = one.completed
-        # With an instant: without one, a record tells that an offer was taken.
-        began = last.started_at or last.at
+        # With a start time: a record without one means that an outcome was reused.
+        started_at = last.started_at or last.at
         outcome = c.Entry(
-            last.type, last.position, last.name, one.marked_digest, began, last.value, last.at, last.title
+            last.type, last.position, last.name, one.marked_digest, started_at, last.value, last.at, last.title
         )
         yield last.number, outcome
         for name, digest in one.accepted:

@@ -1,4 +1,4 @@
-"""Schedules: a tick and its run are one commit, by whichever worker comes first; what people do to a schedule."""
+"""Starts the runs of schedules, and changes schedules. The first worker commits a tick together with its run."""
 
 from __future__ import annotations
 
@@ -33,47 +33,47 @@ _log = logging.getLogger("osprotocol")
 def start_due(
     transaction: Transaction, starts: StartCommands, errors: ErrorLog, take: Callable[[str], bool]
 ) -> int | None:
-    """Start what schedules are due to start, of the workflows that this process knows; gives when the next is due.
+    """Start the due runs of schedules whose workflows this process knows. Return when the next one is due.
 
-    A due schedule for whose name `take` returns False is left as it is.
+    A due schedule is skipped, and stays due, if `take` returns False for its name.
     """
-    due, later = _coming(rows_in(transaction), transaction.now)
+    due, later = _due_and_next(rows_in(transaction), transaction.now)
     names = [name for _, name in due if take(name)]
     if not names:
         return later
     transaction.lock(*(f"schedule {name}" for name in sorted(names)))
     transaction.prefetch("find_schedule", ((name,) for name in names))
-    # None is found if it was deleted meanwhile.
+    # A schedule that was deleted meanwhile is not found.
     stored = [Schedule._make(row) for name in names for row in transaction.rows("find_schedule", name)]
     _prefetch(transaction, [Tick(one.name, one.next_at) for one in stored if one.next_at is not None])
     staged = _staged(transaction)
     advanced = [_advance(transaction, starts, errors, one, staged.get(one.name, [])) for one in stored]
     transaction.change_many("put_schedule", (new for old, new in zip(stored, advanced, strict=True) if new != old))
-    coming = (later, *(one.next_at for one in advanced))
-    return min((at for at in coming if at is not None and at > transaction.now), default=None)
+    due_times = (later, *(one.next_at for one in advanced))
+    return min((at for at in due_times if at is not None and at > transaction.now), default=None)
 
 
 def next_due(rows: Rows, now: int) -> int | None:
-    """When the first schedule is or was due that this process can start."""
-    due, later = _coming(rows, now)
+    """Return the earliest due time, past or future, of the schedules that this process can start."""
+    due, later = _due_and_next(rows, now)
     return min((at for at, _ in due), default=later)
 
 
-def _coming(rows: Rows, now: int) -> tuple[list[tuple[int, str]], int | None]:
-    """Of the workflows that this process knows: the due schedules with their times, and when another one is due."""
+def _due_and_next(rows: Rows, now: int) -> tuple[list[tuple[int, str]], int | None]:
+    """Return the due schedules with their times, and the next due time, for the workflows that this process knows."""
     found = rows("coming_schedules", (encode(list(known_workflows())), now))
     return sorted((at, name) for at, name in found if name is not None), next(at for at, name in found if name is None)
 
 
 def _prefetch(transaction: Transaction, ticks: list[Tick]) -> None:
-    """Read together what `_start` asks for each of these ticks."""
+    """Read in one batch what `_start` queries for each of these ticks."""
     transaction.prefetch("load_run_by_id", ((tick.run_id,) for tick in ticks))
     transaction.prefetch("deleted_ticks_between", ((tick.schedule, tick.at, tick.at) for tick in ticks))
     transaction.prefetch("unfinished_scheduled_runs", ((tick.schedule,) for tick in ticks))
 
 
 def _staged(transaction: Transaction) -> dict[str, list[RunState]]:
-    """The runs that the transaction has changed so far, by their schedules."""
+    """Return the runs that the transaction has changed so far, by schedule."""
     found: dict[str, list[RunState]] = {}
     for state in transaction.states():
         if (tick := tick_of(state.seed, state.labels)) is not None:
@@ -84,19 +84,19 @@ def _staged(transaction: Transaction) -> dict[str, list[RunState]]:
 def _advance(
     transaction: Transaction, starts: StartCommands, errors: ErrorLog, schedule: Schedule, staged: list[RunState]
 ) -> Schedule:
-    """The schedule after its due tick. An error is logged and stored with it, and affects no other schedule."""
+    """Return the schedule after its due tick. An error is logged and stored with it, and affects no other schedule."""
     try:
         schedule, tick = schedules.settle(schedule, transaction.now)
     except Exception as error:  # noqa: BLE001 - it stays due, for a worker that has its time zone
         errors.report(f"cannot compute the times of schedule {schedule.name}", error)
-        return schedule._replace(error=schedule.error or describe(error))  # or workers would take turns to write theirs
+        return schedule._replace(error=schedule.error or describe(error))  # keep the first, or workers overwrite it
     if tick is None:
         return schedule
     try:
         schedule = _start(transaction, starts, schedule._replace(error=None), tick, staged)
     except transaction.failures:
         raise
-    except Exception as error:  # noqa: BLE001 - the key of a limit is a function of the user
+    except Exception as error:  # noqa: BLE001 - the key of a limit is computed by the user's code
         transaction.drop()
         errors.report(f"schedule {schedule.name} cannot start its run", error)
         return schedule._replace(missed=schedule.missed + 1, error=describe(error))
@@ -105,7 +105,7 @@ def _advance(
 
 
 def _command(starts: StartCommands, schedule: Schedule, tick: int) -> c.Start:
-    """What starts the run of a tick."""
+    """Return the command that starts the run of a tick."""
     options = RunOptions.from_json(schedule.options)
     start = starts.build(find_workflow(schedule.workflow), schedule.input.encode(), options, schedule.set_by)
     labels = {**decode(start.labels), LABEL: schedule.name, TICK: to_iso(tick)}
@@ -115,7 +115,7 @@ def _command(starts: StartCommands, schedule: Schedule, tick: int) -> c.Start:
 def _start(
     transaction: Transaction, starts: StartCommands, schedule: Schedule, tick: int, staged: list[RunState]
 ) -> Schedule:
-    """Start the run of a tick, unless it had one or another run of the schedule is in its way."""
+    """Start the run of a tick, unless it already had one or the overlap policy skips it."""
     start = _command(starts, schedule, tick)
     if not _exists(transaction, start.id, staged) and not deleted_ticks.among(transaction, schedule.name, [tick]):
         if schedule.overlap == "skip":
@@ -132,7 +132,7 @@ def _start(
 
 
 def _unfinished(transaction: Transaction, name: str, staged: list[RunState]) -> Iterator[tuple[int, str, str]]:
-    """Key, id and seed of a schedule's runs that have not ended, with their retries and forks."""
+    """Yield key, id and seed of a schedule's unfinished runs, including their retries and forks."""
     keys = {state.key for state in staged}
     rows = [(key, *rest) for key, *rest in transaction.rows("unfinished_scheduled_runs", name) if key not in keys]
     rows += [(state.key, state.id, state.seed, state.labels) for state in staged if not state.is_final]
@@ -147,14 +147,14 @@ def _exists(transaction: Transaction, run_id: str, staged: list[RunState]) -> bo
 
 
 def new_schedule(new: NewSchedule, now: int) -> Schedule:
-    """What is stored of a schedule, checked.
+    """Validate a new schedule, and return it as it is stored.
 
     Raises:
-        InvalidOptionError: the rule is none or never due, the zone is unknown, or an option is not for many runs.
+        InvalidOptionError: the rule is invalid or never due, the zone is unknown, or an option fits only one run.
     """
     options = new.options
-    only_one = (("idempotency_key", options.idempotency_key), ("start_at", options.start_at))
-    for name, value in (*only_one, ("connection", options.connection)):
+    single_run_options = (("idempotency_key", options.idempotency_key), ("start_at", options.start_at))
+    for name, value in (*single_run_options, ("connection", options.connection)):
         if value is not None:
             raise InvalidOptionError(name, "is not allowed for a schedule, which starts one run each time")
     if options.has_functions or (options.limit is not None and options.limit.key_of is not None):
@@ -164,12 +164,12 @@ def new_schedule(new: NewSchedule, now: int) -> Schedule:
         raise LimitExceededError(what, len(new.data), "PAYLOAD_BYTES", _limits.PAYLOAD_BYTES)
     rule, zone, since = check_rule(new.rule, new.zone, now)
     since -= since % US_PER_MS  # labels and HTTP have milliseconds
-    told = encode(options.to_wire())
-    return Schedule(new.name, new.workflow, rule, zone, new.data.decode(), told, new.overlap, since, now, None)
+    options_json = encode(options.to_wire())
+    return Schedule(new.name, new.workflow, rule, zone, new.data.decode(), options_json, new.overlap, since, now, None)
 
 
 def put(transaction: Transaction, new: Schedule, by: str, who: Acting | None) -> Schedule:
-    """Make a schedule, or replace the one of that name."""
+    """Create a schedule, or replace the one of that name."""
     transaction.check_reply(who)
     transaction.lock(f"schedule {new.name}")
     rows = transaction.rows("find_schedule", new.name)
@@ -194,11 +194,11 @@ def change(transaction: Transaction, name: str, action: str, by: str, who: Actin
     if action == "delete":
         transaction.change("delete_schedule", name)
     else:
-        acts: dict[str, Callable[[], Schedule]] = {
+        actions: dict[str, Callable[[], Schedule]] = {
             "pause": lambda: schedules.pause(schedule, by, transaction.now),
             "resume": lambda: schedules.resume(schedule, transaction.now),
         }
-        schedule = acts[action]()
+        schedule = actions[action]()
         transaction.change("put_schedule", *schedule)
     transaction.note(f"schedule.{action}", who, None, {"schedule": name}, by=by)
     return schedule
@@ -213,13 +213,14 @@ def backfill(
     by: str,
     who: Acting | None,
 ) -> list[str]:
-    """Start the runs of all past ticks between two moments, both included, that never had one.
+    """Start the runs of all past ticks between two instants, both included, that never had one.
 
     Returns:
-        The ids of the runs of that period, also of those that were there before.
+        The ids of the runs of that period, including those that already existed.
 
     Raises:
-        ScheduleNotFoundError: there is none of that name. LimitExceededError: it would be too many.
+        ScheduleNotFoundError: there is none of that name.
+        LimitExceededError: the period has too many ticks.
     """
     transaction.check_reply(who)
     transaction.lock(f"schedule {name}")
@@ -248,7 +249,7 @@ def backfill(
 
 
 def _queued(schedule: Schedule, start: c.Start) -> c.Start:
-    """Backfilled runs that must not overlap take turns, as under ``Limit(1)``, unless they have their own limit."""
+    """Put a backfilled run under ``Limit(1)`` if the schedule forbids overlap and the run has no limit of its own."""
     if schedule.overlap == "allow" or start.line is not None:
         return start
     policy = text_of(parse_policy(start.policy)._replace(runs=1))

@@ -1,4 +1,4 @@
-"""Accepting a run."""
+"""Starts runs: builds the command, applies idempotency keys and ``when_full``, and stores the run."""
 
 from __future__ import annotations
 
@@ -47,10 +47,10 @@ class StartCommands:
         by: str | None = None,
         caller: str | None = None,
     ) -> c.Start:
-        """The command that starts a run, with a new id.
+        """Return the command that starts a run, with a new id.
 
         Its starters are `by` and those in the options. A client passes its person as `caller`: then the run also
-        inherits the starters of a run around the call, and that person counts only if there is no other starter.
+        inherits the starters of the run that makes the call, and that person counts only if there is no other starter.
         """
         options, default = options or no_options(), workflow.options
         cancel, limit = options.cancel or default.cancel, options.limit or default.limit
@@ -67,7 +67,7 @@ class StartCommands:
         if options.by is not None or default.by is not None:
             starters += (*options.starters, *default.starters)
         if caller is not None:
-            is_in_run = running.get() is not None or callback_starters.get()  # most starts are not, and save the call
+            is_in_run = running.get() is not None or callback_starters.get()  # saves a call for most starts
             starters = (starters + inherited_starters() if is_in_run else starters) or (caller,)
         return c.Start(
             key=0,
@@ -95,9 +95,9 @@ class StartCommands:
 
 
 def start_child(
-    transaction: Transaction, start: c.Start, parent: RunState, position: str, before: str | None
+    transaction: Transaction, start: c.Start, parent: RunState, position: str, previous_id: str | None
 ) -> RunState:
-    """Start a child of `parent` at a position in its code. The child continues the run `before`, if that is given."""
+    """Start a child of `parent` at a position in its code. The child continues the run `previous_id`, if given."""
     starters = (*parse_policy(start.policy).starters, *parse_policy(parent.policy).starters)
     start = start._replace(
         key=transaction.next_run_key(),
@@ -108,26 +108,26 @@ def start_child(
         policy=with_starters(spending.below(start.policy, parent.policy), starters),
         line=admission.queue_of_child(transaction, start.line, parent.key),
     )
-    return transaction.apply(None, start).state if before is None else retry_child(transaction, start, before)
+    return transaction.apply(None, start).state if previous_id is None else retry_child(transaction, start, previous_id)
 
 
 def labels_of(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> str:
-    """The stored labels of a new run, among them its title."""
+    """Return the stored labels of a new run, including its title."""
     labels = {**workflow.options.labels, **options.labels}
     if workflow._title is not None:
         labels[TITLE] = workflow._title.of(decode(data) if workflow._title.names else {})
     return encode(labels)
 
 
-def joining(start: c.Start, known: RunState) -> c.AddStarters | None:
-    """The command that adds the starters of a start to the run that it got instead; None if it needs none."""
+def joining(start: c.Start, existing: RunState) -> c.AddStarters | None:
+    """Return the command that adds a start's starters to the existing run that it joined; None if none is needed."""
     names = parse_policy(start.policy).starters
-    is_needless = known.is_final or set(names) <= set(parse_policy(known.policy).starters)
+    is_needless = existing.is_final or set(names) <= set(parse_policy(existing.policy).starters)
     return None if is_needless else c.AddStarters(names)
 
 
 def when_full_of(start: c.Start, options: RunOptions | None) -> str:
-    """What a start does if its limit is reached."""
+    """Return the ``when_full`` policy of a start."""
     workflow, limit = known_workflows().get(start.workflow), None if options is None else options.limit
     if limit is None and workflow is not None:
         limit = workflow.options.limit
@@ -135,64 +135,64 @@ def when_full_of(start: c.Start, options: RunOptions | None) -> str:
 
 
 def existing_run(transaction: Transaction, start: c.Start, options: RunOptions | None) -> RunState | None:
-    """Apply a start's idempotency key and ``when_full``. Returns the run that it gets instead of a new one, if any."""
+    """Apply a start's idempotency key and ``when_full``. Return the existing run that it joins, if any."""
     when_full = "wait" if start.line is None else when_full_of(start, options)
-    known = _known_under_key(transaction, start, may_join=when_full == "join")
-    if known is not None:
-        return known
+    existing = _find_by_key(transaction, start, may_join=when_full == "join")
+    if existing is not None:
+        return existing
     joined = overflow.apply_when_full(transaction, start, when_full)
     if joined is not None and start.idempotency_key is not None:
         transaction.change("put_joined_key", start.workflow, start.idempotency_key, start.input_digest, joined.key)
     return joined
 
 
-def _known_under_key(transaction: Transaction, start: c.Start, *, may_join: bool) -> RunState | None:
-    """The run that an earlier start with the same idempotency key made or joined."""
+def _find_by_key(transaction: Transaction, start: c.Start, *, may_join: bool) -> RunState | None:
+    """Return the run that an earlier start with the same idempotency key created or joined."""
     if start.idempotency_key is None:
         return None
     keyed = start.workflow, start.idempotency_key
     if not may_join or start.line is None:
         return transaction.find_keyed(*keyed)
     admission.lock(transaction, start.line)  # first, or another process could join with this key meanwhile
-    known = transaction.find_keyed(*keyed)
-    joined = [] if known else transaction.keys("find_joined_key", *keyed)  # its run may not be stored yet
-    return transaction.state_if_any(joined[0]) if joined else known
+    existing = transaction.find_keyed(*keyed)
+    joined = [] if existing else transaction.keys("find_joined_key", *keyed)  # its run may not be stored yet
+    return transaction.state_if_any(joined[0]) if joined else existing
 
 
-def digest_under_key(rows: Rows, start: c.Start, known: RunState) -> str:
-    """The digest of the input with which the idempotency key of a start first made or joined a run."""
-    if known.idempotency_key == start.idempotency_key:
-        return known.input_digest
+def digest_under_key(rows: Rows, start: c.Start, existing: RunState) -> str:
+    """Return the digest of the input with which a start's idempotency key first created or joined a run."""
+    if existing.idempotency_key == start.idempotency_key:
+        return existing.input_digest
     joined = rows("find_joined_key", (start.workflow, start.idempotency_key))
     return next((str(digest) for _run, digest in joined), start.input_digest)
 
 
-async def check_same_input(readers: Readers, workflow: Workflow[..., Any], start: c.Start, known: RunState) -> None:
-    """Refuse a key that was used with another input, as today's type reads it: a new default makes no other one."""
-    digest, problem = known.input_digest, ""
-    if known.idempotency_key != start.idempotency_key:
-        digest = await readers.look(lambda reading: digest_under_key(reading.rows, start, known))
+async def check_same_input(readers: Readers, workflow: Workflow[..., Any], start: c.Start, existing: RunState) -> None:
+    """Reject a key that was used with another input. The current type decodes both, so a new default is no conflict."""
+    digest, problem = existing.input_digest, ""
+    if existing.idempotency_key != start.idempotency_key:
+        digest = await readers.look(lambda reading: digest_under_key(reading.rows, start, existing))
     if digest == start.input_digest:
         return
     try:
-        # Of a start that joined a run with another input, only the digest is stored.
-        is_stored, given = digest == known.input_digest, opened(start.input or "")
-        first = await readers.ask(lambda reading: read_input(reading.rows, known.key)) if is_stored else None
+        # For a start that joined a run with another input, only the digest is stored.
+        is_stored, given = digest == existing.input_digest, opened(start.input or "")
+        first = await readers.ask(lambda reading: read_input(reading.rows, existing.key)) if is_stored else None
         data = given if isinstance(given, bytes) else given.encode()
         if first is not None and workflow.parameters.is_same(first, digest, data):
             return
     except InvalidValueError as error:
         problem = "; ".join(f"{path} {message}" for path, message in error.problems[:1])
-    raise IdempotencyConflictError(known.id, start.workflow, start.idempotency_key or "", problem)
+    raise IdempotencyConflictError(existing.id, start.workflow, start.idempotency_key or "", problem)
 
 
 async def accept_within(
     store: Store, readers: Readers, start: c.Start, options: RunOptions, now: int
 ) -> tuple[RunState, bool]:
-    """Store a run in the transaction of the caller's connection, or return the run that there is instead, and False.
+    """Store a run in the caller's transaction, and return it with True; or return an existing run with False.
 
-    The line is not locked, since that would stop all workers until the caller commits. The worker that wakes the run
-    after the commit puts it in its line, and applies ``cancel`` and ``replace``.
+    The queue is not locked, since that would block all workers until the caller commits. The worker that wakes the run
+    after the commit queues it, and applies ``cancel`` and ``replace``.
     """
     if start.line is None or not overflow.is_due(start, now):
         return await store.start_within(options.connection, start)
@@ -214,9 +214,9 @@ async def accept_within(
 async def add_starters_within(
     store: Store, readers: Readers, writer: Writer, start: c.Start, key: int, options: RunOptions
 ) -> None:
-    """Add the starters of a start in the caller's transaction to the run that it got instead.
+    """Add the starters of a start in the caller's transaction to the existing run that it joined.
 
-    For a run that others can see, that is committed at once: a lock in the caller's transaction would stop its worker.
+    If others can see that run, this commits at once: a lock in the caller's transaction would block its worker.
     """
     stored = await readers.look(lambda reading: reading.load(key))
     if stored is None:
@@ -226,21 +226,21 @@ async def add_starters_within(
 
 
 def accept_many(transaction: Transaction, starts: Sequence[c.Start], who: Acting | None) -> list[str]:
-    """Store some of many runs; gives their ids, also of those that were there under their key.
+    """Store one batch of runs. Return their ids, including those that already existed under their keys.
 
     Raises:
-        IdempotencyConflictError: a key was used with another input; nothing of these is stored.
+        IdempotencyConflictError: a key was used with another input; nothing of the batch is stored.
     """
     ids, rows = [], admission.rows_in(transaction)
     keyed = ((start.workflow, start.idempotency_key) for start in starts if start.idempotency_key is not None)
     transaction.preload(row[RUN_KEY] for row in transaction.prefetch("load_run_by_key", keyed))
     for start in starts:
-        known = None
+        existing = None
         if start.idempotency_key is not None:
-            known = transaction.find_keyed(start.workflow, start.idempotency_key)
-            if known is not None and digest_under_key(rows, start, known) != start.input_digest:
-                raise IdempotencyConflictError(known.id, start.workflow, start.idempotency_key, "")
-            if known is not None and (command := joining(start, known)) is not None:
-                transaction.apply(known.key, command)
-        ids.append(transaction.apply(None, start, who=who).state.id if known is None else known.id)
+            existing = transaction.find_keyed(start.workflow, start.idempotency_key)
+            if existing is not None and digest_under_key(rows, start, existing) != start.input_digest:
+                raise IdempotencyConflictError(existing.id, start.workflow, start.idempotency_key, "")
+            if existing is not None and (command := joining(start, existing)) is not None:
+                transaction.apply(existing.key, command)
+        ids.append(transaction.apply(None, start, who=who).state.id if existing is None else existing.id)
     return ids
