@@ -10,7 +10,7 @@ class ChangeQueue(Wakeup):
     """Changes by run. Its descriptor becomes readable when there is something to read.
 
     Attributes:
-        has_news: `notify` was called since the last `take`.
+        is_notified: `notify` was called since the last `take`.
     """
 
     is_exact = True
@@ -18,7 +18,7 @@ class ChangeQueue(Wakeup):
     def __init__(self) -> None:
         super().__init__()
         self._changes: dict[int, Change] = {}
-        self.has_news = False
+        self.is_notified = False
 
     def add(self, key: int, change: Change) -> None:
         """Append a change that follows all known changes of a run."""
@@ -28,11 +28,11 @@ class ChangeQueue(Wakeup):
 
     def notify(self) -> None:
         """Wake the event loop."""
-        self.has_news = True
+        self.is_notified = True
         self.set()
 
     def take(self) -> dict[int, Change]:
         """Remove and return all changes."""
-        self.has_news = False
+        self.is_notified = False
         changes, self._changes = self._changes, {}
         return changes

@@ -450,7 +450,7 @@ class Store:
 
     def is_behind(self) -> bool:
         """Return whether a notification has arrived since the last poll."""
-        return self.change_queue.has_news
+        return self.change_queue.is_notified
 
     # ------------------------------------------------------------------ reading
 
