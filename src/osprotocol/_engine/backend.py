@@ -1,4 +1,4 @@
-"""`Machine`: what the engine uses of the machine that it runs on, besides time and chance."""
+"""`Machine`: the engine's access to storage, threads and the operating system."""
 
 from __future__ import annotations
 
@@ -16,25 +16,25 @@ from osprotocol._store.thread import DatabaseThread
 
 
 class Machine(ABC):
-    """A store, threads and the system's notices. A simulation puts another machine under the same engine."""
+    """Provides a store, threads and commit notifications. A simulation runs the same engine on another backend."""
 
     @abstractmethod
     def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> Store:
-        """The database, as a process has it open."""
+        """Open the database for this process."""
 
     @abstractmethod
     def watch_file(self, path: Path) -> Notice | None:
-        """What tells that another process has committed; None where nothing does."""
+        """Return a signal for the commits of other processes; None if the system has none."""
 
     def new_thread(self, most: int = 1) -> DatabaseThread:
-        """Where is done what would hold the event loop, at most so much at once."""
+        """Return up to `most` threads for work that would block the event loop."""
         return DatabaseThread(most)
 
     def attend(self, worker: Worker, log_level: int) -> Callable[[], None]:
-        """Watch over the event loop, and collect what the runs log; gives what ends both."""
-        # Steps and all else that workflow code calls: not before a process works, and not during its first run.
+        """Start the event loop watchdog and the capture of logs. Returns a function that stops both."""
+        # Import what workflow code calls now: only workers need it, and it must not delay their first run.
         import_module("osprotocol._runtime.operations.context")
-        worker.writer.thread.start()  # once a step has used up the memory, there may be none for it
+        worker.writer.thread.start()  # once a step has used up the memory, starting a thread may fail
         watchdog, remove_logging = Watchdog(worker), install(worker, log_level)
 
         def end() -> None:

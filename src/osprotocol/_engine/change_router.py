@@ -65,25 +65,25 @@ class ChangeRouter:
         self.feed.ensure()
 
     def subscribe(self, bell: asyncio.Event) -> Callable[[], None]:
-        """Set a bell whenever something was committed, by whatever process; gives what ends it."""
+        """Set an event after every commit of any process. Returns a function that unsubscribes."""
         self._subscribers[bell] = None
         self.feed.ensure()
         return lambda: self._subscribers.pop(bell, None)
 
     def wake_subscribers(self) -> None:
-        """Those who read all that happens go on."""
+        """Set the events of all subscribers."""
         for waiting in self._subscribers:
             waiting.set()
 
     def watched_among(self, runs: set[int]) -> set[int]:
-        """Those of which somebody here wants to know what other processes do to them. Called by any thread."""
+        """Return those of some runs whose changes by other processes matter here. Called from any thread."""
         if self._worker.callbacks.may_call:
             return runs
         attempts, left, warm = self._worker.attempts, self._worker.left, self._worker.warm.copies
         return {key for key in runs if key in self.listeners or key in attempts or key in left or key in warm}
 
     def distribute(self, changes: dict[int, Change]) -> None:
-        """Tell everybody here what was committed, by this process or by another."""
+        """Pass committed changes, from this process or another, to everything here that depends on them."""
         if self._store.deletions != self._deletions:
             self._deletions = self._store.deletions
             self.notify_deleted()
@@ -105,7 +105,7 @@ class ChangeRouter:
         self._worker.callbacks.on_changes(changes)
 
     def _take_up(self) -> None:
-        """See to what others have left to do."""
+        """Act on the timers and ready runs that other processes have reported."""
         store = self._store
         if store.due_at is not None:
             due_at, store.due_at = store.due_at, None
@@ -116,7 +116,7 @@ class ChangeRouter:
             self._worker.claims.look(ready)
 
     def notify_deleted(self) -> None:
-        """Runs were deleted: those who watch one of them wait for nothing."""
+        """End the listeners of deleted runs, which would otherwise wait forever."""
         self._on_deleted()
         self.wake_subscribers()
         watched = list(self.listeners)

@@ -1,4 +1,4 @@
-"""The embedded engine: the port of `osprotocol.engine` on a SQLite file or a PostgreSQL database."""
+"""The embedded engine: the interface of `osprotocol.engine` on a SQLite file or a PostgreSQL database."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ def _load(key: int, reading: Reading) -> RunState | None:
 
 
 def _part_of(digest: str, number: int, reading: Reading) -> bytes | None:
-    """A part of a large value; None behind the last."""
+    """Return one part of a large value; None after the last."""
     part: bytes | None = scalar(reading.rows("value_part", (digest, number)))
     return part
 
@@ -191,18 +191,18 @@ class EmbeddedEngine:
         )
 
     async def begin(self, *, worker: bool, log_level: int) -> None:
-        """Start working (or only listening)."""
+        """Register as a worker, or only follow changes if `worker` is False."""
         admit = self.worker.claims.claim_touched if worker else overflow.admit_queued_runs
         self.store.after = partial(self._before_commit, admit)
         if worker:
             self._unattend = self._machine.attend(self.worker, log_level)
             self._membership = Membership(self.store, self.writer, self.worker, self.clock, self.ids, self._look_around)
             self.router.membership = self._membership
-            # Also when it joins again, or has new workflows: what came due, or was parked, meanwhile has told nobody.
+            # Also after a rejoin or with new workflows: no notification covers what came due or was parked meanwhile.
             self.worker.on_joined = self.timers.sweep
             await self._membership.join()
         else:
-            with contextlib.suppress(OSProtocolError):  # who only reads may not be able to write
+            with contextlib.suppress(OSProtocolError):  # a client that only reads may lack write access
                 await reap_dead(self.store, self.writer, None)
         self.router.feed.ensure()
 
@@ -223,7 +223,7 @@ class EmbeddedEngine:
             self.worker.begin(group.claimed)
 
     async def find(self, run_id: str) -> RunState:
-        """The run with that id, which may be shortened."""
+        """Return the run with that id, which may be shortened."""
         self._check_open()
         return self._known(await self.readers.look(lambda reading: find_run(reading, run_id)))
 
@@ -234,7 +234,7 @@ class EmbeddedEngine:
         return state
 
     async def _key_of(self, run_id: str) -> int:
-        """The row of a run; found once for the runs that this process deals with at the moment."""
+        """Return the key of a run. The keys of recently used runs are cached."""
         self._check_open()
         return self._keys.get(run_id) or (await self.find(run_id)).key
 
@@ -245,7 +245,7 @@ class EmbeddedEngine:
         self.writer.check_loop()
 
     async def _take_turn(self) -> None:
-        """Before what is read on the event loop itself: whoever does that without end lets others go on."""
+        """Yield before a read on the event loop itself, so that a caller that polls cannot starve other tasks."""
         await asyncio.sleep(0)
         self._check_open()
 
@@ -275,7 +275,7 @@ class EmbeddedEngine:
                 raise LimitExceededError(what, len(data), "PAYLOAD_BYTES", _limits.PAYLOAD_BYTES)
             start = start._replace(input=data.decode())  # all of it in the one statement
             return await self._start_within(options, defined, start, listener)
-        # Watched the moment that it is stored, so that no change is missed.
+        # Add the listener as soon as the run is stored, so that it misses no change.
         state, is_new = await self.writer.execute(
             lambda transaction: self.worker.accept(transaction, start, options, who),
             human=True,
@@ -293,7 +293,7 @@ class EmbeddedEngine:
     async def _start_within(
         self, options: RunOptions, workflow: Workflow[Any, Any], start: c.Start, listener: Listener | None
     ) -> Update:
-        """Start a run in the transaction of a connection; who awaits it looks whether that was committed."""
+        """Start a run in the caller's transaction. Awaiting the run checks whether that was committed."""
         known = None
         if start.idempotency_key is not None:
             keyed = (start.workflow, start.idempotency_key)
@@ -334,11 +334,11 @@ class EmbeddedEngine:
         def committed(change: Change) -> None:
             self.router.watch(change.state.key, listener)
 
-        # Watched before anything else can happen to the run, so that not even the first change is missed.
+        # Add the listener before anything else can happen to the run, so that it sees even the first change.
         change = await self.writer.execute(run, human=human, at_once=committed)
         state = self.store.owned.get(change.state.key)
         if state is None and not change.events:
-            # It was there before, and may have ended in the same commit.
+            # The run already existed, and may have ended in the same commit.
             state = await self.readers.look(lambda reading: reading.load(change.state.key))
         return StoredUpdate(self.store.here, state or change.state, reply=change.state.id)
 
@@ -378,7 +378,7 @@ class EmbeddedEngine:
             if isinstance(command, c.OpenRequest):
                 asked = command._replace(key=transaction.next_request_key())
             if not transaction.state(key).id.startswith(run_id):
-                raise RunNotFoundError(run_id)  # deleted by somebody, and its row used again
+                raise RunNotFoundError(run_id)  # it was deleted, and its key was reused
             try:
                 decision = transaction.apply(key, asked, request_id, who)
             except (RequestNotFoundError, InvalidTransitionError):
@@ -443,14 +443,14 @@ class EmbeddedEngine:
     async def _look_around(self, is_oldest: bool) -> None:
         if is_oldest:
             await self._reporter.look()
-        if self.store.path is not None:  # a file does not tell of the schedules that other processes make
+        if self.store.path is not None:  # SQLite does not signal the schedules that other processes create
             self.timers.note(schedules.next_due(self.store.here.rows, self.clock.now()))
 
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
         await self._take_turn()
         if listener is None:
             return await self.readers.look(partial(self._read_update, run_id))
-        # Watched before it is read, so that nothing that happens meanwhile is missed.
+        # Add the listener before the read, so that it misses nothing in between.
         stop, is_final = self.router.listeners.add(await self._key_of(run_id), listener), True
         try:
             update = await self.readers.look(partial(self._read_update, run_id))
@@ -511,7 +511,7 @@ class EmbeddedEngine:
                     after = event.cursor if key is None else event.number
                     yield event
                 if len(found) == _EVENTS_AT_ONCE:
-                    await asyncio.sleep(0)  # else a long history would hold up everybody until it is read
+                    await asyncio.sleep(0)  # or reading a long history would block the event loop
                 if key is not None and not found:
                     state = await self.readers.look(partial(_load, key))
                     if state is None:
@@ -594,7 +594,7 @@ class EmbeddedEngine:
             older_than = to_datetime(self.clock.now()) - older_than
         before, removed, who = from_datetime(older_than), 0, acting.get()
         if who is not None:
-            who = dataclasses.replace(who, reply_key=None)  # several commits, each for itself
+            who = dataclasses.replace(who, reply_key=None)  # a prune is several independent commits
         self.run_logs.flush()
         after: int | None = 0
         while after is not None:
@@ -630,7 +630,7 @@ class EmbeddedEngine:
     async def problems(self) -> list[str]:
         self._check_open()
         try:
-            await self.writer.execute(retention.touch, human=True)  # as a start is: synced
+            await self.writer.execute(retention.touch, human=True)  # synced, like a start
         except StoreError as error:
             return [str(error)]
         return []

@@ -1,4 +1,4 @@
-"""The audit log: what people did, chained by hashes. Records are written in the commit of what they tell of."""
+"""The audit log: the actions of people, in a hash chain. Each record is written in the commit of its action."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.http import AuditEntry
 
 LOCAL = "local"
-"""Known by having opened the database: the library, the terminal."""
+"""The ``via`` of an actor who opened the database directly, from the library or the terminal."""
 _CHANGES = 20
 
 
 class AuditRecord(NamedTuple):
-    """One change that a person made; it gets its number and hash when it is written.
+    """One change that a person made. It gets its number and hash when it is written.
 
-    `detail` is JSON and holds no payload: those are in the run, here is their digest. Of an edit it has the changed
-    fields, shortened and without secrets.
+    `detail` is JSON. Payloads stay in the run, and it has only their digest. For an edit it has the changed fields,
+    shortened and without secrets.
     """
 
     at: int
@@ -52,7 +52,7 @@ _ACTIONS: dict[type[tuple[object, ...]], str] = {
 def record_of(
     now: int, command: c.Command, run: str, reply: object, who: Acting | None, before: RunState | None
 ) -> AuditRecord | None:
-    """What a command leaves in the log, given the run `before` it; None for what no person did."""
+    """Return the audit record of a command, given the run `before` it; None if no person issued the command."""
     action = _ACTIONS.get(type(command))
     if action is None and isinstance(command, c.OpenRequest) and command.epoch is None and who is not None:
         action = "request.open"
@@ -60,7 +60,7 @@ def record_of(
         return None
     by = who.person if who is not None else getattr(command, "by", None)
     if by is None:
-        return None  # started by code that nobody signed in for
+        return None  # started by code, without a signed-in person
     request = reply if isinstance(reply, RequestState) else None
     return AuditRecord(
         now,
@@ -102,7 +102,7 @@ def _detail(command: c.Command, request: RequestState | None) -> dict[str, objec
 
 
 def _edit(command: c.Command, request: RequestState | None, before: RunState | None) -> dict[str, object]:
-    """What a vote changed in the payload, compared with the version before it."""
+    """Return what a vote changed in the payload, compared with the previous version."""
     if not isinstance(command, c.Vote) or command.value is None or request is None or before is None:
         return {}
     earlier = next((one for one in before.requests if one.id == request.id), request)
@@ -113,15 +113,15 @@ def _edit(command: c.Command, request: RequestState | None, before: RunState | N
 
 
 def chained(previous: str, number: int, record: AuditRecord) -> str:
-    """The hash of a record, which covers the one before it."""
+    """Return the hash of a record, which covers the hash of the previous one."""
     return hashlib.sha256(encode([previous, number, *record]).encode()).hexdigest()
 
 
 def first_break(rows: Iterable[tuple[object, ...]]) -> int | None:
-    """The number of the first record that was changed, removed or moved; None when the chain holds.
+    """Return the number of the first record that was changed, removed or moved; None if the chain is intact.
 
-    A chain alone does not show that its end was cut off or that all of it was made anew: compare the number and hash
-    of the newest record with one that was noted elsewhere.
+    The chain alone does not reveal that it was truncated or rebuilt entirely. For that, compare the number and hash of
+    the newest record with a copy that was kept elsewhere.
     """
     previous, expected = "", 1
     try:
@@ -131,12 +131,12 @@ def first_break(rows: Iterable[tuple[object, ...]]) -> int | None:
                 return expected
             previous, expected = str(stored), expected + 1
     except (UnicodeDecodeError, CorruptDatabaseError):
-        return expected  # bytes that are no text were put there
+        return expected  # the row has bytes that are not valid text
     return None
 
 
 def entry_of_row(row: tuple[Any, ...]) -> AuditEntry:
-    """A row of ``audit`` as it goes out."""
+    """Return the wire model of a row of ``audit``."""
     number, at, by, via, action, run, request, detail, hashed = row
     return AuditEntry(
         number=number,

@@ -1,4 +1,4 @@
-"""Callback URLs: where a service that a step calls sends its answer, as a message to the run."""
+"""Callback URLs: a service that a step calls posts its answer there, and it becomes a message to the run."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from osprotocol._store.reader import Reading
 from osprotocol.errors import NotSupportedError
 
 ADDRESS, SECRET = "address", "callback-secret"
-"""Settings: where the server was reached last, and what it makes its callback URLs and its key for Web Push from."""
+"""Settings: the server's last known address, and the secret from which callback URLs and its Web Push key derive."""
 
 
 def url_for(reading: Reading, key: str, name: str) -> str:
-    """The URL that takes a message for the runs that wait for a key.
+    """Return the URL that accepts a message for the runs that wait for a key.
 
     Raises:
-        NotSupportedError: no server has served these runs yet.
+        NotSupportedError: no server has served this database yet.
     """
     found = [reading.rows("find_setting", (setting,)) for setting in (ADDRESS, SECRET)]
     if not all(found):
@@ -27,5 +27,5 @@ def url_for(reading: Reading, key: str, name: str) -> str:
 
 
 def token_of(secret: str, key: str, name: str) -> str:
-    """What only a URL of ours has."""
+    """Return the token that authenticates a callback URL."""
     return hmac.new(secret.encode(), f"{key}\n{name}".encode(), hashlib.sha256).hexdigest()

@@ -1,4 +1,4 @@
-"""Noticing what other processes commit."""
+"""`ChangeFeed`: delivers the commits of other processes."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from osprotocol._store.transaction import Change
 
 _POLL_S = 0.025
 _SOON_S = 0.001
-"""Where what was told can be read, unless a commit of our own is under way."""
+"""The polling interval with an exact signal: its commit is readable unless one of our own is in flight."""
 _AWAKE_S = 0.5
 _WRITTEN_S = 10.0
 
 
 class ChangeFeed:
-    """Notices what other processes commit, as long as anybody here would want to know.
+    """Polls for the commits of other processes, as long as anything in this process depends on them.
 
-    The system tells when the log is written; from then on we look every few milliseconds for a while, because a commit
-    is visible only some time after its first write. Nothing is looked at while nothing is written.
+    The system signals writes to the log. After a signal, the feed polls every few milliseconds for a while, because a
+    commit becomes visible only some time after its first write. It does not poll while nothing is written.
     """
 
     def __init__(
@@ -33,7 +33,7 @@ class ChangeFeed:
         watch: Notice | None,
     ) -> None:
         self._store = store
-        # With a group in flight its own look would be told after ours, the older state after the newer.
+        # Never poll while a batch is in flight: the older state that it read would be delivered after ours.
         self._is_free = is_free
         self._wanted = wanted
         self._distribute = distribute
@@ -50,7 +50,7 @@ class ChangeFeed:
         self._loop = asyncio.get_running_loop()
 
     def ensure(self) -> None:
-        """Start looking, if not already."""
+        """Start polling, unless the feed is already active."""
         if self._handle is None and not self._asleep and not self._stopped and self._wanted():
             self._until_s = max(self._until_s, loop_s(self._loop) + self._awake_s)
             self._handle = self._loop.call_later(self._pause_s, self._look)
@@ -78,14 +78,14 @@ class ChangeFeed:
         self._asleep, self._commits = True, self._store.commits
         self._loop.add_reader(watch.fileno(), self._written)
         if self._store.is_behind():
-            self._written()  # written between the last look and the watch
+            self._written()  # written between the last poll and the start of the watch
 
     def _written(self) -> None:
         assert self._watch is not None
         self._loop.remove_reader(self._watch.fileno())
         self._asleep = False
         if self._store.commits == self._commits:
-            # Somebody else writes: their commit is visible only after its sync, which a slow disk takes long for.
+            # Another process writes. Its commit is visible only after its sync, which is long on a slow disk.
             self._until_s = loop_s(self._loop) + self._written_s
         if self._watch.is_exact and self._handle is None:
             self._look()

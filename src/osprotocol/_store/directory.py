@@ -1,4 +1,4 @@
-"""What the users in the database say about people: their groups, their absences, and for whom they may answer."""
+"""The user directory: people's groups, their absences, and for whom they may answer."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from osprotocol.errors import CorruptDatabaseError, InvalidOptionError, UserNotF
 from osprotocol.protocol.http import Away, UserInfo
 
 Ask = Callable[..., list[tuple[Any, ...]]]
-"""Gives the rows of a named query, for its arguments."""
-_SHOWN = 40  # characters of a name that nobody has
+"""Returns the rows of a named query, given its name and arguments."""
+_SHOWN = 40  # characters of an unknown name in an error
 _NO_USERS = Standing()
 
 
 def user_of_row(row: tuple[Any, ...]) -> UserInfo:
-    """A row of ``users`` as the queries give it."""
+    """Return the user in a row of ``users``, as the queries select it."""
     _, name, roles, has_password, created_at, disabled_at, groups, deputy, away_until, account, workflows = row
     return UserInfo(
         name=name,
@@ -37,7 +37,7 @@ def user_of_row(row: tuple[Any, ...]) -> UserInfo:
 
 
 def find(ask: Ask, name: str) -> tuple[int, UserInfo]:
-    """Row and person of a name.
+    """Return the key and the user with that name.
 
     Raises:
         UserNotFoundError: there is none.
@@ -49,7 +49,7 @@ def find(ask: Ask, name: str) -> tuple[int, UserInfo]:
 
 
 def user_called(ask: Ask, name: str) -> UserInfo | None:
-    """The user with that name, else with that account address; invisible characters make no difference."""
+    """Return the user with that name, else with that account address. Invisible characters are ignored."""
     plain = name_key(name)
     exact = identity(name) if name.isprintable() else plain
     found = [user_of_row(row) for row in ask("users_called", exact, plain)]
@@ -57,7 +57,7 @@ def user_called(ask: Ask, name: str) -> UserInfo | None:
 
 
 def why_unable(user: UserInfo, workflow: str | None = None) -> str | None:
-    """Why a user cannot answer approvals and inputs, in words that follow the name; None if they can."""
+    """Return why a user cannot answer approvals and inputs, as words that follow the name; None if they can."""
     if user.disabled:
         return Bar.DISABLED.value
     if "approver" not in user.roles:
@@ -66,10 +66,10 @@ def why_unable(user: UserInfo, workflow: str | None = None) -> str | None:
 
 
 def check_answers(user: UserInfo, option: str, workflow: str | None = None) -> None:
-    """Refuse to hand answers on to a person who cannot give any.
+    """Check that a request can be handed on to a user.
 
     Raises:
-        InvalidOptionError: the person is disabled, no approver, or limited to other workflows.
+        InvalidOptionError: the user is disabled, not an approver, or limited to other workflows.
     """
     problem = why_unable(user, workflow)
     if problem is not None:
@@ -86,16 +86,16 @@ def standing_of(
     strict: bool,
     workflow: str | None = None,
 ) -> Standing:
-    """What has to be known of somebody to say whether they may answer some requests.
+    """Return the facts about a person that decide whether they may answer some requests.
 
     Args:
-        ask: asks the database.
+        ask: queries the database.
         person: who answers.
-        requests: which are meant.
-        now: the instant.
-        others: of whom the same is to be known.
-        strict: nobody approves a run that they started, as long as somebody else could and they are not named.
-        workflow: that of the requests. Without it, limits of users to some workflows are left to the caller.
+        requests: the requests to answer.
+        now: the current instant.
+        others: more people whose facts are needed.
+        strict: a starter may not approve their own run, as long as another user could and they are not named.
+        workflow: that of the requests. Without it, the caller must check users' limits to some workflows.
     """
     known = list(requests)
     rules = list(_readable_rules(known))
@@ -105,7 +105,7 @@ def standing_of(
     starters = {key(starter) for one in rules for starter in one.starters} if strict else set[str]()
     restrained = frozenset(one for one in asked & starters if _has_other_approver(ask, one, workflow))
     absent: list[str] = []
-    if any(request.approvers != "[]" for request in known):  # else nobody is named, so nobody stands for anybody
+    if any(request.approvers != "[]" for request in known):  # deputies matter only for named approvers
         handers = [handed.by for one in rules for handed in one.handed if key(handed.to) in asked]
         absent = [] if me is None else [name for (name,) in ask("covered_by", me.name, now)]
         users |= {name: user_called(ask, name) for name in {*handers, *absent} - users.keys()}
@@ -136,7 +136,7 @@ def _has_other_approver(ask: Ask, person: str, workflow: str | None) -> bool:
 
 
 def _readable_rules(requests: Iterable[RequestState]) -> Iterator[Rules]:
-    """The rules of these requests; one that is damaged hides no other."""
+    """Yield the rules of these requests, and skip damaged ones."""
     for request in requests:
         try:
             yield parse_rules(request.rules)
@@ -145,17 +145,17 @@ def _readable_rules(requests: Iterable[RequestState]) -> Iterator[Rules]:
 
 
 def may_answer(request: RequestState, person: str, standing: Standing) -> bool:
-    """Whether a request is for somebody to answer now; of a closed one, whether it was."""
+    """Return whether a person may answer a request now; for a closed request, whether they could have."""
     if request.status != "open":
         request = request._replace(responses="[]")
     try:
         return isinstance(seat_of(request, person, standing), Seat)
     except CorruptDatabaseError:
-        return True  # it is shown as damaged, to everybody
+        return True  # everyone sees it, marked as damaged
 
 
 def seat_in(ask: Ask, request_id: str, person: str, now: int, *, strict: bool = False) -> Seat | Bar | None:
-    """From which seat somebody may answer a request now, or why they may not; None if the request is gone."""
+    """Return the voter slot from which a person may answer a request now, or the denial reason; None if it is gone."""
     rows = ask("request_by_id", request_id)
     if not rows:
         return None

@@ -1,4 +1,4 @@
-"""`Finding`: one thing that was checked about a database, for `osp doctor`."""
+"""What `osp doctor` shares between the stores: `Finding`, and the check of large values."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ Level = Literal["good", "note", "bad"]
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One thing that was checked.
+    """The result of one check.
 
     Attributes:
-        check: what was looked at.
+        check: the name of the check.
         level: ``good``, ``note`` (worth knowing) or ``bad`` (something is wrong).
-        message: one line about it.
+        message: one line about the result.
     """
 
     check: str
@@ -28,7 +28,7 @@ class Finding:
 
 
 def examine_values(rows: Callable[..., list[tuple[Any, ...]]]) -> Finding:
-    """Read all of them, one part at a time; `rows` answers the named queries."""
+    """Verify the digest of every large value, reading one part at a time. `rows` runs the named queries."""
     [(count, size)] = rows("count_values")
     after, damaged = "", list[str]()
     while found := rows("next_value", after):

@@ -1,4 +1,4 @@
-"""`ForkGuard`: what was opened here must not be used by a forked copy of this process."""
+"""`ForkGuard`: keeps a forked child from using the connections of its parent."""
 
 from __future__ import annotations
 
@@ -15,25 +15,25 @@ def _forked() -> None:
 
 
 os.register_at_fork(after_in_child=_forked)
-"""So that no call has to ask the system whether this is still the process that opened it."""
+"""Counting forks saves each check a system call for the process id."""
 
 
 class ForkGuard:
-    """The process in which this is made."""
+    """Remembers the process that created it."""
 
     def __init__(self) -> None:
         self._forks = _forks
 
     @property
     def is_here(self) -> bool:
-        """Whether this is that process."""
+        """Whether this is still that process."""
         return self._forks == _forks
 
     def check(self) -> None:
-        """Refuse another one.
+        """Check that this is still that process.
 
         Raises:
-            ForkedProcessError: it was forked from the one.
+            ForkedProcessError: it is a forked child.
         """
         if self._forks != _forks:
             raise ForkedProcessError()

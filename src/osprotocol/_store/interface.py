@@ -1,4 +1,4 @@
-"""The port of the engine: a store that keeps runs."""
+"""`Store`: the interface that SQLite and PostgreSQL implement for the engine."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from osprotocol._store.transaction import Change, Operation, Transaction
 
 
 class Group:
-    """A finished group: every operation with its outcome, what they changed, and what others had changed before."""
+    """A finished group commit: its operations with their outcomes, its changes, and earlier ones of other processes."""
 
     __slots__ = ("changes", "claimed", "doubtful", "external_changes", "operations")
 
@@ -28,65 +28,65 @@ class Group:
         self.external_changes: dict[int, Change] = {}
 
     def add(self, later: Group) -> None:
-        """Add what was committed right after it, for those who are told both at once."""
+        """Merge the batch that was committed right after this one, so that both are reported together."""
         for changes in (later.external_changes, later.changes):
             for number, (state, events) in enumerate(self.claimed):
                 change = changes.get(state.key)
                 if change is not None:
                     self.claimed[number] = change.state, [*events, *change.events]
             merge_changes(self.changes, changes)
-        # Whoever could be claimed later had not been claimed by what failed.
+        # If the later batch could claim a run, the doubtful claim on it did not commit.
         claimed = {state.key for state, _ in later.claimed}
         self.doubtful = [state for state in self.doubtful if state.key not in claimed] + later.doubtful
         self.claimed += later.claimed
 
 
 def merge_changes(known: dict[int, Change], more: dict[int, Change]) -> None:
-    """Add later changes to earlier ones of the same runs."""
+    """Append later changes to the earlier ones of the same runs."""
     for key, change in more.items():
         before = known.get(key)
         known[key] = change if before is None else Change(change.state, [*before.events, *change.events])
 
 
 class Living(Protocol):
-    """Which workers live, whatever their clocks say."""
+    """Tracks which workers are alive, independently of their clocks."""
 
     @property
     def ends_with_process(self) -> bool:
-        """Whether others see at once that a worker's process has ended, without being told."""
+        """Whether other processes see at once, without a notification, that a worker's process has ended."""
 
     @property
     def is_late(self) -> bool:
-        """Whether others may take this process for dead."""
+        """Whether other processes may consider this one dead."""
 
     @property
     def revision(self) -> int | None:
-        """Changes when workers have come, changed or died. None where only a look at their rows tells."""
+        """Changes when workers join, change or die. None if only reading their rows reveals that."""
 
     def register(self, worker: int) -> None:
-        """This process is that worker, until it ends or says otherwise."""
+        """Mark a worker as alive until this process ends or unregisters it."""
 
     def unregister(self, worker: int) -> None:
-        """It is no longer."""
+        """Stop marking a worker as alive."""
 
     def is_alive(self, worker: int) -> bool:
-        """Whether the worker's process lives."""
+        """Return whether the worker's process is alive."""
 
 
 class Store(Protocol):
-    """Where runs are kept, as one process has it open.
+    """One process's handle on the database of runs.
 
     Attributes:
-        words: what it says in its own way of SQL.
-        lock: held by whoever commits.
-        owner: key of this process's worker.
-        owned: the runs that it holds.
-        after: called in each transaction, before it is committed.
-        concerned: which of some runs anybody here wants to know of, whoever changes them.
-        others_wrote: another process has committed since this was set to False.
-        ready: about how many runs others have left for anybody to claim since this was set to 0.
-        due_at: the earliest instant at which something is due in a run that others changed since this was set to None.
-        news, deletions, commits: how often others committed, runs were deleted, and this process committed.
+        words: its SQL dialect.
+        lock: held during a commit.
+        owner: the key of this process's worker.
+        owned: the runs that this worker owns.
+        after: called at the end of each transaction, before its commit.
+        watched_among: returns those of some runs whose changes by other processes matter to this one.
+        has_external_commits: another process has committed since this was set to False.
+        ready: about how many runs other processes have left unclaimed since this was set to 0.
+        due_at: the earliest due instant among the runs that other processes changed since this was set to None.
+        news, deletions, commits: counters of other processes' commits, of deletions of runs, and of own commits.
     """
 
     words: Words
@@ -104,81 +104,81 @@ class Store(Protocol):
 
     @property
     def path(self) -> Path | None:
-        """The file that it is; None for a server's."""
+        """The database file; None for a server."""
 
     @property
     def here(self) -> Reading:
-        """Answers the event loop's own questions."""
+        """The reader for queries on the event loop itself."""
 
     @property
     def is_local(self) -> bool:
-        """Whether that takes microseconds; else only rare questions are asked `here`."""
+        """Whether a query on `here` takes microseconds. If not, `here` is only for rare queries."""
 
     @property
     def lag_s(self) -> float:
-        """How long it takes to notice the commits of other processes, if they cannot tell of them; else zero."""
+        """How long it takes to notice other processes' commits if they have to be polled for; else zero."""
 
     @property
     def living(self) -> Living:
-        """Which workers live."""
+        """The liveness of workers."""
 
     def check_usable(self) -> None:
-        """Refuse a closed store, and one that a fork inherited."""
+        """Raise if the store is closed, or was inherited through a fork."""
 
     def check_file(self, *, closely: bool = True) -> None:
-        """Refuse a store that was removed or replaced."""
+        """Raise if the database was removed or replaced."""
 
     def commit(self, operations: list[Operation]) -> Group:
-        """Do every operation in one transaction; those that are refused have their error."""
+        """Run all operations in one transaction. Rejected operations get their `error`."""
 
     async def join_within(self, connection: Any, start: Start, quota: Quota) -> tuple[int, str] | None:
-        """Row and id of the run that a start joins, as a connection of the caller sees the line."""
+        """Return the key and id of the run that a start joins, as the caller's connection sees the queue."""
 
     async def start_within(self, connection: Any, start: Start) -> tuple[RunState, bool]:
-        """Store a run in the transaction that a connection of the caller is in; False if its id was there."""
+        """Store a run in the transaction of the caller's connection. The flag is False if its id already existed."""
 
     async def add_starters_within(self, connection: Any, key: int, names: tuple[str, ...]) -> None:
-        """Add starters to a run that only the transaction of that connection has so far."""
+        """Add starters to a run that so far exists only in the transaction of that connection."""
 
     def begin_at_once(self, operations: list[Operation]) -> bool:
-        """Begin the transaction of the commit that follows; False if it would wait for another process."""
+        """Begin the transaction of the next commit. Returns False if that would wait for another process."""
 
     def poll(self) -> dict[int, Change] | None:
-        """What other processes did; None when it cannot be said now."""
+        """Return the changes of other processes; None if they cannot be read right now."""
 
     def is_behind(self) -> bool:
-        """Whether somebody committed since we looked last."""
+        """Return whether there were commits since the last `poll`."""
 
     def open_reading(self, is_abandoned: Callable[[], bool]) -> Reading:
-        """One more way to ask, for any thread; an answer that `is_abandoned` is given up."""
+        """Open another reader, for any thread. It aborts a query once `is_abandoned` returns True."""
 
     def backup(self, target: Path, now: int) -> None:
         """Copy everything into a new file, as of one commit."""
 
     def shrink(self) -> bool:
-        """Give some of the space of deleted rows back to the file system. Returns whether there is more."""
+        """Return some of the space of deleted rows to the file system. Returns whether there is more."""
 
     def set_close_timeout(self, seconds: float) -> None:
-        """The client closes: wait no longer than that for a store that does not answer."""
+        """Wait at most this long for an unresponsive database from now on, because the client is closing."""
 
     def close(self) -> None:
-        """Let go of it; what was committed stays."""
+        """Close all connections. Committed data stays."""
 
 
 class Notice(Protocol):
-    """Something that the system makes readable when another process has written.
+    """A file descriptor that becomes readable when another process has written.
 
     Attributes:
-        is_exact: what was written can be read at once; else it appears some time after.
+        is_exact: the write is visible at once; otherwise it becomes visible some time later.
     """
 
     is_exact: bool
 
     def fileno(self) -> int:
-        """Its descriptor."""
+        """Return the descriptor."""
 
     def drain(self) -> None:
-        """Take what has been told so far, so that the descriptor is not readable any more."""
+        """Consume the pending signals, so that the descriptor is no longer readable."""
 
     def close(self) -> None:
-        """Be told no more."""
+        """Stop watching."""

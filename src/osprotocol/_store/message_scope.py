@@ -1,4 +1,4 @@
-"""Which messages are for a run, and how long they are kept for it."""
+"""Which messages a run can receive, and how long they are kept for it."""
 
 from __future__ import annotations
 
@@ -14,31 +14,31 @@ from osprotocol._values.json import decode, encode
 KEPT_US = 7 * 86_400 * US_PER_S
 """A message is kept at least this long."""
 _RECHECK_US = 3_600 * US_PER_S
-"""Finding the horizon reads every run that can still execute, so it is done at most this often."""
+"""Computing the watermark reads every run that can still execute, so it is done at most this often."""
 _HORIZON = "message-horizon"
-"""The setting with the horizon, and when it was found."""
+"""The setting with the watermark, and when it was computed."""
 _SCOPE = "messages"
-"""In the origin of a retry or fork whose source was deleted: its `Scope`."""
+"""The field in the origin of a retry or fork that stores its `Scope` once its source is deleted."""
 
 
 class Scope(NamedTuple):
-    """The messages that a run can receive. Bounds are ids of the journal: clocks may be set, this order stays.
+    """The messages that a run can receive. Bounds are journal ids, whose order survives changes of the clock.
 
     Attributes:
-        since: where the work began that the run continues or is part of.
-        inherited: the keys of the runs that it was forked from, oldest first, each with where the fork was made.
+        since: the start of the work that the run continues or is part of.
+        inherited: the keys of the runs that it was forked from, oldest first, each with the point of the fork.
     """
 
     since: int
     inherited: tuple[tuple[str, int], ...] = ()
 
     def keys(self, state: RunState, key: str) -> tuple[tuple[str, int], ...]:
-        """The keys whose messages answer the run's wait for a key, each up to an event."""
+        """Return the keys whose messages answer the run's wait for a key, each with its upper bound."""
         return (*(self.inherited if key == state.root_of_keys else ()), (key, ALL_ROWS))
 
 
 def scope_of(transaction: Transaction, state: RunState) -> Scope:
-    """The scope of a run that is in the store."""
+    """Return the scope of a stored run."""
     first, inherited, since = state, list[tuple[str, int]](), None
     while first.origin is not None:
         origin = _origin(transaction, first)
@@ -62,7 +62,7 @@ def scope_of(transaction: Transaction, state: RunState) -> Scope:
 
 
 def _origin(transaction: Transaction, state: RunState) -> dict[str, Any]:
-    """As it is stored: a state in memory does not know what `detach` has added."""
+    """Return the stored origin of a run. A state in memory lacks what `detach` has added."""
     rows = transaction.rows("origin_of_run", state.key)
     origin: dict[str, Any] = decode(scalar(rows, state.origin))
     return origin
@@ -74,7 +74,7 @@ def _accepted(transaction: Transaction, state: RunState) -> int:
 
 
 def detach(transaction: Transaction, deleted: Collection[RunState]) -> None:
-    """Runs are about to be deleted: those that were made from them store their scope, which depends on them."""
+    """Store the scope of each retry or fork of runs that are about to be deleted, because it depends on them."""
     ids = {state.id for state in deleted}
     for seed in {state.seed for state in deleted if state.successor is not None}:
         for key, run_id, text in transaction.rows("runs_from_seed", seed):
@@ -86,7 +86,7 @@ def detach(transaction: Transaction, deleted: Collection[RunState]) -> None:
 
 
 def forget_old(transaction: Transaction) -> None:
-    """Delete some of the messages that are over a week old and in the scope of no run that can still execute."""
+    """Delete a batch of the messages that are over a week old and in the scope of no run that can still execute."""
     now, oldest = transaction.now, transaction.rows("oldest_message")
     if not oldest or scalar(oldest) >= now - KEPT_US:
         return
@@ -100,6 +100,6 @@ def forget_old(transaction: Transaction) -> None:
 
 
 def _horizon(transaction: Transaction) -> int:
-    """Where the earliest scope begins of the runs that have not ended, or that failed or were cancelled."""
+    """Return the earliest start of a scope among the runs that are unfinished, failed or cancelled."""
     states = map(transaction.state, transaction.keys("retryable_roots"))
     return min((scope_of(transaction, state).since for state in states), default=ALL_ROWS)

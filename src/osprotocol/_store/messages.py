@@ -1,4 +1,4 @@
-"""Messages from outside: kept, and given to the runs whose code waits for them. One commit decides who had which."""
+"""External messages: stores them, and delivers them to the runs that wait. Each delivery is decided in one commit."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from osprotocol.errors import InvalidAnswerError, InvalidTransitionError
 
 _NAMES_LOGGED = 10
 _EVENTS_BACK = 200
-"""Among so many of a run's last events a message finds its place; that decides only between equal instants."""
+"""A message is ordered among this many of a run's last events. That matters only between equal instants."""
 
 
 def send(transaction: Transaction, message: Message, by: str, who: Acting | None) -> int:
-    """Keep a message and give it to every run that waits for it; gives how many those are.
+    """Store a message, and deliver it to every run that waits for it. Returns the number of those runs.
 
-    The same one again, by its name, key and id, changes nothing.
+    A repetition, with the same name, key and id, changes nothing.
     """
     transaction.check_reply(who)
     topic, now = topic_of(message.name, message.key), transaction.now
@@ -36,16 +36,16 @@ def send(transaction: Transaction, message: Message, by: str, who: Acting | None
     transaction.use_value(-number, message.value)
     detail = {"name": message.name, "key": message.key}
     transaction.note("message.send", who, None, detail, by=by)
-    transaction.keep()  # whatever happens to one run, the message is there for the others
+    transaction.keep()  # if one delivery fails, the message stays for the others
     oldest = {request.run: request for request in reversed(transaction.waits_for(topic)) if not _is_over(request, now)}
     return sum(_give(transaction, request, number, message.value, by) for request in oldest.values())
 
 
 def _ids_of(message: Message) -> tuple[str, str]:
-    """The two values that the unique column ``sent_as`` can have for a message with an id.
+    """Return the two values that the unique column ``sent_as`` can have for a message with an id.
 
-    The first is the one that earlier releases write, and by which they recognize a repetition. It lacks the key, so the
-    second is used when a message with another key has the first.
+    Earlier releases write the first, and recognize a repetition by it. It lacks the key, so the second is used when a
+    message with another key has the first.
     """
     return encode([message.name, message.id]), digest(encode([message.name, message.key, message.id]).encode())
 
@@ -63,11 +63,11 @@ def _store(transaction: Transaction, message: Message, by: str) -> int:
 
 
 def send_to(transaction: Transaction, key: int, message: Message, by: str, who: Acting | None) -> int:
-    """As `send`, to one run; `message.key` is not looked at.
+    """As `send`, to one run. `message.key` is ignored.
 
     Raises:
-        InvalidTransitionError: it has ended, and the message is no repetition.
-        InvalidAnswerError: it waits for a message of that name, and this is none of the form that it wants.
+        InvalidTransitionError: the run has ended, and the message is not a repetition.
+        InvalidAnswerError: the run waits for a message of that name, and the value does not match its schema.
     """
     state = transaction.state(key)
     message = message._replace(key=state.root_of_keys)
@@ -85,7 +85,7 @@ def send_to(transaction: Transaction, key: int, message: Message, by: str, who: 
 
 
 def _is_repetition(transaction: Transaction, state: RunState, message: Message) -> bool:
-    """Whether a message with this id was sent to a run, or to one whose messages it inherits."""
+    """Return whether a message with this id was sent to a run, or to one whose messages it inherits."""
     if message.id is None:
         return False
     sources = ((state.root_of_keys, ALL_ROWS), *scope_of(transaction, state).inherited)
@@ -93,27 +93,28 @@ def _is_repetition(transaction: Transaction, state: RunState, message: Message) 
 
 
 def wait_for(transaction: Transaction, key: int, command: c.OpenRequest, after: int) -> bool:
-    """Let the code of a run wait for a message, or give it the oldest that it has not had.
+    """Open a run's wait for a message, and deliver the oldest one that the run has not consumed.
 
-    It has had all of that topic up to the message `after`. Returns whether it has returned one, so that this is not so.
+    The run has consumed all messages of that topic up to `after`. Returns whether it put one back, so that this no
+    longer holds.
     """
     assert command.topic is not None
     transaction.lock(command.topic)
     request: RequestState = transaction.apply(key, command).reply
     transaction.keep()
-    # A retry asks again for what it was given here.
+    # A retry waits again for the message that it consumed at this position.
     has_returned = transaction.change("return_messages", key, request.position) > 0
     _give_next(transaction, transaction.state(key), request, 0 if has_returned else after)
     return has_returned
 
 
 def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> bool:
-    """The code no longer waits; what it was given there and has not seen is for a later wait. Whether there was any."""
+    """Withdraw a wait, and put back a message that it got but the code has not seen. Returns whether it had one."""
     transaction.apply(key, command)
     transaction.keep()
     if not transaction.change("return_messages", key, command.position):
         return False
-    for other in transaction.state(key).requests:  # it may be for one that waits already
+    for other in transaction.state(key).requests:  # another open wait may want it
         if other.is_open and other.topic is not None:
             transaction.lock(other.topic)
             _give_next(transaction, transaction.state(key), other)
@@ -121,7 +122,7 @@ def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> boo
 
 
 def pass_over(transaction: Transaction, key: int, request: RequestState, command: c.RefuseAnswer) -> None:
-    """The code cannot use the message that it was given: it waits for the next."""
+    """Skip a delivered message that the code cannot use, and wait for the next."""
     assert request.topic is not None
     transaction.lock(request.topic)
     transaction.apply(key, command)
@@ -133,14 +134,14 @@ def pass_over(transaction: Transaction, key: int, request: RequestState, command
 
 
 def hand_over(transaction: Transaction, source: int, key: int, kept: set[str]) -> None:
-    """A run that continues another has had the messages that the other had, but for what it does again."""
+    """Mark the messages that `source` consumed as consumed by its successor, except at positions that it repeats."""
     for message, position in transaction.rows("taken_by", source):
         if position is None or position in kept:
             transaction.change("take_message", key, message, None)
 
 
 def log_unread(transaction: Transaction) -> None:
-    """Add a warning to the log of each run that ends in this transaction with messages that it has not had."""
+    """Add a warning to the log of each run that ends in this transaction with unread messages."""
     ended = {
         one.state.key: one.state
         for one in transaction.altered
@@ -159,7 +160,7 @@ def log_unread(transaction: Transaction) -> None:
 
 
 def _unread(transaction: Transaction, state: RunState) -> Counter[str]:
-    """How many of each name: of the messages to the run itself, and of those with a name and key that it waited for."""
+    """Count unread messages by name: those sent to the run itself, and those with a name and key that it waited for."""
     scope, own, unread = scope_of(transaction, state), state.root_of_keys, Counter[str]()
     awaited = {topic for (topic,) in transaction.rows("topics_of_run", state.key)}
     for awaited_key in {own, *(decode(topic)[1] for topic in awaited)}:
@@ -181,7 +182,7 @@ def _give_next(transaction: Transaction, state: RunState, request: RequestState,
 
 
 def _is_over(request: RequestState, now: int) -> bool:
-    """Whether the time of a wait is over, although no worker has closed it."""
+    """Return whether a wait has expired, even if no worker has closed it yet."""
     return request.expires_at is not None and now >= request.expires_at
 
 
@@ -193,7 +194,7 @@ def _give(
     by: str,
     sent: tuple[int, int] | None = None,
 ) -> bool:
-    """Whether the wait took it; what does not fit is passed over, and the run's log says so."""
+    """Deliver a message to a wait, and return whether it was accepted. An invalid one is skipped and logged."""
     problems = _problems(request, value)
     if problems:
         _note_passed(transaction, request, message, "; ".join(f"{path}: {problem}" for path, problem in problems))
@@ -206,7 +207,7 @@ def _give(
 
 
 def _problems(request: RequestState, value: str) -> tuple[tuple[str, str], ...]:
-    """What is wrong with a message for those who wait for it; the code judges a large one that was sent before."""
+    """Validate a message against a wait's schema. The code itself validates a large one that was stored earlier."""
     if is_away(value):
         return ()
     return problems_in(decode(opened(value)), decode(request.schema), Strictness.TYPE)

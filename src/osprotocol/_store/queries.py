@@ -1,4 +1,4 @@
-"""The named queries that every store asks, with column lists filled in from the state's own fields."""
+"""Loads the named queries, and fills in their column lists from the fields of the state classes."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import MUTABLE_COLUMNS, REQUEST_COLUMNS, RUN_COLUMNS
 
 ALL_ROWS = 2**63 - 1
-"""As the limit of a query: none."""
+"""The LIMIT that means no limit."""
 _LONG = ("payload", "schema", "answer")
-"""What a request is about, which not everybody reads who asks for it."""
+"""The large columns of a request, which not every query needs."""
 _IS_READY = "ready_at IS NOT NULL"
 _IS_READY_CHILD = f"{_IS_READY} AND parent IS NOT NULL"
 _IN_PAST_CHAPTER = """EXISTS (
@@ -25,14 +25,14 @@ _IN_PAST_CHAPTER = """EXISTS (
 
 
 class Words(NamedTuple):
-    """What a store says in its own way. `r` is the table of runs.
+    """The SQL fragments that differ between stores. `r` is the table of runs.
 
     Attributes:
-        runs: the columns of a run as it is now.
+        runs: the columns of a run's current state.
         has_label: whether a run has a label with a name and a value.
-        mentions: whether a pattern, given three times, is in one of the texts that people read; how those are stored
-            is not searched.
-        pattern_of: matches texts that contain this one, however it is written in capitals.
+        mentions: whether a pattern, given three times, matches one of the texts that people read, and not merely their
+            stored encoding.
+        pattern_of: returns the pattern for texts that contain the given one, ignoring case.
     """
 
     runs: str
@@ -49,20 +49,20 @@ def scalar(rows: Iterable[Sequence[Any]], default: Any = None) -> Any:
 
 
 def read_sql(room: str, name: str) -> str:
-    """The text of a file in the sql folder of a room of the package."""
+    """Return the text of a file in the sql folder of a subpackage."""
     return files(f"osprotocol.{room}.sql").joinpath(name).read_text(encoding="utf-8")
 
 
 def read_queries(room: str, name: str) -> dict[str, str]:
-    """Query text by name, from a file in which ``-- name: x`` begins each."""
+    """Return query text by name, from a file in which ``-- name: x`` begins each query."""
     found = re.findall(r"^-- name: (\w+)\n(.*?);$", read_sql(room, name), flags=re.MULTILINE | re.DOTALL)
     return {name: query.strip() for name, query in found}
 
 
 def runs_now(table: str, greatest: str) -> str:
-    """The columns of a run as it is now. Records of steps do not touch its row, so the journal knows its event.
+    """Return the columns of a run's current state. Step records do not update its row, so `event` is from the journal.
 
-    `greatest` is the store's function that gives the higher of two numbers.
+    `greatest` is the store's SQL function for the higher of two numbers.
     """
     newest = f"(SELECT coalesce(max(number), 0) FROM journal WHERE run = {table}.key)"  # noqa: S608 - fixed names
     last = f"{greatest}({table}.event, {newest})"
@@ -70,7 +70,7 @@ def runs_now(table: str, greatest: str) -> str:
 
 
 def load_queries(room: str, greatest: str) -> dict[str, str]:
-    """Query text by name: what all stores ask in the same words, and what the store in `room` has of its own."""
+    """Return query text by name: the queries that all stores share, and those of the store in `package`."""
     filled = {
         "{runs}": ", ".join(RUN_COLUMNS),
         "{runs_now}": runs_now("runs", greatest),

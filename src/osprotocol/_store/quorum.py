@@ -1,4 +1,4 @@
-"""`Roster`: whether the users can still decide a request, and whether its guards exclude anybody."""
+"""`Roster`: whether the users can still decide a request, and whether its guards exclude anyone."""
 
 from __future__ import annotations
 
@@ -29,17 +29,17 @@ from osprotocol.errors import UserNotFoundError
 from osprotocol.protocol.http import UserInfo
 
 Answering = Vote | Respond | Delegate | Reassign
-_SHOWN = 40  # characters of a name that nobody has
+_SHOWN = 40  # characters of an unknown name in an error
 _REASONS = 5
 
 
 class Problem(NamedTuple):
-    """What is wrong with who may answer a request.
+    """A problem with who may answer a request.
 
     Attributes:
         kind: ``quorum``: too few people can answer. ``accounts``: too few users can, but people without an account
             could in Python or a terminal. ``four_eyes``, ``not_by``: that guard has no effect.
-        text: one clause, with what to do.
+        text: one clause, with the remedy.
     """
 
     kind: Literal["quorum", "accounts", "four_eyes", "not_by"]
@@ -50,9 +50,9 @@ class Roster:
     """The users as of one instant. Each is read once, and only if a request concerns them.
 
     Args:
-        ask: asks the database.
+        ask: queries the database.
         now: the instant.
-        strict: nobody approves a run that they started, as long as somebody else could and they are not named.
+        strict: a starter may not approve their own run, as long as another user could and they are not named.
     """
 
     def __init__(self, ask: Ask, now: int, *, strict: bool = False) -> None:
@@ -60,24 +60,24 @@ class Roster:
         self._now, self._strict = now, strict
 
     def user(self, name: str) -> UserInfo | None:
-        """The user with that name or account address."""
+        """Return the user with that name or account address."""
         return user_called(self._ask, name)
 
     def seat(self, request: RequestState, workflow: str, person: str) -> Seat | Bar:
-        """From which seat somebody may answer a request, or why they may not."""
+        """Return the voter slot from which a person may answer a request, or the denial reason."""
         standing = standing_of(self._ask, person, [request], self._now, strict=self._strict, workflow=workflow)
         return seat_of(request, person, standing)
 
     @reads_stored
     def seat_waiting_for(self, request: RequestState, person: str) -> Seat | None:
-        """The seat from which a request expects an answer of somebody, even if they cannot give it."""
+        """Return the voter slot in which a request waits for a person's answer, even if they cannot give it."""
         seat = seat_to_reassign(request, person, standing_of(self._ask, person, [request], self._now, strict=False))
         return seat if isinstance(seat, Seat) else None
 
     # ------------------------------------------------------------------- quorum
 
     def is_alone(self, request: RequestState, workflow: str, editor: str) -> bool:
-        """Whether nobody else could approve what somebody changes."""
+        """Return whether no one else could approve the changes of an editor."""
         anew = request._replace(responses="[]")
         escalation = escalates_at(request.rules)
         is_escalated = escalation is not None and escalation <= self._now
@@ -89,7 +89,7 @@ class Roster:
         return not self._count(changed, workflow, 1, only_users=only_users)
 
     def _count(self, request: RequestState, workflow: str, enough: int, *, only_users: bool) -> int:
-        """How many more answers a request can get, now or after its escalation; at most `enough`."""
+        """Return how many more answers a request can get, now or after its escalation; at most `enough`."""
         if request.approvers == "[]" and not only_users:
             return enough
         request = with_later_approvers(request)
@@ -110,7 +110,7 @@ class Roster:
         return len(seats)
 
     def _candidates(self, request: RequestState) -> Iterator[str]:
-        """Everybody who may have a seat. Deputies add none: whom they answer for can answer too."""
+        """Yield everyone who may have a voter slot. Deputies add none: the people they answer for can answer too."""
         approvers: list[str] = decode(request.approvers)
         yield from _people_in(request)
         yield from (one.to for one in parse_rules(request.rules).handed)
@@ -135,13 +135,13 @@ class Roster:
 
     @reads_stored
     def problems(self, request: RequestState, workflow: str) -> list[Problem]:
-        """What is wrong with an open approval or input. Without user accounts, any name may be a person."""
+        """Return the problems of an open approval or input. Without user accounts, any name may be a person."""
         shortage = self.shortage(request, workflow)
         return [*([shortage] if shortage else []), *self.useless_guards(request)]
 
     @reads_stored
     def useless_guards(self, request: RequestState) -> list[Problem]:
-        """The exclusions of a request that match no user and no approver."""
+        """Return the exclusions of a request that match no user and no approver."""
         rules, found = parse_rules(request.rules), list[Problem]()
         if not (rules.four_eyes or rules.not_by) or not self._ask("any_user", "%"):
             return found
@@ -158,7 +158,7 @@ class Roster:
         return found
 
     def unable(self, request: RequestState, workflow: str) -> dict[str, str]:
-        """The users for whom a request waits by name although they cannot answer, each with the reason."""
+        """Return the users whom a request waits for by name although they cannot answer, each with the reason."""
         found = {}
         for name in (*_people_in(request), *(one.to for one in parse_rules(request.rules).handed if one.reassigned)):
             user = self.user(name)
@@ -169,7 +169,7 @@ class Roster:
 
     @reads_stored
     def shortage(self, request: RequestState, workflow: str) -> Problem | None:
-        """The problem if too few people can still answer. Where approvers have accounts, only users count."""
+        """Return the problem if too few people can still answer. Where approvers have accounts, only users count."""
         missing, word = _missing(request), "approval" if request.kind == "approval" else "answer"
         able = self._count(request, workflow, missing, only_users=self._has_approvers)
         if able >= missing:
@@ -209,15 +209,15 @@ def _missing(request: RequestState) -> int:
 
 
 def _people_in(request: RequestState) -> list[str]:
-    """The approvers that are not groups."""
+    """Return the approvers that are not groups."""
     return [name for name in decode(request.approvers) if request.at_sign != "group" or not is_group(name)]
 
 
 def with_standing(ask: Ask, command: Answering, state: RunState, who: Acting | None, now: int) -> Answering:
-    """The command with what the users say of the people in it, as of this commit; no caller can say that.
+    """Return the command with the eligibility of its people as of this commit, which no caller can supply.
 
     Raises:
-        UserNotFoundError, InvalidOptionError: it hands an answer to somebody who could not give it.
+        UserNotFoundError, InvalidOptionError: it hands a request on to a person who could not answer it.
     """
     person, strict = command.by, who is not None and who.strict
     others: tuple[str, ...] = ()

@@ -1,4 +1,4 @@
-"""`Reading`: questions to a store, and runs as state made of its rows."""
+"""`Reading`: runs named queries, and builds the state of runs from their rows."""
 
 from __future__ import annotations
 
@@ -20,34 +20,34 @@ Rows = Callable[[str, tuple[Any, ...]], list[tuple[Any, ...]]]
 
 
 class Reading(ABC):
-    """Questions to a store, by the names of its queries. Used by one thread at a time. Each store has its own."""
+    """A read-only connection that runs named queries, for one thread at a time. Each store has its own subclass."""
 
     @abstractmethod
     def rows(self, query: str, arguments: Iterable[object] = ()) -> list[tuple[Any, ...]]:
-        """The rows of a named query."""
+        """Return the rows of a named query."""
 
     def ask(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
-        """As `rows`, with the arguments one by one."""
+        """As `rows`, with the arguments given one by one."""
         return self.rows(query, arguments)
 
     @abstractmethod
     def shown(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
-        """As `rows`, for people to look at: damage hides nothing else."""
+        """As `rows`, for display: a damaged value does not hide the rest."""
 
     @abstractmethod
     def each(self, query: str) -> Iterator[tuple[Any, ...]]:
-        """The rows of a named query one after the other, however many there are."""
+        """Iterate over the rows of a named query without loading them all."""
 
     @abstractmethod
     def as_of_one_commit(self) -> AbstractContextManager[None]:
-        """All questions inside are answered as of the same commit."""
+        """Run all queries in the block against one snapshot."""
 
     @abstractmethod
     def prepare(self, runs: Sequence[tuple[Any, ...]]) -> None:
-        """Rows of runs are about to be shown: where each question takes long, what belongs to them is asked at once."""
+        """Prefetch what showing these rows of ``runs`` needs, on a store where each query is slow."""
 
     def with_requests(self, row: tuple[Any, ...]) -> RunState:
-        """A row of ``runs`` as state with its open requests."""
+        """Return the state in a row of ``runs``, with its open requests."""
         state = run_of_row(row)
         if not state.open_requests:
             return state
@@ -55,17 +55,17 @@ class Reading(ABC):
         return state.but(requests=tuple(map(RequestState._make, rows)))
 
     def find(self, run_id: str) -> RunState | None:
-        """The run with that id."""
+        """Return the run with that id."""
         rows = self.shown("load_run_by_id", (run_id,)) if run_id.isascii() else []
         return self.with_requests(rows[0]) if rows else None
 
     def load(self, key: int) -> RunState | None:
-        """The run in that row."""
+        """Return the run with that key."""
         rows = self.shown("load_run", (key,))
         return self.with_requests(rows[0]) if rows else None
 
     def result_of(self, state: RunState) -> str | None:
-        """JSON of what a completed run returned.
+        """Return the JSON of a completed run's result.
 
         Raises:
             CorruptDatabaseError: it is damaged.
@@ -73,12 +73,12 @@ class Reading(ABC):
         return _result_in(state, next(iter(self.rows("final_event", (state.key,))), None))
 
     def error_of(self, state: RunState) -> str | None:
-        """JSON of what ended a failed run, with its traceback; without it where the record is damaged."""
+        """Return the JSON of a failed run's error, with its traceback unless that record is damaged."""
         rows = self.rows("final_event", (state.key,)) if state.error is not None else []
         return _error_in(state, next(iter(rows), None))
 
     def ended_among(self, run_ids: Sequence[str]) -> Iterator[tuple[RunState, str | None, str | None]]:
-        """Those of some runs that have ended, each with what `result_of` or `error_of` gives.
+        """Yield those of some runs that have ended, each with its `result_of` and `error_of`.
 
         Raises:
             CorruptDatabaseError: a result is damaged.
@@ -91,7 +91,7 @@ class Reading(ABC):
             yield state, result, None if state.error is None else _error_in(state, found)
 
     def value(self, digest: str) -> bytes:
-        """JSON of a large value, which takes as long as it is large.
+        """Return the JSON of a large value. This takes time in proportion to its size.
 
         Raises:
             CorruptDatabaseError: it is damaged or missing.
@@ -100,7 +100,7 @@ class Reading(ABC):
 
 
 def _intact(state: RunState, row: tuple[Any, ...] | None) -> Event | None:
-    """The event in a row of ``final_event``, if it has its checksum."""
+    """Return the event in a row of ``final_event`` if it matches its checksum."""
     if row is None:
         return None
     *columns, stored = row
@@ -128,13 +128,13 @@ def _read_value(rows: Rows, digest: str) -> bytes:
 
 
 def read_input(rows: Rows, key: int) -> bytes | None:
-    """JSON of what a stored run was started with; None if the run is gone."""
+    """Return the JSON of a stored run's input; None if the run is gone."""
     found = rows("events_of_run", (key, 0, 1))
     return input_in(rows, event_in_journal_row(found[0])) if found else None
 
 
 def input_in(rows: Rows, started: Event) -> bytes:
-    """JSON of the input in the first event of a run."""
+    """Return the JSON of the input in the first event of a run."""
     text = started.value or "null"
     if isinstance(text, Large):
         return text.data
@@ -143,7 +143,7 @@ def input_in(rows: Rows, started: Event) -> bytes:
 
 
 def newest_of(find: Callable[[str], RunState | None], run_id: str) -> RunState | None:
-    """The last of the runs that continue a run, one after the other; the run itself if there is none."""
+    """Return the last run in a run's chain of successors, or the run itself; None if it does not exist."""
     newest, following = None, find(run_id)
     while following is not None:
         newest = following

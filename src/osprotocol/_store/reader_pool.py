@@ -1,4 +1,4 @@
-"""`Readers`: questions to the store, answered where they hold up no run: beside the event loop if they take long."""
+"""`Readers`: runs reads where they delay no run, which is off the event loop unless they are quick."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ from osprotocol.errors import EngineClosedError, OSProtocolError
 T = TypeVar("T")
 
 _MOST = 4
-"""Two can be counting and checking the audit log, which take seconds and are done once at a time; two are left."""
+"""Statistics and the audit check take seconds, and each runs one at a time. That leaves two for other reads."""
 
 
 class Readers:
-    """Answers the questions of one event loop, at most `_MOST` at once and the others in their order.
+    """Runs the reads of one event loop: at most `_MOST` at once, and the others in order.
 
     Args:
-        store: gives one more connection for each question that is answered at the same time.
-        new_thread: gives so many threads.
+        store: opens one connection for each concurrent read.
+        new_thread: returns the given number of threads.
     """
 
     def __init__(self, store: Store, new_thread: Callable[[int], DatabaseThread]) -> None:
@@ -38,15 +38,15 @@ class Readers:
 
     @property
     def is_idle(self) -> bool:
-        """Nobody waits for an answer."""
+        """Whether no read is pending."""
         return not self._asked
 
     async def ask(self, question: Callable[[Reading], T]) -> T:
-        """What a function makes of the database as it is after everything that was committed before."""
+        """Run a function on a reader thread, against a snapshot that includes every earlier commit."""
         return await self._put_in_line(question)
 
     async def look(self, question: Callable[[Reading], T]) -> T:
-        """As `ask`, for a question about a few rows: where that takes microseconds, it is answered at once."""
+        """As `ask`, for a read of a few rows. Where that takes microseconds, it runs at once on the event loop."""
         if self._store.is_local:
             return question(self._store.here)
         return await self._put_in_line(question)
@@ -58,9 +58,9 @@ class Readers:
         *,
         is_long: bool = False,
     ) -> None:
-        """As `look`, or `ask` if it takes long, for callers that cannot wait: `told` gets the answer or the error.
+        """As `look`, or `ask` if `is_long`, for callers that cannot await: `on_result` gets the result or the error.
 
-        That may be before this returns.
+        It may be called before this returns.
         """
 
         def failed(error: BaseException) -> None:
@@ -95,7 +95,7 @@ class Readers:
         return answer
 
     def _read(self, question: Callable[[Reading], T], answer: asyncio.Future[T]) -> tuple[T | None, Exception | None]:
-        """Answer a question, on a thread with a connection of its own; gives up when nobody waits for it any more."""
+        """Run a read on a thread with its own connection. It is aborted once nothing awaits it."""
         self._own.answer, reading = answer, None
         try:
             reading = self._take_reading()
@@ -103,22 +103,22 @@ class Readers:
                 return None, None
             with reading.as_of_one_commit():
                 return question(reading), None
-        except Exception as error:  # noqa: BLE001 - it goes to who asked
+        except Exception as error:  # noqa: BLE001 - it is passed to the caller
             return None, error
         finally:
-            self._own.answer = None  # nothing keeps it until the next question
+            self._own.answer = None  # or the thread would keep it alive until its next read
             if reading is not None:
                 self._free.append(reading)
 
     def _take_reading(self) -> Reading:
-        """The one that was used last, so that questions that come one at a time need one connection."""
+        """Return the most recently used reader, so that sequential reads need only one connection."""
         try:
             return self._free.pop()
         except IndexError:
             return self._store.open_reading(self._is_abandoned)
 
     def _is_abandoned(self) -> bool:
-        """Whether nobody waits any more for what this thread reads."""
+        """Return whether nothing awaits this thread's current read any more."""
         answer = getattr(self._own, "answer", None)
         return answer is not None and answer.done()
 
@@ -132,7 +132,7 @@ class Readers:
             answer.set_result(found)
 
     async def close(self) -> None:
-        """End the threads; what is being read is given up, and who waits is told that the client is closed."""
+        """Abort the running reads, fail the pending ones with `EngineClosedError`, and end the threads."""
         self._closed = True
         for answer in list(self._asked):
             if not answer.done():

@@ -1,4 +1,4 @@
-"""A restored backup: its original may have gone on since, so what would go on by itself asks a person first."""
+"""Restored backups. The original may have advanced, so runs that would continue on their own wait for a person."""
 
 from __future__ import annotations
 
@@ -13,25 +13,25 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 
 MARK = "backup"
-"""The name under which the settings of a copy say of what it is one, until its runs have been held back."""
+"""The setting that marks a database as a backup, until its unfinished runs have been held."""
 REASON = "restored"
-"""What the payload of the question gives as its reason."""
+"""The reason in the payload of the attention request."""
 OFF = "this database is a restored backup"
-"""Why its webhooks are off: the original may go on telling them."""
+"""The reason why its webhooks are disabled: the original may still be delivering to them."""
 _AT_ONCE = 500
 
 _log = logging.getLogger("osprotocol")
 
 
 def marker_for(source: Path | str, now: int) -> str:
-    """What the settings of a copy say under `MARK`."""
+    """Return the value of the setting `MARK` for a new backup."""
     return encode({"of": str(source), "at": now, "held": 0, "after": 0})
 
 
 def hold_unfinished_runs(transaction: Transaction) -> bool:
-    """Ask about some of the runs that were under way when the backup was made; False when none is left.
+    """Open attention requests for a batch of the runs that were active at the backup. False when none is left.
 
-    Those that wait for a person, or for an instant that is still to come, go on as always.
+    Runs that wait for a person, or for an instant in the future, are not held.
     """
     rows = transaction.rows("find_setting", MARK)
     if not rows:

@@ -1,4 +1,4 @@
-"""Threads of our own beside the event loop, for what waits for the disk."""
+"""`DatabaseThread`: runs blocking database work off the event loop."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ T = TypeVar("T")
 
 
 class DatabaseThread:
-    """Does jobs one after another on a thread, or some side by side on several, and tells the loop of each.
+    """Runs jobs on one thread in order, or on several concurrently, and reports each result to the loop.
 
     Args:
-        most: how many threads; each begins with a job that no other is free for.
+        most: the number of threads. Each starts only when a job finds no other one free.
     """
 
     def __init__(self, most: int = 1) -> None:
@@ -23,11 +23,11 @@ class DatabaseThread:
         self._executor = ThreadPoolExecutor(max_workers=most, thread_name_prefix="osprotocol-database")
 
     def start(self) -> None:
-        """Start a thread now, and not with the first job."""
+        """Start a thread now, instead of with the first job."""
         self._executor.submit(int)
 
     def do(self, job: Callable[[], T], done: Callable[[T], None]) -> None:
-        """Begin a job after those before it; `done` is called on the loop with what came of it. A job may not raise."""
+        """Queue a job, which must not raise. `done` is called on the loop with its result."""
 
         def work() -> None:
             outcome = job()
@@ -37,5 +37,5 @@ class DatabaseThread:
         self._executor.submit(work)
 
     async def close(self) -> None:
-        """Do what is queued, and end the threads."""
+        """Finish the queued jobs, and end the threads."""
         await asyncio.to_thread(self._executor.shutdown)

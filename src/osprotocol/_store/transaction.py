@@ -1,7 +1,7 @@
-"""One transaction: commands of any number of runs are decided against exact state and written together.
+"""`Transaction`: decides the commands of any number of runs against exact state, and writes them together.
 
-What an operation changes is staged first, so an operation that is refused leaves nothing behind while the others of
-its group commit go through.
+An operation's changes are staged first, so a rejected operation leaves nothing behind while the others of its group
+commit succeed.
 """
 
 from __future__ import annotations
@@ -49,9 +49,9 @@ from osprotocol.errors import CorruptDatabaseError, DuplicateRequestError, RunNo
 from osprotocol.protocol.run import RunStatus
 
 REPLY_KEPT_US = 24 * 3_600_000_000
-"""How long an Idempotency-Key is known."""
+"""How long an Idempotency-Key is remembered."""
 _PART_BYTES = 262_144
-"""Of a large value, in one row: who passes it on holds one at a time."""
+"""The size of one row of a large value. Code that streams the value holds one part at a time."""
 SHORT_JOURNAL_EVENTS = 100
 """A chapter up to this length is read in the transaction that claims its run, and replays quickly."""
 RUN_KEY, RUN_OPEN_REQUESTS = RUN_COLUMNS.index("key"), RUN_COLUMNS.index("open_requests")
@@ -59,11 +59,11 @@ RUN_KEY, RUN_OPEN_REQUESTS = RUN_COLUMNS.index("key"), RUN_COLUMNS.index("open_r
 _FIRST_COLUMN = 0
 STATUSES = {status.value: status for status in RunStatus}
 changed_row_of = reader_of((*MUTABLE_COLUMNS, "key"))
-"""What a change may have left different in a row of ``runs``, and its key."""
+"""Returns the mutable columns of a run, followed by its key."""
 
 
 class Operation:
-    """Something to do in a transaction, and what follows once its outcome is known.
+    """Work to do in a transaction, and a callback for its outcome.
 
     Attributes:
         human: a person's decision or a start: synced to the disk even at durability ``normal``.
@@ -75,14 +75,14 @@ class Operation:
     human = False
 
     def run(self, transaction: Transaction) -> Any:
-        """Do it; raises to refuse."""
+        """Do the work. Raising rejects the operation."""
 
     def finished(self) -> None:
-        """It was committed or refused; on the loop."""
+        """Handle the outcome, on the event loop, after the operation was committed or rejected."""
 
 
 class FunctionOperation(Operation):
-    """A function, and another that is told of its outcome."""
+    """An operation made of a function and an optional callback for its outcome."""
 
     __slots__ = ("_done", "_function")
 
@@ -98,7 +98,7 @@ class FunctionOperation(Operation):
 
 
 class LogRow(NamedTuple):
-    """A line of a run's log on its way to the store."""
+    """A line of a run's log that is about to be stored."""
 
     run: int
     at: int
@@ -111,14 +111,14 @@ class LogRow(NamedTuple):
 
 
 def checksum(run: int, event: Event) -> int:
-    """A number that a damaged row does not have."""
+    """Return the checksum that reveals damage to an event's row."""
     number, at, type, status, position, name, digest, _, value, _ = event
     text = f"{run}|{number}|{at}|{type}|{status}|{position}|{name}|{digest}|{value}"
     return zlib.crc32(text.encode("utf-8", "surrogatepass"))
 
 
 def run_of_row(row: tuple[object, ...]) -> RunState:
-    """A row of ``runs`` as state, without its requests."""
+    """Return the state in a row of ``runs``, without its requests."""
     state = RunState(*row)  # type: ignore[arg-type]
     status = STATUSES.get(state.status)
     if status is None:
@@ -130,7 +130,7 @@ def run_of_row(row: tuple[object, ...]) -> RunState:
 
 
 def event_of_row(row: Sequence[Any]) -> Event:
-    """The columns number to value of a row of ``journal`` as an event."""
+    """Return the event in the columns ``number`` to ``title`` of a row of ``journal``."""
     number, at, type, status, position, name, digest, started_at, value, title = row
     return made_of(Event, (number, at, type, STATUSES.get(status), position, name, digest, started_at, value, title))
 
@@ -142,14 +142,14 @@ def event_in_journal_row(row: Sequence[Any]) -> Event:
 
 
 class Change(NamedTuple):
-    """What a committed group did to one run."""
+    """What a commit did to one run."""
 
     state: RunState
     events: list[Event]
 
 
 class Altered:
-    """A run in a transaction: how it stands now and stood before, what happened, and whether to write its row."""
+    """A run in a transaction: its state now and before, its new events, and whether its row must be written."""
 
     __slots__ = ("before", "events", "is_new", "is_rewritten", "state")
 
@@ -163,14 +163,14 @@ class Altered:
 
 _ANSWERING = (Vote, Respond, Delegate, Reassign)
 _NAMING = (*_ANSWERING, Deliver, RefuseAnswer, CarryOver, ReuseRequest)
-"""The commands that name a request, which is then loaded although it is closed."""
+"""The commands that name a request, which is then loaded even if it is closed."""
 
 
 class Cache(Protocol):
-    """The runs that this process holds, by their keys."""
+    """The runs that this process owns, by key."""
 
     def get(self, key: int, /) -> RunState | None:
-        """The run's state; None if it is not held here."""
+        """Return the run's state; None if this process does not own it."""
 
 
 def _data_of(text: str) -> bytes | None:
@@ -178,17 +178,17 @@ def _data_of(text: str) -> bytes | None:
 
 
 class Transaction(ABC):
-    """The view of the store while a group of operations commits. Not kept after it.
+    """The view of the store while a batch of operations commits. It must not be used afterwards.
 
-    Each store has its own, which knows the named queries.
+    Each store has its own subclass, which knows the named queries.
     """
 
     damages: tuple[type[Exception], ...] = (UnicodeDecodeError,)
-    """What reading a damaged row raises."""
+    """The errors that reading a damaged row raises."""
     failures: tuple[type[Exception], ...] = (StoreError,)
-    """What fails the whole group, and not only the operation that meets it."""
+    """The errors that fail the whole batch, and not only the operation that raised them."""
     rejections: tuple[type[Exception], ...] = ()
-    """Those of the `failures` that come from what was written, and not from the state of the database."""
+    """The `failures` that are caused by the written data, and not by the state of the database."""
 
     def __init__(self, cache: Cache, now: int) -> None:
         self.now = now
@@ -199,7 +199,7 @@ class Transaction(ABC):
         self._rows: list[tuple[int, Event]] = []
         self._requests: dict[int, RequestState] = {}
         self._logs: list[LogRow] = []
-        # What the operation under way changed, to take it back if it is refused.
+        # The changes of the current operation, to undo them if it is rejected.
         self._undo: list[tuple[Altered, RunState | None, int, bool]] = []
         self._staged_requests: list[RequestState] = []
         self._audit: list[AuditRecord] = []
@@ -207,8 +207,8 @@ class Transaction(ABC):
         self._replies: dict[str, tuple[str, str | None]] = {}
         self._staged_replies: dict[str, tuple[str, str | None]] = {}
         self.changed_queues: dict[str, None] = {}
-        self.rated_claims: list[int] = []  # made at the end of the commit, when all its lines can be locked in order
-        self.stored_starts: dict[tuple[object, ...], list[int]] = {}  # read once for all runs in a line
+        self.rated_claims: list[int] = []  # claimed last, when all the commit's queues can be locked in order
+        self.stored_starts: dict[tuple[object, ...], list[int]] = {}  # read once for all runs in a queue
         self._keys_by_queue: dict[str, dict[int, None]] = {}
         self._has_large = False
         self.item_errors: list[tuple[str, Exception]] = []
@@ -216,7 +216,7 @@ class Transaction(ABC):
     # ------------------------------------------------------------------ reading
 
     def state(self, key: int, request_id: str | None = None) -> RunState:
-        """The run's exact state, with its open requests and the named one.
+        """Return the run's exact state, with its open requests and the named one.
 
         Raises:
             RunNotFoundError: there is no such row.
@@ -239,21 +239,21 @@ class Transaction(ABC):
         return state
 
     def find_keyed(self, workflow: str, idempotency_key: str) -> RunState | None:
-        """The newest run of a workflow that has the key; None if there is none."""
+        """Return the newest run of a workflow with that idempotency key; None if there is none."""
         new = (altered.state for altered in reversed(self._runs.values()) if altered.is_new)
         found = next((one for one in new if (one.workflow, one.idempotency_key) == (workflow, idempotency_key)), None)
         stored = self._load("load_run_by_key", workflow, idempotency_key) if found is None else None
         return found if stored is None else self.state(stored.key)
 
     def state_if_any(self, key: int) -> RunState | None:
-        """As `state`; None if there is no such row."""
+        """As `state`, but return None if there is no such row."""
         try:
             return self.state(key)
         except RunNotFoundError:
             return None
 
     def find(self, run_id: str) -> RunState | None:
-        """The run with that id, as this transaction leaves it; None if there is none."""
+        """Return the run with that id, as this transaction leaves it; None if there is none."""
         found = self._load("load_run_by_id", run_id)
         return None if found is None else self.state(found.key)
 
@@ -274,7 +274,7 @@ class Transaction(ABC):
         return state.but(requests=tuple(kept))
 
     def requests(self, key: int) -> list[RequestState]:
-        """Every request of a run, those of this transaction included, oldest first."""
+        """Return every request of a run, including those of this transaction, oldest first."""
         known = {request.key: request for request in map(RequestState._make, self.rows("requests_of_run", key))}
         for request in (*self._requests.values(), *self._staged_requests):
             if request.run == key:
@@ -282,7 +282,7 @@ class Transaction(ABC):
         return [known[number] for number in sorted(known)]
 
     def waits_for(self, topic: str) -> list[RequestState]:
-        """The open requests that a message on that topic answers, those of this transaction included, oldest first."""
+        """Return the open requests that wait for a topic, including those of this transaction, oldest first."""
         known = {request.key: request for request in map(RequestState._make, self.rows("waits_for", topic))}
         for request in (*self._requests.values(), *self._staged_requests):
             if request.topic == topic:
@@ -290,10 +290,10 @@ class Transaction(ABC):
         return [known[key] for key in sorted(known) if known[key].is_open]
 
     def journal(self, key: int) -> list[Event]:
-        """Every event of a run's chapter, those of this transaction included.
+        """Return every event of a run's current chapter, including those of this transaction.
 
         Raises:
-            CorruptDatabaseError: a row cannot be read or does not have its checksum, or a number is missing.
+            CorruptDatabaseError: a row cannot be read or does not match its checksum, or a number is missing.
         """
         altered, state = self._runs.get(key), self.state(key)
         first = state.chapter
@@ -314,78 +314,78 @@ class Transaction(ABC):
                     raise CorruptDatabaseError(f"journal of run {key}", f"record {event.number} is damaged")
                 events.append(event)
         except self.damages as error:
-            # One run's, as far as anybody knows: its neighbours must not stand still for it.
+            # Treat it as damage to this run alone, so that the other runs of the batch continue.
             problem = f"records after number {first + len(events) - 1} cannot be read: {error}"
             raise CorruptDatabaseError(f"journal of run {key}", problem) from error
         return events
 
     @abstractmethod
     def iter_rows(self, query: str, *arguments: object) -> Iterator[tuple[Any, ...]]:
-        """The rows of a named query, one after the other."""
+        """Iterate over the rows of a named query."""
 
     @abstractmethod
     def change(self, query: str, *arguments: object) -> int:
-        """Do what a named query says; gives how many rows it changed."""
+        """Execute a named query that writes. Returns the number of changed rows."""
 
     @abstractmethod
     def change_many(self, query: str, rows: Iterable[Sequence[object]]) -> None:
-        """Do it for each of many rows."""
+        """Execute a named query that writes, once for each row of arguments."""
 
     @abstractmethod
     def lock(self, *names: str) -> None:
-        """Let nobody else who locks one of the names go on before this transaction is over. Locks them in order."""
+        """Take named locks, in the given order, and hold them until this transaction ends."""
 
     @abstractmethod
     def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
-        """A query is about to be asked with each of these arguments: where that is a round trip each, ask all at once.
+        """Run a query for many arguments at once, on a store where each would be a round trip.
 
-        Returns the rows that were read for that. They are kept until the next `change` or new `lock`.
+        Returns the rows that this read. They are cached until the next `change` or new `lock`.
         """
 
     def preload(self, keys: Iterable[int]) -> None:
-        """`prefetch` the states of some runs."""
+        """Prefetch the states of some runs."""
         missing = ((key,) for key in keys if key not in self._runs and key not in self._loaded)
         rows = self.prefetch("load_run", missing)
         self.prefetch("open_requests", ((row[RUN_KEY], None) for row in rows if row[RUN_OPEN_REQUESTS]))
 
     def preload_journals(self, states: Iterable[RunState]) -> None:
-        """`prefetch` the short journals of some runs that this transaction has changed, as far as they are stored."""
+        """Prefetch the stored part of the short journals of some runs that this transaction has changed."""
         stored = (one for one in states if one.length <= SHORT_JOURNAL_EVENTS and not self._runs[one.key].is_new)
         self.prefetch("events_of_run", ((state.key, state.chapter - 1, ALL_ROWS) for state in stored))
 
     @abstractmethod
     def savepoint(self) -> AbstractContextManager[object]:
-        """What is written inside is taken back if it raises."""
+        """Roll back the block's writes if it raises."""
 
     def rows(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
-        """The rows of a named query."""
+        """Return the rows of a named query."""
         return list(self.iter_rows(query, *arguments))
 
     def keys(self, query: str, *arguments: object) -> list[int]:
-        """The first column of a named query's rows."""
+        """Return the first column of a named query's rows."""
         return [row[_FIRST_COLUMN] for row in self.rows(query, *arguments)]
 
     def rare_keys(self, query: str, argument: str) -> list[int]:
-        """As `keys`, for a query that seldom finds any. A store may assume none, and decide again if that was wrong."""
+        """As `keys`, for a query that seldom finds any. A store may assume none, and retry the batch if wrong."""
         return self.keys(query, argument)
 
     # ------------------------------------------------------------------ writing
 
     @abstractmethod
     def next_run_key(self) -> int:
-        """The key that a new run gets. None is used again, so nothing late finds another run."""
+        """Return the key for a new run. Keys are never reused, so a late operation cannot find another run."""
 
     @abstractmethod
     def next_request_key(self) -> int:
-        """The key that a new request gets."""
+        """Return the key for a new request."""
 
     @abstractmethod
     def leave_tombstone(self, removed: int) -> None:
-        """Runs were deleted in this transaction, which changes nothing else: let other processes notice."""
+        """Record that this transaction, which changes nothing else, deleted runs, so that other processes notice."""
 
     @abstractmethod
     def write(self) -> None:
-        """Send everything that was kept to the store, inside the open transaction."""
+        """Send all kept changes to the store, inside the open transaction."""
 
     def apply(
         self,
@@ -395,11 +395,11 @@ class Transaction(ABC):
         who: Acting | None = None,
         entries: Sequence[Entry] = (),
     ) -> Decision:
-        """Decide a command, stage what it changes and what follows for parent and children.
+        """Decide a command, and stage its changes and its follow-ups for parent and children.
 
         Raises:
-            DuplicateRequestError: `who` has a reply key under which something was changed before.
-            RunError, UsageError: it is refused; nothing of this operation is kept.
+            DuplicateRequestError: `who` has a reply key that an earlier change has used.
+            RunError, UsageError: the command is rejected; nothing of this operation is kept.
         """
         if request_id is None and isinstance(command, _NAMING):
             request_id = command.request_id
@@ -422,7 +422,7 @@ class Transaction(ABC):
         return decision
 
     def _follow(self, decision: Decision) -> None:
-        """Decide what follows for parent and children, and what follows from that."""
+        """Decide the follow-ups for parent and children, and theirs in turn."""
         pending = [(decision.state, followup) for followup in decision.followups]
         while pending:
             source, followup = pending.pop(0)
@@ -442,9 +442,9 @@ class Transaction(ABC):
         by: str = "",
         made: str | None = None,
     ) -> None:
-        """Stage an audit record of a change that is no command; `by` counts when nobody signed in.
+        """Stage an audit record for a change that is not a command. `by` is the actor if `who` is None.
 
-        `made` is the run that a reply key is answered with, when it is not `run`.
+        `made` is the run that a repeated reply key is answered with, if that is not `run`.
         """
         record = AuditRecord(
             self.now,
@@ -463,10 +463,10 @@ class Transaction(ABC):
             self._staged_replies[who.reply_key] = (who.reply_digest, made or record.run)
 
     def check_reply(self, who: Acting | None) -> None:
-        """Refuse to change anything a second time under one reply key.
+        """Reject a second change under the same reply key.
 
         Raises:
-            DuplicateRequestError: something was changed under it before.
+            DuplicateRequestError: an earlier change has used the key.
         """
         key = None if who is None else who.reply_key
         if key is not None and (key in self._replies or self.rows("find_reply", key, self.now - REPLY_KEPT_US)):
@@ -490,12 +490,12 @@ class Transaction(ABC):
         else:
             self._undo.append((altered, altered.state, len(altered.events), altered.is_rewritten))
             altered.state = state
-        if not light or (before is not None and state.policy is not before.policy):  # which has what was spent
+        if not light or (before is not None and state.policy is not before.policy):  # the policy records spending
             altered.is_rewritten = True
             if state.line is not None:
                 self._keys_by_queue.setdefault(state.line, {})[key] = None
             if state.line is not None and (state.placed_at is None or state.ended_at is not None):
-                self.changed_queues[state.line] = None  # it was joined or left
+                self.changed_queues[state.line] = None  # the run joined or left it
             if before is not None and before.line is not None and before.line != state.line:
                 self._keys_by_queue.setdefault(before.line, {})[key] = None
                 self.changed_queues[before.line] = None
@@ -511,7 +511,7 @@ class Transaction(ABC):
                     self._has_large = True
 
     def try_apply(self, key: int, command: Command) -> bool:
-        """As `apply`, for one of many: False if this run's row is damaged, which keeps nobody else from going on."""
+        """As `apply`, for one run of many. Returns False if it fails for this run, which does not affect the others."""
         try:
             self.apply(key, command)
         except Exception as error:  # noqa: BLE001 - one run must not keep the others waiting
@@ -522,7 +522,7 @@ class Transaction(ABC):
 
     @contextmanager
     def isolated(self, problem: str) -> Iterator[None]:
-        """For one item of many: if the block raises, what it staged is dropped, and the error is only logged."""
+        """Isolate one item of many: if the block raises, drop what it staged, and only log the error."""
         self.keep()
         try:
             yield
@@ -532,7 +532,7 @@ class Transaction(ABC):
             self.keep()
 
     def fails_whole_batch(self, error: Exception) -> bool:
-        """Whether an error is one of the `failures`, other than damage to the item at hand."""
+        """Return whether an error is one of the `failures`, other than damage to the current item."""
         return isinstance(error, self.failures) and not isinstance(error, CorruptDatabaseError)
 
     def _drop_item(self, problem: str, error: Exception) -> None:
@@ -547,19 +547,19 @@ class Transaction(ABC):
         self._logs.append(row)
 
     def run(self, operation: Operation) -> None:
-        """Do an operation; one that is refused has its error, and leaves nothing behind."""
+        """Run an operation. A rejected one gets its `error`, and leaves nothing behind."""
         operation.error = operation.result = None  # it may have been tried before
         try:
             operation.result = operation.run(self)
             self.keep()
         except self.failures:
             raise
-        except Exception as error:  # noqa: BLE001 - one operation's mistake must not fail its whole group
+        except Exception as error:  # noqa: BLE001 - one operation's error must not fail its whole batch
             self.drop()
             operation.error = error
 
     def keep(self) -> None:
-        """The operation succeeded: what it staged belongs to the transaction."""
+        """Make the staged changes part of the transaction."""
         self._undo.clear()
         if self._staged_requests:
             for request in self._staged_requests:
@@ -571,7 +571,7 @@ class Transaction(ABC):
             self._staged_audit, self._staged_replies = [], {}
 
     def drop(self) -> None:
-        """The operation was refused: nothing of it is left."""
+        """Discard the staged changes."""
         while self._undo:
             altered, state, events, is_rewritten = self._undo.pop()
             del self._rows[len(self._rows) - len(altered.events) + events :]
@@ -588,23 +588,23 @@ class Transaction(ABC):
         return self._runs.values()
 
     def altered_in_queues(self, *lines: str) -> list[Altered]:
-        """The runs whose rows the transaction has changed so far, and that are or were in one of some lines."""
+        """Return the runs with changed rows that are or were in one of some queues."""
         keys = {key: None for line in lines for key in self._keys_by_queue.get(line, ())}
         return [self._runs[key] for key in keys if key in self._runs]
 
     @property
     def touched(self) -> list[int]:
-        """The runs that the transaction has changed so far."""
+        """The keys of the runs that the transaction has changed so far."""
         return list(self._runs)
 
     def has_rows(self) -> bool:
-        """Whether there is anything to write."""
+        """Return whether there is anything to write."""
         return bool(self._rows or self._logs or self._audit)
 
     # ------------------------------------------------------------- large values
 
     def _write_large(self) -> None:
-        """Keep the large values that are in what will be written, for the runs that have them."""
+        """Store the large values in the pending rows, and record which runs use them."""
         texts = [(run, event.value) for run, event in self._rows]
         texts += [(request.run, request.answer) for request in self._requests.values()]
         used = {(found[0], run): _data_of(text) for run, text in texts if text and (found := found_in(text))}
@@ -615,9 +615,9 @@ class Transaction(ABC):
             self._use(run, digest, used[digest, run])
 
     def use_value(self, holder: int, text: str) -> None:
-        """Keep the large value of a record for as long as there is the run, or the message, that has it.
+        """Keep the large value of a record for as long as the run or message that holds it exists.
 
-        Whoever adds or removes a use of the same value waits until this transaction is over.
+        Other transactions that add or remove a use of the same value wait until this one ends.
         """
         if (found := found_in(text)) is not None:
             self._use(holder, found[0], _data_of(text))
@@ -630,13 +630,13 @@ class Transaction(ABC):
         self.change("use_value", holder, digest)
 
     def release_values(self, digests: Iterable[str]) -> None:
-        """Remove those of some large values that nobody has any more."""
+        """Delete those of some large values that are no longer used."""
         for digest in sorted(digests):
             self.lock(f"value {digest}")
             self.change("delete_unused_value", digest)
 
     def _write_audit(self) -> tuple[int, str]:
-        """Write the audit records behind those that are there; gives number and hash of the last."""
+        """Append the audit records to the chain. Returns the number and hash of the last."""
         number, before = next(iter(self.rows("newest_audit", 1)), (0, ""))
         rows = []
         for record in self._audit:
@@ -647,11 +647,11 @@ class Transaction(ABC):
         return number, before
 
     def committed(self) -> dict[int, Change]:
-        """What happened to each run, for those who listen."""
+        """Return the change of each run, for listeners."""
         return {key: made_of(Change, (altered.state, altered.events)) for key, altered in self._runs.items()}
 
     def claimed_runs(self) -> list[tuple[RunState, list[Event]]]:
-        """The claimed runs with their events, as the whole transaction left them: more may follow a claim in it."""
+        """Return the claimed runs with their events as of the end of the transaction: events may follow a claim."""
         found = []
         for claimed, events in self.claimed:
             altered = self._runs[claimed.key]
@@ -661,5 +661,5 @@ class Transaction(ABC):
         return found
 
     def states(self) -> Iterator[RunState]:
-        """Every state that this transaction changed."""
+        """Iterate over the states that this transaction changed."""
         return map(attrgetter("state"), self._runs.values())

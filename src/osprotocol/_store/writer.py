@@ -1,8 +1,9 @@
-"""The writer: operations are queued as they arise and committed in groups.
+"""`Writer`: queues operations and commits them in batches (group commit).
 
-A group is sent at the end of the event loop's current round, so everything that this round produced shares a commit.
-On a quick disk the commit is made on the loop's own thread: two threads that both run Python only take turns, and pay
-for it. What would hold the loop for longer is made on the writer thread, while the loop fills the next group.
+A batch is sent at the end of the event loop's current iteration, so everything that this iteration produced shares a
+commit. On a fast disk the commit runs on the loop's own thread: two threads that both run Python only take turns, and
+pay for the switches. A commit that would block the loop for longer runs on the writer thread, while the loop fills the
+next batch.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ T = TypeVar("T")
 
 
 class _Awaited(Operation):
-    """An operation that somebody awaits."""
+    """An operation whose outcome a caller awaits."""
 
     __slots__ = ("_at_once", "_do", "_future", "human")
 
@@ -52,11 +53,11 @@ class _Awaited(Operation):
 
 
 _QUICK_COMMIT_S = 0.0025
-"""How long a commit may hold the loop."""
+"""How long a commit may block the loop."""
 _SMALL = 4
-"""So many operations take about as long as the sync."""
+"""This many operations take about as long as the sync."""
 _WORTH_A_SYNC = 32
-"""A longer queue is committed in parts of this size at least, with a round of the loop between them."""
+"""A longer queue is committed in parts of at least this size, with an iteration of the loop between them."""
 _LEAST_S = 0.000_01
 
 
@@ -64,13 +65,14 @@ class Writer:
     """Commits the operations of one event loop.
 
     Attributes:
-        has_large: something that is queued brings a large value. Set by who queues it, in the same round.
-        errors: the log of the engine's background work. It gets the errors of all operations that nobody awaits.
+        round: counts the batches that were sent. An operation that was queued in the current round is still waiting.
+        has_large: a queued operation has a large value. The code that queues it sets this in the same round.
+        errors: the log of the engine's background work. It gets the errors of all operations that are not awaited.
 
     Args:
-        store: where to.
-        on_group: called on the loop after each group, before its operations' own callbacks.
-        thread: where commits are made that would hold the loop.
+        store: the store to commit to.
+        on_group: called on the loop after each batch, before the callbacks of its operations.
+        thread: runs the commits that would block the loop.
     """
 
     def __init__(self, store: Store, on_group: Callable[[Group], None], thread: DatabaseThread) -> None:
@@ -90,19 +92,19 @@ class Writer:
 
     @property
     def is_idle(self) -> bool:
-        """Nothing is queued and nothing is being committed."""
+        """Whether nothing is queued or being committed."""
         return not self._queue and not self._in_flight
 
     @property
     def is_settled(self) -> bool:
-        """No group is being committed."""
+        """Whether no batch is being committed."""
         return not self._in_flight
 
     def check_loop(self) -> None:
-        """Refuse another loop or thread than the one that connected.
+        """Check that the caller is on the event loop that connected.
 
         Raises:
-            WrongLoopError: it is another one.
+            WrongLoopError: it is on another loop or thread.
         """
         try:
             here = asyncio.get_running_loop()
@@ -112,9 +114,10 @@ class Writer:
             raise WrongLoopError()
 
     def put(self, operation: Operation, *, lazy: bool = False) -> None:
-        """Queue an operation; its group is sent at the end of this round of the loop.
+        """Queue an operation. Its batch is sent at the end of this iteration of the loop.
 
-        A `lazy` one, which nothing waits for, gives the code that it lets go on one round to add to its group.
+        A `lazy` operation, which nothing waits for, leaves the code that follows it one more iteration to join its
+        batch.
         """
         if self._stopping:
             raise EngineClosedError()
@@ -130,7 +133,7 @@ class Writer:
             self.put(FunctionOperation(run))
 
     def replace(self, queued: Operation, operation: Operation) -> None:
-        """Do something else in place of what was queued in this round, last or nearly so."""
+        """Replace an operation that was queued in this round. The search starts at the end of the queue."""
         queue = self._queue
         number = len(queue) - 1
         while queue[number] is not queued:
@@ -149,10 +152,10 @@ class Writer:
         human: bool = False,
         at_once: Callable[[T], None] | None = None,
     ) -> T:
-        """Do something in a transaction and wait until it is durable; `at_once` is called the moment that it is.
+        """Run a function in a transaction and wait until it is durable. `at_once` is called as soon as it is.
 
         Raises:
-            OSProtocolError: it was refused, or the database failed.
+            OSProtocolError: the operation was rejected, or the database failed.
         """
         future: asyncio.Future[Any] = self._loop.create_future()
         self.put(_Awaited(run, human, at_once, future))
@@ -162,12 +165,12 @@ class Writer:
     def _flush(self) -> None:
         self._scheduled = False
         if not self._queue or self._in_flight:
-            return  # the group in flight sends the queue when it is back
+            return  # the queue is sent when the batch in flight returns
         self.round += 1
         if self.has_large:
             self.has_large = False
             group, self._queue = self._queue, []
-            self._hand_over(group, self._store.commit)  # how long it takes says nothing of the others
+            self._hand_over(group, self._store.commit)  # not timed: it is not typical
             return
         room = int(_SMALL * _QUICK_COMMIT_S / max(self._commit_s, _LEAST_S))
         if room >= min(len(self._queue), _WORTH_A_SYNC) and self._store.lock.acquire(blocking=False):
@@ -193,14 +196,14 @@ class Writer:
     def _finish(self, group: Group) -> None:
         try:
             self._on_group(group)
-        except BaseException as error:  # noqa: BLE001 - its mistake must not keep the others from being told
+        except BaseException as error:  # noqa: BLE001 - the operations must still get their outcomes
             self.errors.report("cannot handle a commit", error)
         for operation in group.operations:
             if operation.error is not None and not isinstance(operation, _Awaited) and not is_refusal(operation.error):
                 self.errors.report("cannot store a change", operation.error)
             try:
                 operation.finished()
-            except BaseException as error:  # noqa: BLE001 - nor its neighbours'
+            except BaseException as error:  # noqa: BLE001 - the other operations must still get theirs
                 self.errors.report("cannot handle a commit", error)
         self._schedule()
         if self._idle is not None and self.is_idle:
@@ -214,7 +217,7 @@ class Writer:
                 self._idle = self._loop.create_future()
             await asyncio.shield(self._idle)
 
-    # ------------------------------------------------------------- beside the loop
+    # --------------------------------------------------------- on the writer thread
 
     def _hand_over(self, group: list[Operation], commit_group: Callable[[list[Operation]], Group]) -> None:
         self._in_flight += 1
@@ -227,7 +230,7 @@ class Writer:
 
     def _back(self, group: Group) -> None:
         self._in_flight -= 1
-        self._schedule()  # what piled up meanwhile goes out before the callbacks' own
+        self._schedule()  # send what was queued meanwhile before what the callbacks queue
         self._finish(group)
 
     async def close(self) -> None:

@@ -1,4 +1,4 @@
-"""Telling whoever runs workers of runs that failed, that stopped, and that no worker can execute."""
+"""Alerts for operators: runs that failed, that need attention, or that no worker can execute."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _ASKING = ("request.opened", "run.joined")
 
 
 class AlertReporter:
-    """Makes notices of what this process commits, and of what waits in vain."""
+    """Emits alerts for the commits of this process, and for runs that wait for a worker in vain."""
 
     def __init__(self, store: Store, readers: Readers, clock: Clock, notices: Notices) -> None:
         self._store = store
@@ -38,7 +38,7 @@ class AlertReporter:
         self._unknown: dict[str, tuple[int, str]] = {}
 
     def on_changes(self, changes: dict[int, Change]) -> None:
-        """Tell what was committed here; the others tell theirs."""
+        """Report the changes that this process committed. Other processes report their own."""
         asked: list[tuple[RunState, RequestState]] = []
         for state, events in changes.values():
             try:
@@ -53,7 +53,7 @@ class AlertReporter:
                 for request in state.requests:
                     if request.kind == "attention" and request.is_open:
                         self._notices.needs_attention(state.id, request.id, request.prompt)
-            except Exception as raised:  # noqa: BLE001 - the other runs are reported all the same
+            except Exception as raised:  # noqa: BLE001 - the other runs must still be reported
                 self._errors.report(f"cannot report on run {state.id}", raised)
         if asked:
             with self._errors.guard("cannot check who may answer a request"):
@@ -81,7 +81,7 @@ class AlertReporter:
         self._readers.tell(check, tell)
 
     async def look(self) -> None:
-        """Tell of each workflow whose runs wait although nobody who lives knows it; the oldest worker does that."""
+        """Report each workflow that has ready runs and no living worker. Only the oldest worker does this."""
         now = self._clock.now()
         if now - self._looked_at < _LOOK_EVERY_US:
             return
@@ -94,7 +94,7 @@ class AlertReporter:
 
 
 def _has_rules(request: RequestState) -> bool:
-    """Whether it is open, and not simply for anybody."""
+    """Return whether a request is open and restricts who may answer."""
     if not request.is_open or request.kind not in ("approval", "input"):
         return False
     rules = parse_rules(request.rules)
@@ -102,13 +102,13 @@ def _has_rules(request: RequestState) -> bool:
 
 
 def _is_told(request: RequestState, events: list[Event]) -> bool:
-    """Whether these events opened the request, or excluded further people from it."""
+    """Return whether these events opened the request, or excluded more people from it."""
     number = int(request.id.rpartition("-")[2])
     return any(event.number == number or event.type == "run.joined" for event in events)
 
 
 def _unknown(reading: Reading, me: int | None, since: int) -> dict[str, tuple[int, str]]:
-    """How many runs of each such workflow wait, and the oldest; nothing unless `me` is the oldest worker."""
+    """Return the count and the oldest ready run of each workflow without a worker, if `me` is the oldest worker."""
     living = list(map(Peer._make, reading.shown("living_workers")))
     if not living or living[0].key != me:
         return {}

@@ -1,4 +1,4 @@
-"""Users' callbacks of a run's life: called after the commit, at most once, in order, one run's never side by side."""
+"""User callbacks on a run's lifecycle. They are called after the commit, at most once, and one at a time per run."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from osprotocol.workflow import Workflow, any_has_functions, known_workflows
 
 
 class Callbacks:
-    """Calls the functions of `RunOptions`: the starter's in its process, a workflow's in whichever has the code."""
+    """Calls the functions of `RunOptions`: a start's in the process that made it, a workflow's in any that has it."""
 
     def __init__(
         self,
@@ -52,7 +52,7 @@ class Callbacks:
         self._runners: dict[str, asyncio.Task[None]] = {}
 
     def on_changes(self, changes: dict[int, Change]) -> None:
-        """Queue what the committed changes call for."""
+        """Queue the callbacks for committed changes."""
         if not self.may_call:
             return
         for change in changes.values():
@@ -68,7 +68,7 @@ class Callbacks:
                 if defined is not None:
                     self._put(change.state.id, partial(self._tell, defined, True, change.state, event))
             if change.state.is_final and given is not None:
-                # The functions' last call is queued; nothing of this run comes after it.
+                # Their last call is queued, and the run has no later events.
                 self._options_by_run.pop(change.state.id, None)
 
     @property
@@ -78,16 +78,16 @@ class Callbacks:
 
     @property
     def may_call(self) -> bool:
-        """Whether there are functions that are told of what happens to some run."""
+        """Whether any run or workflow has callbacks in this process."""
         return bool(self._options_by_run) or any_has_functions()
 
     def remember_options(self, run_id: str, options: RunOptions | None) -> None:
-        """Keep options with functions for as long as this process lives."""
+        """Keep a run's options in this process if they have functions, which cannot be stored."""
         if options is not None and options.has_functions:
             self._options_by_run[run_id] = options
 
     def options_of(self, attempt: Attempt) -> RunOptions:
-        """The options whose functions apply to a run: its starter's, else its workflow's."""
+        """Return the options whose functions apply to a run: those of its start, else those of its workflow."""
         given = self._options_by_run.get(attempt.id) or RunOptions()
         default = attempt.workflow.options
         return RunOptions(
@@ -97,7 +97,7 @@ class Callbacks:
         )
 
     async def should_retry(self, attempt: Attempt, retry: Retry, error: Exception) -> bool:
-        """What the retry's function says; True without one, False when it fails itself."""
+        """Return the verdict of ``Retry.should_retry``: True if there is none, False if it raises."""
         if retry.should_retry is None:
             return True
         return bool(await self.call_back(attempt.key, "should_retry", retry.should_retry, error, default=False))
@@ -111,7 +111,7 @@ class Callbacks:
         default: Any = None,
         run: RunState | None = None,
     ) -> Any:
-        """Call a user's function, plain or async; an exception is told as an event and changes nothing."""
+        """Call a user's function, plain or async. If it raises, record an event and return `default`."""
         variables = self._tasks.detached_variables()
         state = self._attempts[key].state if key in self._attempts else run
         if state is not None:
@@ -128,7 +128,7 @@ class Callbacks:
             return default
 
     def enqueue(self, run_id: str, key: int, name: str, function: Callable[[], Any]) -> None:
-        """Queue one more call of a run's functions, behind those that are waiting."""
+        """Queue a call of one of a run's functions, behind those that are already queued."""
         self._put(run_id, partial(self.call_back, key, name, function))
 
     def _put(self, run_id: str, call: Callable[[], Awaitable[Any]]) -> None:
@@ -138,13 +138,13 @@ class Callbacks:
             self._runners[run_id] = loop.create_task(self._run(run_id), context=self._tasks.variables.copy())
 
     async def settled(self, run_id: str) -> None:
-        """Wait until everything queued for a run has been called."""
+        """Wait until all queued callbacks of a run have been called."""
         runner = self._runners.get(run_id)
         if runner is not None and runner is not asyncio.current_task():
             await asyncio.shield(runner)
 
     async def close(self, timeout_s: float) -> None:
-        """Call what is queued, until the time is over."""
+        """Wait for the queued callbacks, and cancel those that remain at the timeout."""
         if self._runners:
             await asyncio.wait(list(self._runners.values()), timeout=timeout_s)
         for runner in self._runners.values():
@@ -173,14 +173,14 @@ class Callbacks:
             await self.call_back(state.key, name, function, *args, run=state)
 
     async def _read(self, text: str) -> str:
-        """The text of a record whose run ended in another process, with its large value at hand."""
+        """Return the text of a record with its large value loaded, for a run that ended in another process."""
         found = found_in(text)
         if found is None:
             return text
         return at_hand(text, await self._readers.ask(lambda reading: reading.value(found[0])))
 
     async def _claim(self, key: int, number: int) -> bool:
-        """Whether this process is the one that calls the workflow's functions for an event: the first that asks."""
+        """Return whether this process calls the workflow's functions for an event: the first to claim it does."""
 
         def claim(transaction: Transaction) -> bool:
             return transaction.change("claim_hook", key, number) == 1
@@ -209,7 +209,7 @@ def _calls(
 
 
 def reject_functions(options: RunOptions | None) -> None:
-    """Refuse functions that a process which does not work on runs could not call."""
+    """Reject the functions that only a worker could call, for a client that executes no runs."""
     if options is None:
         return
     for name, function in (

@@ -1,4 +1,4 @@
-"""After its claim, an attempt catches up with a long journal, or with what happened while it was parked."""
+"""After its claim, an attempt catches up with a long journal, or with the events since it was parked."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ async def _read_all(attempt: Attempt, claimed: RunState, pages_from: Pages) -> N
 
 
 async def _read_missed(attempt: Attempt, pages_from: Pages) -> list[Event]:
-    """The events behind the last that a copy knows. If the journal has another in its place, the run is replayed."""
+    """Return the events after the last that a warm attempt knows. If that one differs, the run is replayed."""
     last = attempt.last
     assert last is not None, "only such attempts are kept"
     events = [event async for page in pages_from(last.number) for event in page]

@@ -1,4 +1,4 @@
-"""`Claimer`: which of the ready runs a worker takes, and when it looks for more."""
+"""`Claimer`: chooses and claims the ready runs that a worker executes."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ _RETRY_S = 0.2
 
 
 class Ready(NamedTuple):
-    """What a search has found.
+    """The result of a search for ready runs.
 
     Attributes:
-        keys: the runs that are ready longest, whatever their workflow: a busy workflow starves no other.
-        has_more: further ones are ready.
-        has_suspects: so are runs that more workers have died with than was asked for.
+        keys: the runs that have been ready longest, across workflows, so that a busy workflow starves no other.
+        has_more: more runs are ready.
+        has_suspects: runs are ready that were in more worker crashes than the search allowed.
     """
 
     keys: list[int]
@@ -42,9 +42,13 @@ class Ready(NamedTuple):
 
 
 class Claimer:
-    """Chooses runs for a worker: in the transaction that makes them ready, or by one search for all its workflows.
+    """Claims runs for a worker: in the transaction that makes them ready, or by one search over all its workflows.
 
     Attributes:
+        free: the worker's free concurrency slots.
+        selected: the workflows that it claims, with the child runs that they start; None for all that it defines.
+        unusable: runs that are too damaged to be executed or stopped.
+        on_evicted: called on the event loop when a claim finds that this worker was evicted.
         backlog: there may be ready runs that it has not seen.
     """
 
@@ -66,18 +70,18 @@ class Claimer:
     # ------------------------------------------------------------ on the event loop
 
     def joined(self) -> None:
-        """The worker is registered: take what waits."""
+        """Claim the backlog, now that the worker is registered."""
         self._share.take_backlog()
         self._look_again()
 
     def on_peers_changed(self, peers: list[Peer]) -> None:
-        """Workers came or went, and these take runs now. What was left to one that is gone is anybody's."""
+        """Share the work with these workers from now on. Runs that were left to others become claimable again."""
         self._host.left.clear()
         self._share.set_peers(peers, self.selected)
         self.look()
 
     def look(self, runs: int = 1) -> None:
-        """About so many runs may be ready: claim them as soon as there is room."""
+        """Note that about `runs` runs may be ready, and claim them as soon as slots are free."""
         self._share.offer(runs, is_drained=self._is_drained)
         self._look_again()
 
@@ -90,7 +94,7 @@ class Claimer:
         return not self.backlog and not self._is_looking
 
     def committed(self, group: Group) -> None:
-        """Count the runs that this process has made ready, also if it claimed them in the same commit."""
+        """Count the runs that this process made ready, including those that it claimed in the same commit."""
         if self._share.costs:
             ready = sum(change.state.ready_at is not None for change in group.changes.values())
             ready += sum(len(group.changes[state.key].events) > 1 for state, _ in group.claimed)
@@ -98,14 +102,14 @@ class Claimer:
                 self._share.offer(ready, is_drained=self._is_drained)
 
     def begins(self, state: RunState) -> None:
-        """A claimed run begins to execute."""
+        """Account for a claimed run that starts executing."""
         if state.deaths:
             self._suspects.begins(state)
         elif self._share.costs:
             self._share.pay(state.key, state.workflow)
 
     def stops(self, key: int) -> None:
-        """A run ended, or only waits now: there is room for another."""
+        """Account for a run that ended or is only waiting, and claim another for its slot."""
         self._suspects.stops(key)
         if self._share.costs and self._share.refund(key):
             self.backlog = True
@@ -113,7 +117,7 @@ class Claimer:
             self.claim_more()
 
     def claim_more(self) -> None:
-        """Look for ready runs in the database, if there may be some and there is room."""
+        """Search the database for ready runs, if there may be some and a slot is free."""
         host = self._host
         if self.backlog and not self._is_looking and host.accepts and self._room_in(None) > 0:
             self._is_looking, self.backlog = True, False
@@ -136,7 +140,7 @@ class Claimer:
     # ------------------------------------------------------------ in a transaction
 
     def claim_for_new_run(self, transaction: Transaction, workflow: str) -> c.Claim | None:
-        """With which a run is accepted that can begin here at once; None if it cannot."""
+        """Return the claim with which a new run can begin here at once; None if it cannot."""
         host, known = self._host, known_workflows().get(workflow)
         if known is None or not host.accepts or host.key is None:
             return None
@@ -146,7 +150,7 @@ class Claimer:
         return c.Claim(host.key, known.code) if has_room and self._is_registered(transaction) else None
 
     def claim_touched(self, transaction: Transaction) -> None:
-        """In the transaction that made runs ready: take those that we can execute. No second commit, no polling."""
+        """Claim the runs that this transaction made ready, which saves a second commit and a poll."""
         host = self._host
         self._claim_rated(transaction)
         overflow.admit_queued_runs(transaction)
@@ -167,12 +171,12 @@ class Claimer:
                 continue
             cost = self._cost_of(run)
             if self._room_in(transaction) > 0 and not run.deaths and (credit > 0 or not cost):
-                if transaction.state(run.key).ready_at is not None:  # the claim of another may have changed it
+                if transaction.state(run.key).ready_at is not None:  # claiming another run may have changed it
                     self.claim(transaction, run.key)
                 credit -= cost
 
     def _claim_rated(self, transaction: Transaction) -> None:
-        """Claim the runs under a rate that `_claim_ready` has chosen, before younger ones get places."""
+        """Claim the rate-limited runs that `_claim_ready` chose, before younger runs are admitted."""
         keys, transaction.rated_claims = transaction.rated_claims, []
         if keys:
             lines = (transaction.state(key).line for key in keys)
@@ -182,7 +186,7 @@ class Claimer:
             self.claim(transaction, key)
 
     def _is_registered(self, transaction: Transaction) -> bool:
-        """Whether nobody has evicted this worker; looked up again whenever another process wrote."""
+        """Return whether this worker has not been evicted. Queried again whenever another process has committed."""
         host = self._host
         if self._store.has_external_commits:
             if transaction.rows("worker_status", host.key) != [("alive",)]:
@@ -193,27 +197,27 @@ class Claimer:
         return True
 
     def _room_in(self, transaction: Transaction | None) -> int:
-        """How many more this transaction may claim; places are taken when it is committed."""
+        """Return how many more runs can be claimed. A transaction's claims take their slots only once committed."""
         claimed = 0 if transaction is None else len(transaction.claimed) + len(transaction.rated_claims)
         return 0 if self._host.threads.is_exhausted else self.free - claimed
 
     def _cost_of(self, run: RunState) -> int:
-        """A run that is warm here is never left to a worker that would have to replay it."""
+        """Return a run's cost in credit. A warm run is free, so it is never left to a worker that must replay it."""
         return 0 if run.key in self._warm.copies else self._share.costs.get(run.workflow, 0)
 
     def _credit_in(self, transaction: Transaction, *, is_drained: bool = False) -> float:
-        """What the claims of a transaction have left of the credit."""
+        """Return the credit that remains after the claims of a transaction."""
         costs = self._share.costs
         spent = sum(costs.get(state.workflow, 0) for state, _ in transaction.claimed)
         return self._share.credit(is_drained=is_drained) - spent
 
     def _claim_ready(self, transaction: Transaction) -> tuple[bool, bool]:
-        """Claim what there is room for. Returns whether to look again, and whether runs are left to other workers."""
+        """Fill the free slots. Returns whether to search again, and whether runs were left to other workers."""
         if not self._host.accepts or not self._is_registered(transaction):
             return False, False
         room = self._room_in(transaction)
         if room <= 0:
-            return True, False  # nobody has looked
+            return True, False  # the search is still to be done
         known, costs, credit = list(known_workflows()), self._share.costs, self._credit_in(transaction)
         names = known if credit > 0 else [name for name in known if name not in costs]
         has_left = len(names) < len(known)
@@ -230,11 +234,11 @@ class Claimer:
                 credit -= cost
             else:
                 has_left = True
-        # Runs that others have locked are theirs to claim, or to announce again.
+        # Runs that other workers have locked are theirs to claim, or to report as ready again.
         return has_more or (found.has_more and bool(found.keys)), has_left
 
     def _claim_suspects(self, transaction: Transaction, names: list[str]) -> bool:
-        """Claim those that may begin now; returns whether there were any."""
+        """Claim the crash suspects that may begin now. Returns whether there were any."""
         found = 0
         for deaths, most in self._suspects.room_by_deaths().items():
             room = min(most, self._room_in(transaction))
@@ -245,14 +249,14 @@ class Claimer:
         return found > 0
 
     def _take(self, transaction: Transaction, key: int, credit: float) -> int | None:
-        """Claim a run that a search has found, and return what it costs; None if it is left for lack of credit."""
+        """Claim a run that a search found, and return its cost; None if it is left for lack of credit."""
         try:
             run = transaction.state(key)
             cost, is_rated = self._cost_of(run), run.line is not None and admission.is_rated(run)
         except Exception as error:
             if transaction.fails_whole_batch(error):
                 raise
-            cost, is_rated = 0, False  # its claim sets a damaged run aside
+            cost, is_rated = 0, False  # `claim` quarantines a damaged run
         if cost and credit <= 0:
             return None
         if is_rated:
@@ -262,7 +266,7 @@ class Claimer:
         return cost
 
     def _search(self, transaction: Transaction, names: list[str], deaths: range, most: int) -> Ready:
-        """The oldest ready runs of some workflows that this worker may execute, without those left to others."""
+        """Return the oldest ready runs of some workflows that this worker may execute, except those left to others."""
         host, selected = self._host, self.selected
         among = deaths[0], deaths[-1], encode([*host.left.copy(), *self.unusable]), most
         own = names if selected is None else [name for name in names if name in selected]
@@ -275,13 +279,13 @@ class Claimer:
         return Ready([key for _, key in runs[:most]], has_more, any(suspects for _, _, suspects in rows))
 
     def claim(self, transaction: Transaction, key: int) -> None:
-        """Take a run: owner and epoch change, and its journal is read, in this transaction."""
+        """Claim a run: change its owner and epoch, and read its journal if that is short, in this transaction."""
         assert self._host.key is not None
         try:
             state = transaction.state(key)
             events = transaction.journal(key) if state.event - state.chapter < SHORT_JOURNAL_EVENTS else []
             if "run.retrying" in [event.type for event in events]:
-                read_journal(events)  # what a retry forgets is the only thing in it that may make no sense
+                read_journal(events)  # validates it: only a retry's list of forgotten steps can be inconsistent
             workflow = known_workflows().get(state.workflow)
             is_other_version = workflow is not None and state.version not in (None, workflow.version)
             if is_other_version and self._has_own_worker(transaction, state):
@@ -304,7 +308,7 @@ class Claimer:
         transaction.claimed.append((decision.state, [*events, *decision.events]))
 
     def _has_own_worker(self, transaction: Transaction, run: RunState) -> bool:
-        """Whether another worker has the version that a run was started with, and has not given the run up."""
+        """Return whether another worker has the version that a run started with, and has not given up on the run."""
         if self._living is None or self._living[0] is not transaction:
             self._living = transaction, transaction.rows("living_workers")
         found = definitions_elsewhere(self._living[1], self._host.key, run, transaction.state_if_any, transaction.now)
@@ -313,7 +317,7 @@ class Claimer:
         return run.version not in read_journal(transaction.journal(run.key)).gave_up
 
     def set_aside(self, transaction: Transaction, key: int, problem: str) -> None:
-        """A run is damaged: it is held if that can still be written, and nobody else is kept from going on."""
+        """Quarantine a damaged run, or skip it from now on if even that fails. Other runs are not affected."""
         try:
             self._quarantine(transaction, key, problem)
         except (OSProtocolError, ValueError, KeyError, TypeError) as error:

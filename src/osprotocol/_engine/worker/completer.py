@@ -1,4 +1,4 @@
-"""How an attempt ends: its result, its failure and the verdict on a retry, its timeout, its cancel."""
+"""`Completer`: ends attempts with a result, a failure or retry, a new chapter, a timeout or a cancel."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ from osprotocol.errors import (
 from osprotocol.protocol.retry import RetryLater
 
 _MOST_CAUSES = 100
-"""A run that failed for more reasons that have nothing to do with each other is retried more than once."""
+"""A run that failed for more independent causes than this needs more than one retry."""
 
 
 class Completer:
@@ -48,7 +48,7 @@ class Completer:
         self._tasks = tasks
 
     def end_with_result(self, attempt: Attempt, result: Any) -> None:
-        """The code returned."""
+        """End an attempt whose code returned."""
         if attempt.cancel_delivered:
             self._finish(attempt, c.EndCancelled(attempt.epoch))
             return
@@ -66,7 +66,7 @@ class Completer:
             self._finish(attempt, c.Complete(attempt.epoch, data.decode()))
 
     async def end_with_error(self, attempt: Attempt, error: BaseException) -> None:
-        """The code raised."""
+        """End an attempt whose code raised."""
         command: c.Command
         if isinstance(error, Unwind):
             return  # the store failed, or the run is no longer ours
@@ -88,7 +88,7 @@ class Completer:
         self._finish(attempt, command, causes_of(error))
 
     def _end_chapter(self, attempt: Attempt, ended: ChapterEnded) -> None:
-        """The code is at its end, and the run begins its next chapter."""
+        """End the attempt's chapter, and let the run begin the next."""
         is_full = self._logs.is_half_full(attempt.key)
         is_large = len(ended.data) > LARGE_BYTES
         text = stand_in(ended.data) if is_large else ended.data.decode()
@@ -114,12 +114,12 @@ class Completer:
         attempt.out.transact(begin, done)
 
     def _finish(self, attempt: Attempt, command: c.Command, causes: Sequence[str] = ()) -> None:
-        """Send the last command of an attempt; when the store fails, the run is given back and tried again.
+        """Send the last command of an attempt. If the store fails, the run is released and executes again.
 
         Args:
-            attempt: that ends.
-            command: that ends it.
-            causes: where failed what it ends with.
+            attempt: the attempt that ends.
+            command: the command that ends it.
+            causes: the positions of the operations whose failures led to this end.
         """
 
         def end(transaction: Transaction) -> Any:
@@ -133,16 +133,16 @@ class Completer:
             if isinstance(operation.error, StoreError):
                 self._host.lost(attempt)
 
-        self._logs.flush()  # first: whoever sees the end can read all that led to it
+        self._logs.flush()  # first, so that a reader who sees the end can read the whole log
         if isinstance(command, c.Fail):
             if attempt.state.length > SHORT_JOURNAL_EVENTS and (command.retry or len(causes) > 1):
-                self._host.writer.has_large = True  # its journal is read beside the event loop
+                self._host.writer.has_large = True  # so that its journal is read off the event loop
             attempt.out.transact(end, done)
         else:
             attempt.out.end(command, done)
 
     async def _failure(self, attempt: Attempt, error: Exception) -> c.Fail:
-        """The command that an error ends the attempt with, and whether it is tried again."""
+        """Log an error, call the retry callbacks, and return the command that fails or retries the attempt."""
         policy = parse_policy(attempt.state.policy)
         retry = self._callbacks.options_of(attempt).retry
         again = policy.retry_attempts >= attempt.state.attempt and not is_terminal(error)
@@ -164,7 +164,7 @@ class Completer:
         return c.Fail(attempt.epoch, encode(info), again, self._host.ids.fraction(), after_ms, traceback=trace)
 
     async def judge_cancel(self, attempt: Attempt) -> None:
-        """Ask before_cancel; only False vetoes, an exception or silence for five seconds does not."""
+        """Call ``before_cancel``. Only False vetoes the cancel; an exception or five seconds of silence does not."""
         cancel = self._callbacks.options_of(attempt).cancel
         veto = False
         if cancel is not None and cancel.before_cancel is not None:
@@ -179,7 +179,7 @@ class Completer:
         attempt.out.send(c.JudgeCancel(attempt.epoch, veto), lambda operation: attempt.judged(operation))
 
     async def judge_timeout(self, attempt: Attempt) -> None:
-        """The attempt's time is up: fail, cancel, or only tell."""
+        """Apply the run's timeout policy if its time is up: fail, cancel, or only notify."""
         state = attempt.state
         due, now = timeout_at(state), self._host.clock.now()
         if due is None or now < due or attempt.unwinding or attempt.timing_out:
@@ -216,7 +216,7 @@ class Completer:
 
 
 def _ended_too_early(attempt: Attempt, how: str) -> bool:
-    """Whether the journal holds outcomes that the code never came to ask for; a person is asked then."""
+    """Report a mismatch if the journal has outcomes that the code never requested. Returns whether it has."""
     replay = attempt.replay
     if replay.is_over or replay.order[replay.cursor] not in replay.recorded:
         return False
@@ -226,7 +226,7 @@ def _ended_too_early(attempt: Attempt, how: str) -> bool:
 
 
 def _with_journal(transaction: Transaction, key: int, command: c.Fail, causes: Sequence[str]) -> c.Fail:
-    """A failure with what only the journal knows: what a new try keeps, and what one by hand has to know."""
+    """Add to a failure what needs the journal: what an automatic retry keeps, or the causes for a manual one."""
     if command.retry:
         forgotten, offered = read_journal(transaction.journal(key)).after_failure(causes, by_itself=True)
         return command._replace(forgotten=tuple(forgotten), offered=tuple(offered))

@@ -1,4 +1,4 @@
-"""Runs that executed when a worker died: one of them may be what killed it, so not all begin at once again."""
+"""Crash suspects: one of the runs that executed when a worker died may have killed it, so they restart gradually."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ from collections.abc import Callable
 from osprotocol._lifecycle.state import RunState
 
 UNSUSPECTED, SUSPECTS, PRIME_SUSPECTS = range(1), range(1, 2), range(2, 2**31)
-"""How many workers have died with a run."""
+"""The number of worker crashes that a run was in."""
 _PROBATION_S = 1.0
 
 
 class CrashSuspects:
-    """Those that one worker died with begin one at a time; with each that lives on for a while, twice as many may.
+    """Limits how many crash suspects execute at once.
 
-    Those that two workers died with go on strictly one at a time, so that no run is held for poison that only stood
-    beside it.
+    Runs that were in one crash start one at a time, and the limit doubles with each that survives its probation. Runs
+    that were in two execute strictly one at a time, so that none is held as poison for merely running beside the cause.
 
     Args:
-        more: called when there is room for another.
+        on_slot: called when another suspect may start.
     """
 
     def __init__(self, loop: asyncio.AbstractEventLoop, more: Callable[[], None]) -> None:
@@ -30,14 +30,14 @@ class CrashSuspects:
         self._prime: int | None = None
 
     def room_by_deaths(self) -> dict[range, int]:
-        """How many runs of each of the two kinds may begin now; never both kinds side by side."""
+        """Return how many runs of each kind may start now. The two kinds never execute together."""
         return {
             SUSPECTS: self._at_once - len(self._on_probation) if self._prime is None else 0,
             PRIME_SUSPECTS: 1 if self._prime is None and not self._on_probation else 0,
         }
 
     def begins(self, state: RunState) -> None:
-        """A claimed run begins to execute."""
+        """Account for a claimed run that starts executing."""
         if state.deaths > 1:
             self._prime = state.key
         elif state.deaths:
@@ -45,7 +45,7 @@ class CrashSuspects:
             self._loop.call_later(_PROBATION_S, self._lives_on, state.key)
 
     def stops(self, key: int) -> None:
-        """A run ended, or only waits now: it killed nobody."""
+        """Clear a run that ended or is only waiting: it did not crash the worker."""
         if key in self._on_probation or key == self._prime:
             self._on_probation.discard(key)
             self._prime = None if key == self._prime else self._prime

@@ -1,8 +1,8 @@
-"""Deployed limits: a change of a workflow's limit applies to the runs that are already there.
+"""Deployed limits: a change of a workflow's limit also applies to its existing runs.
 
 Each worker lists its limits in its row. The newest code among the living workers decides, and code is as old as the
 first worker that had it, so an old worker that restarts changes nothing. The result is a setting, which every process
-reads when it admits runs. Runs are rewritten only if they move to another line.
+reads when it admits runs. Runs are rewritten only if they move to another queue.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _AT_ONCE = 250
 
 
 def declared(workflow: Workflow[..., Any]) -> Deployed:
-    """The limit in the code of a workflow."""
+    """Return the limit that the code of a workflow declares."""
     limit = workflow.options.limit
     if limit is None:
         return Deployed()
@@ -44,7 +44,7 @@ class DeployedLimits:
         self._applied: object = None
 
     def is_outdated(self, workflow: str) -> bool:
-        """Whether a workflow was defined with another limit since this process published its limits."""
+        """Return whether a workflow was defined with another limit since this process published its limits."""
         known = known_workflows().get(workflow)
         return known is not None and known.options.limit is not self._published.get(workflow)
 
@@ -64,7 +64,7 @@ class DeployedLimits:
             self._applied = situation
 
     async def _apply(self, workflows: Mapping[str, Workflow[..., Any]]) -> None:
-        """All at once, since they may share a line: running runs count first, then the others queue, oldest first."""
+        """Move the runs of all workflows together, as they may share a queue: running runs first, then by age."""
         for has_begun in (True, False):
             key: int | None = 0
             while key is not None:
@@ -103,12 +103,12 @@ def _publish(transaction: Transaction, worker: int, workflows: Mapping[str, Work
 
 
 def _setting(limit: Deployed, *, is_applied: bool) -> str:
-    """Until a limit is applied to all runs, each worker that joins goes on with that."""
+    """Return the JSON of a limit's setting. Until it is marked as applied, each worker that joins continues that."""
     return encode({"source": limit.source, "quota": list(limit.quota), "applied": is_applied})
 
 
 def _newest(workers: list[tuple[str, dict[str, Any], dict[str, Any]]], workflow: str) -> str | None:
-    """JSON of the limit in the newest living code of a workflow. `workers` are in the order in which they joined."""
+    """Return the JSON of the limit in a workflow's newest living code. `workers` are in the order of joining."""
     is_alive: dict[tuple[str, str], bool] = {}
     for status, code, limits in workers:
         if workflow in code:
@@ -124,7 +124,7 @@ def _is_deployed(transaction: Transaction, workflow: Workflow[..., Any]) -> bool
 def _move_some(
     transaction: Transaction, workflows: Mapping[str, Workflow[..., Any]], has_begun: bool, after: int
 ) -> int | None:
-    """Move some unfinished runs to the lines of their workflow's limit. Returns the key after which to go on."""
+    """Move a batch of unfinished runs to the queues of their workflow's limit. Returns the key to continue after."""
     rows = transaction.rows("limits_of_unfinished", after, int(has_begun), _AT_ONCE)
     names = workflows.keys() & {name for _, name, _ in rows}
     sources = {name: declared(workflows[name]).source for name in names if _is_deployed(transaction, workflows[name])}
@@ -135,7 +135,7 @@ def _move_some(
 
 
 def _fill_some(transaction: Transaction, workflow: Workflow[..., Any], after: str) -> str | None:
-    """Have this commit admit the runs of some lines. Returns the line after which to go on."""
+    """Make this commit admit the runs of a batch of queues. Returns the queue to continue after."""
     transaction.lock("deployed limits")
     if not _is_deployed(transaction, workflow):
         return None
@@ -148,10 +148,10 @@ def _fill_some(transaction: Transaction, workflow: Workflow[..., Any], after: st
 
 
 def requeue(transaction: Transaction, workflow: Workflow[..., Any], key: int) -> bool:
-    """Before a run begins: queue it again if it was admitted under another limit than the deployed one.
+    """Queue a run again, before it begins, if it was admitted under another limit than the deployed one.
 
-    Old code may have started it, or it is the retry of an old run. Returns whether it was queued again; if it is
-    ready all the same, the next commit claims it, after the runs that are older.
+    Old code may have started it, or it is the retry of an old run. Returns whether it was queued again. If it is still
+    ready, the next commit claims it, after older runs.
     """
     state = transaction.state(key)
     if state.attempt or (state.line is None and workflow.options.limit is None):
@@ -168,12 +168,12 @@ def requeue(transaction: Transaction, workflow: Workflow[..., Any], key: int) ->
 def _move(transaction: Transaction, workflow: Workflow[..., Any], key: int, *, for_quota: bool = False) -> None:
     """Put a run under the limit of its workflow. It keeps its limit if that fails, as the user's key function may.
 
-    A run that is in the right line is left alone, unless `for_quota` is set and its numbers are outdated.
+    A run that is in the right queue is left alone, unless `for_quota` is set and its quota is outdated.
     """
     with transaction.isolated(f"a run of workflow {workflow.name} keeps its old limit"):
         state, limit, deployed = transaction.state(key), workflow.options.limit, declared(workflow)
         line = None if limit is None else admission.queue_of(workflow, _input_for_key(transaction, key, limit), limit)
-        # Releases did not store where a limit came from. One that is not in the workflow's line came with the start.
+        # Earlier releases stored no source. A limit outside the workflow's queue came with the start.
         is_own = state.limit_source is None and state.line not in (None, line)
         line = admission.queue_of_child(transaction, line, state.parent)
         stays = state.limit_source is not None and state.line == line
@@ -185,7 +185,7 @@ def _move(transaction: Transaction, workflow: Workflow[..., Any], key: int, *, f
 
 
 def _input_for_key(transaction: Transaction, key: int, limit: Limit) -> bytes:
-    """The input of a run, if the key of a limit needs it. A run of this very commit is not stored yet."""
+    """Return the input of a run if the limit's key needs it. A run that this commit starts is not stored yet."""
     if limit.key_of is None:
         return b"null"
     fresh = next((one.events[0] for one in transaction.altered if one.is_new and one.state.key == key), None)

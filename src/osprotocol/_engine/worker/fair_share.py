@@ -1,4 +1,4 @@
-"""`FairShare`: a worker takes its part of the runs that become ready together, and leaves the rest to the others."""
+"""`FairShare`: a worker takes its share of the runs that become ready together, and leaves the rest to the others."""
 
 from __future__ import annotations
 
@@ -11,22 +11,22 @@ from osprotocol._clock import loop_s
 from osprotocol._runtime.versions import Peer, definitions_in
 
 _PAUSE_S = 0.25
-"""Runs that become ready within this time are one batch. It is also how long the others have to take their part."""
+"""Runs that become ready within this time are one batch. It is also how long the others have to take their share."""
 _LONGEST_PAUSE_S = 1.0
 
 
 class FairShare:
-    """Counts without asking anybody. Each run that becomes ready gives every worker a credit of one.
+    """Computes a worker's share without coordination. Each run that becomes ready gives every worker one credit.
 
-    To take a run costs as much as there are workers that could have taken it. That is paid back when the run ends or
-    only waits, so quick runs are never held up. If runs are still there after a pause, the others are full or do not
-    respond, and the credit is doubled.
+    Taking a run costs as many credits as there are workers that could have taken it. They are refunded when the run
+    ends or only waits, so quick runs are never delayed. If runs remain after a pause, the other workers are full or
+    unresponsive, and the credit is doubled.
 
     Args:
-        more: called when there is credit again for runs that were left.
+        on_credit: called when there is credit again for runs that were left.
 
     Attributes:
-        costs: by workflow. Those that no other worker executes are missing, and free.
+        costs: by workflow. Workflows that no other worker executes are missing, and free.
     """
 
     def __init__(self, loop: asyncio.AbstractEventLoop, more: Callable[[], None]) -> None:
@@ -40,7 +40,7 @@ class FairShare:
         self._pause: asyncio.TimerHandle | None = None
 
     def set_peers(self, peers: Iterable[Peer], selected: Collection[str] | None) -> None:
-        """These other workers take runs; `selected` are the workflows of this one."""
+        """Compute the costs from the other workers that take runs. `selected` are the workflows of this worker."""
         others = Counter[str]()
         for peer in peers:
             names, known = definitions_in(peer.workflows, peer.accepts)
@@ -51,11 +51,11 @@ class FairShare:
         self.costs = {name: count + 1 for name, count in others.items()}
 
     def take_backlog(self) -> None:
-        """What waited before this worker came has been left by the others."""
+        """Grant unlimited credit for the runs that were ready before this worker joined: the others left them."""
         self._credit, self._began_s = inf, -inf
 
     def credit(self, *, is_drained: bool = False) -> float:
-        """Runs may be taken while it is above zero. `is_drained`: this worker knows of no ready run."""
+        """Return the credit; runs may be taken while it is positive. `is_drained`: this worker knows of no ready run."""
         return 0 if is_drained and self._is_over else self._credit
 
     @property
@@ -63,7 +63,7 @@ class FairShare:
         return self._pause is None and loop_s(self._loop) - self._began_s >= _PAUSE_S
 
     def offer(self, runs: int, *, is_drained: bool) -> None:
-        """So many runs have become ready."""
+        """Grant credit for runs that have become ready."""
         if is_drained and self._is_over:
             self._credit = self._granted = 0
             self._began_s, self._pause_s = loop_s(self._loop), _PAUSE_S
@@ -72,24 +72,24 @@ class FairShare:
         self._granted += runs
 
     def pay(self, key: int, workflow: str) -> None:
-        """A run was taken."""
+        """Charge the cost of a run that was taken."""
         if cost := self.costs.get(workflow):
             self._paid[key] = cost
             self._credit -= cost
 
     def refund(self, key: int) -> bool:
-        """A run needs this worker no longer. Returns whether that gives credit for runs that were left."""
+        """Refund the cost of a run that ended or only waits. Returns whether runs that were left can use that."""
         cost = self._paid.pop(key, 0)
         self._credit += cost
         return cost > 0 and self._pause is not None
 
     def wait(self, lag_s: float) -> None:
-        """Runs were left to the others, who may need `lag_s` to notice them."""
+        """Start the pause after leaving runs to other workers, which may need `lag_s` to notice them."""
         if self._pause is None:
             self._pause = self._loop.call_later(self._pause_s + 2 * lag_s, self._double)
 
     def stop_waiting(self) -> None:
-        """No run is left."""
+        """Cancel the pause, because no run is left."""
         if self._pause is not None:
             self._pause.cancel()
             self._pause = None

@@ -1,4 +1,4 @@
-"""Reading the journal of a claimed run in pages, between which the event loop goes on."""
+"""Reads the journal of a claimed run in pages, and yields to the event loop between them."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ from osprotocol.errors import CorruptDatabaseError
 
 _PAGE = 200
 _ROWS_FROM_AFAR = 10_000
-"""Asked for at once where each question is a round trip. A thread waits for them."""
+"""Rows per query where each query is a round trip, which a thread waits for."""
 
 
 async def pages_of(readers: Readers, run: RunState, first: int, *, is_local: bool) -> AsyncIterator[list[Event]]:
-    """The events of a run from a number on, up to the last that its state knows.
+    """Yield the events of a run from number `first` up to the last that its state knows.
 
     Raises:
-        CorruptDatabaseError: a row does not have its checksum, or a number is missing.
-        StoreError: the store cannot say.
+        CorruptDatabaseError: a row does not match its checksum, or a number is missing.
+        StoreError: the read failed.
     """
     while first <= run.event:
         most = min(run.event - first + 1, _PAGE if is_local else _ROWS_FROM_AFAR)

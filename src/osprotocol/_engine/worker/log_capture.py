@@ -13,18 +13,18 @@ from osprotocol.workflow import running
 
 
 def run_of(record: logging.LogRecord) -> str | None:
-    """The id of the run that a record is about, as a notice says, or in which it is made now."""
+    """Return the id of the run that a record is about: the one that an alert names, else the one executing now."""
     attempt = executing_attempt.get()
     about: str | None = getattr(record, "run_id", None)
     return about or (None if attempt is None else attempt.id)
 
 
 class RunHandler(logging.Handler):
-    """Sends records that are made while a run of its worker executes to that run's log.
+    """Sends the records that are emitted while a run of its worker executes to that run's log.
 
     Args:
-        worker: whose runs; a process may have several.
-        level: records below it are left out.
+        worker: the worker whose runs it captures; a process may have several.
+        level: records below it are ignored.
         before: the root logger's level without any handler of ours.
     """
 
@@ -36,7 +36,7 @@ class RunHandler(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
         attempt = executing_attempt.get()
         if hasattr(record, "run_id"):
-            attempt = None  # a notice, made wherever the commit was: the run that it is about has its own lines
+            attempt = None  # an alert: it is emitted in the committer's context, and its run has its own lines
         current = running.get()
         in_step = isinstance(current, CurrentStep)
         if (
@@ -59,7 +59,7 @@ class RunHandler(logging.Handler):
             worker.on_loop(worker.log, attempt, record.levelname.lower(), message, step, {"logger": record.name})
         handlers = logging.getLogger().handlers
         if handlers == _ours() and self is handlers[0] and record.levelno >= logging.WARNING and sys.stderr is not None:
-            # There is no handler but ours because nobody configured logging: keep what Python would print then.
+            # Logging is not configured, so print what Python would print without our handler.
             logging.lastResort.handle(record) if logging.lastResort else None
 
 
@@ -86,7 +86,7 @@ def _ours() -> list[RunHandler]:
 
 
 def install(worker: Host, level: int) -> Callable[[], None]:
-    """Make the standard logging module feed the logs of a worker's runs; gives what takes it back."""
+    """Capture standard logging into the logs of a worker's runs. Returns a function that undoes it."""
     root, ours = logging.getLogger(), _ours()
     before = ours[0].before if ours else root.level
     handler, as_before = RunHandler(worker, level, before), _AsBefore(before)

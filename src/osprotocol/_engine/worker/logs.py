@@ -1,4 +1,4 @@
-"""Runs' logs: lines from the context, from steps and from the standard `logging` module, bounded per run."""
+"""`RunLogs`: buffers and stores the log lines of runs, bounded per run."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _RUNS_COUNTED = 10_000
 
 
 class RunLogs:
-    """Collects lines and stores them a few times a second, so that a flood of lines never delays a step."""
+    """Stores lines in periodic batches, so that a flood of lines never delays a step."""
 
     def __init__(self, readers: Readers, writer: Writer, clock: Clock, on_stored: Callable[[], None]) -> None:
         self._readers = readers
@@ -38,7 +38,7 @@ class RunLogs:
 
     @property
     def is_idle(self) -> bool:
-        """No line waits to be stored."""
+        """Whether no line is waiting to be stored."""
         return not self._waiting
 
     def add(
@@ -53,9 +53,9 @@ class RunLogs:
         *,
         always: bool = False,
     ) -> None:
-        """Add a line; beyond LOG_LINES_PER_RUN or LOG_BYTES_PER_RUN one line says so and the rest is dropped.
+        """Add a line. Beyond LOG_LINES_PER_RUN or LOG_BYTES_PER_RUN, one line says so and the rest is dropped.
 
-        What ended an attempt is kept `always`: else the log of a run that tells much would not say why it failed.
+        The error that ended an attempt is added with `always`, so that even a full log says why the run failed.
         """
         if run not in self._written:
             self._count(run)
@@ -105,16 +105,16 @@ class RunLogs:
             self._writer.put(FunctionOperation(write, written))
 
     def is_half_full(self, run: int) -> bool:
-        """Whether the log of a run, as far as it is counted here, has more than half of what it may have."""
+        """Return whether a run's log, as counted in this process, is over half of its limit."""
         lines, size = self._written.get(run, (0, 0))
         return lines > _limits.LOG_LINES_PER_RUN // 2 or size > _limits.LOG_BYTES_PER_RUN // 2
 
     def recount(self, run: int) -> None:
-        """Lines of a run were deleted."""
+        """Discard the count of a run's lines, because some were deleted."""
         self._written.pop(run, None)
 
     def _count(self, run: int) -> None:
-        """Add the lines and bytes that are stored to those counted here; again later if the store cannot say."""
+        """Add a run's stored lines and bytes to those counted here. If the read fails, the next line retries it."""
 
         def told(stored: tuple[int, int] | None, error: BaseException | None) -> None:
             if stored is None:
@@ -129,7 +129,7 @@ class RunLogs:
         self._readers.tell(lambda reading: reading.rows("count_logs", (run,))[0], told)
 
     def flush(self) -> None:
-        """Store what has been collected."""
+        """Queue the buffered lines for the writer."""
         self._scheduled = False
         while self._waiting:
             rows, self._waiting = self._waiting[:_LINES_PER_COMMIT], self._waiting[_LINES_PER_COMMIT:]
@@ -144,7 +144,7 @@ class RunLogs:
             if operation.error is None:
                 self._on_stored()
 
-        with suppress(EngineClosedError):  # a thread that nobody waits for tells of something
+        with suppress(EngineClosedError):  # an abandoned thread may log after the engine has closed
             self._writer.put(FunctionOperation(write, written))
 
 

@@ -1,4 +1,4 @@
-"""Being one of the workers of a store: joining, signs of life, and what becomes of the runs of dead ones."""
+"""A worker's membership in a store: registration, heartbeats, and reaping dead workers."""
 
 from __future__ import annotations
 
@@ -33,10 +33,10 @@ _LIFE_SIGN_US = 2 * US_PER_S
 
 
 class Membership:
-    """This process as a worker among others: registered, alive while its lock is held, heir of the dead.
+    """Registers this process as a worker, sends its heartbeats, and releases the runs of dead workers.
 
     Args:
-        on_look: called each time that it has looked after the others, with whether it is the oldest of them.
+        on_check: called after each periodic check of the other workers, with whether this one is the oldest.
     """
 
     def __init__(
@@ -69,7 +69,7 @@ class Membership:
         worker.claims.on_evicted = self._evicted
 
     async def join(self) -> None:
-        """Register this process and take over what dead ones held."""
+        """Register this process, and release the runs of dead workers."""
         worker_id = self.worker_id = self._ids.run_id(self._clock.now())
         name = f"{socket.gethostname()}:{os.getpid()}"
         self._definitions = own_definitions()
@@ -83,7 +83,7 @@ class Membership:
             transaction.change("describe_worker", key, names, accepts)
             transaction.change("touch_worker", key, now, abandoned)
             self._dismiss()
-            self._store.living.register(key)  # before anybody can see the row and ask who lives
+            self._store.living.register(key)  # before others can see the row and check its liveness
             self._enlisted = key
             return key
 
@@ -95,7 +95,7 @@ class Membership:
                 while await self._writer.execute(restore.hold_unfinished_runs):
                     pass
         except BaseException:
-            self._dismiss()  # whoever tries again is another
+            self._dismiss()  # another try registers a new worker
             raise
         self._worker.accepts = True
         self._worker.claims.joined()
@@ -116,7 +116,7 @@ class Membership:
             self._handle = asyncio.get_running_loop().call_later(wait_s, self._look)
 
     def notice(self) -> None:
-        """Other processes have told of something: if it is about workers, look now."""
+        """Check the other workers now if the latest notification was about workers."""
         if self._store.living.revision != self._revision and self._worker.accepts and not self._stopped:
             self._look()
 
@@ -133,14 +133,14 @@ class Membership:
             with self._worker.errors.guard("cannot take over the runs of dead workers"):
                 await self._reap_dead()
             await self._on_look(bool(self._living) and self._living[0].key == self._worker.key)
-        except Exception as error:  # noqa: BLE001 - we look again
+        except Exception as error:  # noqa: BLE001 - the next check tries again
             self._worker.errors.report("cannot look for other workers and schedules", error)
         finally:
             self._is_looking = False
             self._next()
 
     def _beat(self) -> None:
-        """Show that the event loop turns. When this stops, others report the worker as blocked."""
+        """Send a heartbeat from the event loop. When these stop, other processes report the worker as blocked."""
         now, abandoned = self._clock.now(), len(self._worker.threads.abandoned)
         pause_us = _LIFE_SIGN_US if self._worker.attempts else _limits.IDLE_HEARTBEAT_MS * US_PER_MS
         if abs(now - self._seen_at) > pause_us or abandoned != self._abandoned:
@@ -148,7 +148,7 @@ class Membership:
             self._write("touch_worker", now, abandoned)
 
     def _describe(self) -> None:
-        """Tell of workflows that were defined since the last time: there may be runs that wait for just those."""
+        """Publish the workflows that were defined since the last check: runs may be waiting for exactly those."""
         definitions = own_definitions()
         if definitions != self._definitions:
             self._definitions = definitions
@@ -178,13 +178,13 @@ class Membership:
             self._worker.claims.on_peers_changed([peer for peer in peers if peer.takes_runs(now)])
 
     def before_start(self, workflow: str) -> None:
-        """A limit that was defined after the last look applies to the run that this process starts now."""
+        """Publish a limit that was defined after the last check, so that it applies to the run that starts now."""
         if self._worker.key is not None and self._limits.is_outdated(workflow):
             self._describe()
             self._limits.publish(self._worker.key)
 
     def _evicted(self) -> None:
-        """Another process took our runs: what we execute is fenced; we go on as a new worker."""
+        """Fence all attempts, because another process took their runs, and register again as a new worker."""
         for attempt in list(self._worker.attempts.values()):
             attempt.fence()
         self._dismiss()
@@ -202,33 +202,30 @@ class Membership:
                 await asyncio.sleep(_TAKEOVER_S)
 
     def rest(self) -> None:
-        """Look after nobody any more: what nobody waits for would keep a store that hangs busy for ever."""
+        """Stop the periodic checks: their unawaited writes would keep a hanging store busy forever."""
         self._stopped = True
         if self._handle is not None:
             self._handle.cancel()
 
     async def leave(self) -> None:
-        """Say that this worker has stopped."""
+        """Record that this worker has stopped."""
         self.rest()
         key = self._worker.key
         if key is not None:
-            with self._worker.errors.guard("cannot record that this worker stopped"):  # the lock tells it too
+            with self._worker.errors.guard("cannot record that this worker stopped"):  # releasing the lock shows it too
                 await self._writer.execute(lambda transaction: reap(transaction, key, self._clock.now(), "stopped"))
         self._dismiss()
 
 
 async def _ask(store: Store, writer: Writer, query: str, *arguments: object) -> list[tuple[Any, ...]]:
-    """The rows of a query. A server is asked through the writer: a worker may never need a connection for reading."""
+    """Return the rows of a query. A server is queried through the writer, so a worker needs no read connection."""
     if store.is_local:
         return store.here.shown(query, arguments)
     return await writer.execute(lambda transaction: transaction.rows(query, *arguments))
 
 
 async def reap_dead(store: Store, writer: Writer, me: int | None) -> list[Peer]:
-    """Find the workers whose process is gone, and make their runs claimable; `me` is this process's own.
-
-    Gives the rows of those who live.
-    """
+    """Make the runs of dead workers claimable, and return the living workers. `me` is this process's worker."""
     orphans, workers = await _ask(store, writer, "orphans"), await _ask(store, writer, "living_workers")
     living, dead = [], [(key, 0) for (key,) in orphans]
     for peer in map(Peer._make, workers):
@@ -243,7 +240,7 @@ async def reap_dead(store: Store, writer: Writer, me: int | None) -> list[Peer]:
 
 
 async def evict(store: Store, writer: Writer, readers: Readers, worker_id: str, by: str) -> int:
-    """Take all runs away from the worker with this id, which may be shortened. Gives how many they were."""
+    """Take all runs away from the worker with this id, which may be shortened. Returns their number."""
     rows = await readers.look(lambda reading: reading.rows("worker_by_id", (worker_id,)) if worker_id else [])
     if len(rows) > 1:
         raise AmbiguousRunIdError(worker_id, tuple(full_id for _, full_id, _ in rows))
@@ -263,7 +260,7 @@ async def evict(store: Store, writer: Writer, readers: Readers, worker_id: str, 
 
 
 def reap(transaction: Transaction, key: int, last_seen: int, status: str) -> int:
-    """A worker is gone: mark it, and make its runs claimable. Gives how many they were."""
+    """Mark a worker as gone, and make its runs claimable. Returns their number."""
     was_stopping = bool(transaction.rows("stopping_worker", key))
     if transaction.rows("worker_status", key) == [("alive",)]:
         transaction.change("end_worker", key, "stopped" if was_stopping and status == "dead" else status)

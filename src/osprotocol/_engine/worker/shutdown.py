@@ -21,7 +21,7 @@ class Shutdown:
 
     Attributes:
         grace_s: the time that running steps have to finish.
-        keeps_runs: steps were still executing at the deadline, so their runs stay ours until the process has ended.
+        keeps_runs: steps were still executing at the deadline, so this worker owns their runs until the process ends.
     """
 
     def __init__(self, worker: Worker, grace_s: float) -> None:
@@ -46,11 +46,11 @@ class Shutdown:
         worker.park_runs()
 
     async def finish(self) -> None:
-        """Wait for the running steps until the deadline, then give them up."""
+        """Wait for the running steps until the deadline, then abandon them."""
         worker = self._worker
         self.begin()
         with contextlib.suppress(OSProtocolError):
-            await worker.writer.drain()  # what was being claimed begins, and is given back
+            await worker.writer.drain()  # claims in flight begin, and are then released
         self.begin()
         if worker.running.steps:
             self._record_stop()
@@ -69,7 +69,7 @@ class Shutdown:
         process_exit.has_leftovers |= process_exit.is_ours and worker.running.has_given_up
 
     def close_store(self) -> None:
-        """Close the store. Runs that were kept become free only with the end of the process."""
+        """Close the store. Runs that were kept are released only when the process ends."""
         if self.keeps_runs:
             process_exit.releases.append(self._release)
         else:
@@ -103,6 +103,6 @@ class Shutdown:
             self._record_stop()
 
     def _record_stop(self) -> None:
-        """From now on, the end of this process is no crash that a run could be blamed for."""
+        """Record the stop, so that the end of this process no longer counts as a crash against its runs."""
         key = self._worker.key
         self._worker.writer.put_quietly(lambda transaction: transaction.change("stop_worker", key, transaction.now))

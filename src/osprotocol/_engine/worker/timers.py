@@ -1,4 +1,4 @@
-"""Timers that are due: sleeps, deadlines, expiries and retries of every run in the store, and schedules."""
+"""Fires due timers: the sleeps, deadlines, expiries and retries of every run in the store, and schedules."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ _POSTPONED_US = 10 * US_PER_S
 
 
 class DueTimers:
-    """One timer for the whole database: the earliest of the index of what is due.
+    """One timer for the whole database, set to the earliest due instant.
 
-    Its items are runs, by their keys, and schedules, by their names. One that fails is postponed.
+    Its items are runs, by key, and schedules, by name. An item that fails is postponed.
     """
 
     def __init__(self, worker: Worker, writer: Writer, clock: Clock) -> None:
@@ -36,7 +36,7 @@ class DueTimers:
         self._rejections: tuple[type[Exception], ...] = ()
 
     def note(self, due: int | None) -> None:
-        """Something is due then."""
+        """Make sure that the timer fires no later than `due`."""
         if due is None or self._stopped:
             return
         if self._sweeping:
@@ -51,7 +51,7 @@ class DueTimers:
         self._timer = self._clock.call_at(when, self.sweep)
 
     def sweep(self) -> None:
-        """Do what is due, a bounded number at a time, and set the timer for the next."""
+        """Handle a bounded batch of due items, and set the timer for the next."""
         if self._sweeping or self._stopped:
             return
         self._sweeping, self._when, self._noted, self._items = True, None, None, []
@@ -83,11 +83,11 @@ class DueTimers:
         if len(self._items) >= self._at_once:
             upcoming.append(now)  # more may be due
         elif keys:
-            upcoming.append(now + _OTHERS_DUE_US)  # a timeout may be another worker's to judge
+            upcoming.append(now + _OTHERS_DUE_US)  # another worker may have to decide on a timeout
         return ours, min(upcoming, default=None)
 
     def _take_schedule(self, name: str) -> bool:
-        """Whether this sweep handles a due schedule: always, unless it is postponed or a failing item is looked for."""
+        """Return whether this sweep handles a due schedule: not if it is postponed, or a reduced batch is full."""
         if name in self._retry_at_by_item or (self._at_once < _DUE_AT_ONCE and len(self._items) >= self._at_once):
             return False
         self._items.append(name)
@@ -112,11 +112,11 @@ class DueTimers:
             self.note(upcoming)
 
     def _is_of_an_item(self, error: BaseException) -> bool:
-        """Whether one item can have failed the whole commit. Otherwise the database is in trouble."""
+        """Return whether one item can have failed the whole commit. Otherwise the database itself has failed."""
         return isinstance(error, CorruptDatabaseError) or isinstance(error.__cause__, self._rejections)
 
     def _find_failing_item(self, error: BaseException) -> None:
-        """Continue one by one, until an item fails alone."""
+        """Continue one item at a time, until an item fails alone, and postpone that one."""
         if len(self._items) == 1:
             [item] = self._items
             self._retry_at_by_item[item] = self._clock.now() + _POSTPONED_US

@@ -1,7 +1,7 @@
-"""Old and new code on one database: a run that does not fit the code here is left to others, or waits for some to come.
+"""Old and new code on one database: a run that does not fit the code here is left to other workers, or waits for one.
 
-Each worker says in its row which workflows it executes, and which code they are. What one code cannot go on with, each
-other code tries once, before a person is asked and whenever some comes that has not tried.
+Each worker lists its workflows and their code in its row. If one code cannot continue a run, every other code tries it
+once: before a person is asked, and whenever a worker joins with code that has not tried.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _AT_ONCE = 500
 
 
 def own_definitions() -> dict[str, Definition]:
-    """The workflows of this process."""
+    """Return the definitions of this process's workflows."""
     return {name: _definition_of(known) for name, known in sorted(known_workflows().items())}
 
 
@@ -30,13 +30,13 @@ def _definition_of(workflow: Workflow[..., Any]) -> Definition:
 
 
 def columns_for(definitions: dict[str, Definition], selected: Collection[str] | None) -> tuple[str, str]:
-    """The columns ``workflows`` and ``accepts`` of a worker that executes the `selected` workflows, or all."""
+    """Return the columns ``workflows`` and ``accepts`` of a worker that executes the `selected` workflows, or all."""
     codes = {name: one.code for name, one in definitions.items() if selected is None or name in selected}
     return encode(codes), encode({name: list(one) for name, one in definitions.items()})
 
 
 def reconsider(worker: Worker) -> None:
-    """Let runs go on that no code fitted so far, if the code here has not tried; some at once, then the next."""
+    """Resume, in batches, the stopped runs that no code has fitted and that the code here has not tried."""
     known, selected = own_definitions(), worker.claims.selected
 
     def is_ours(transaction: Transaction, key: int) -> bool:

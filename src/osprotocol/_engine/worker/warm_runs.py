@@ -1,7 +1,7 @@
-"""Warm runs: a worker keeps the code of parked runs in memory where it stands, if replaying them would take long.
+"""Warm runs: a worker keeps the suspended code of parked runs in memory if replaying them would be slow.
 
-Such a run is parked in the store like any other, and any worker may claim it. The copy only counts if the next claim is
-made here. Code that has cleanup to do is never kept, so nobody can notice when a copy is thrown away.
+Such a run is parked in the store like any other, and any worker may claim it. The copy is used only if the next claim
+is made here. Code with pending cleanup is never kept, so evicting a copy has no visible effect.
 """
 
 from __future__ import annotations
@@ -35,15 +35,15 @@ def _size_of(attempt: Attempt) -> int:
 
 
 def _is_worth_keeping(attempt: Attempt) -> bool:
-    """Without a linger time, a test asks for a replay at every wait."""
+    """Return whether a replay would be slow. A linger time of zero is a test that wants a replay at every wait."""
     return attempt.worker.linger_s > 0 and _size_of(attempt) >= _WORTH_BYTES
 
 
 class WarmRuns:
-    """The copies that one worker keeps, by the keys of their runs. The oldest gives way first.
+    """The copies that one worker keeps, by run key. The oldest is evicted first.
 
     Args:
-        spawn: runs a coroutine for which the worker waits before it stops.
+        spawn: runs a coroutine that the worker awaits before it stops.
 
     Attributes:
         size: of all copies, as `WARM_BYTES` counts it.
@@ -58,7 +58,7 @@ class WarmRuns:
         return (copy.attempt for copy in self.copies.values())
 
     def add(self, attempt: Attempt) -> bool:
-        """Keep an attempt that stands still, if that pays and is harmless; whether it is kept."""
+        """Keep an idle attempt if that is worthwhile and safe. Returns whether it is kept."""
         if not _is_worth_keeping(attempt) or attempt.last is None or attempt.misuse is not None:
             return False
         size = _size_of(attempt) + len(attempt.branches) * _BRANCH_BYTES
@@ -73,7 +73,7 @@ class WarmRuns:
         return True
 
     def take(self, claimed: RunState, workflow: Workflow[..., Any]) -> Attempt | None:
-        """The copy of a run that was just claimed here, if the claim before was its own and the code is the same."""
+        """Return the copy of a run that was just claimed here, if it held the last claim and its code is current."""
         attempt = self.copies[claimed.key].attempt
         is_next = (attempt.id, attempt.epoch + 1) == (claimed.id, claimed.epoch)
         if is_next and attempt.workflow is workflow and not attempt.unwinding and attempt.misuse is None:
@@ -82,24 +82,24 @@ class WarmRuns:
         return None
 
     def changed(self, state: RunState, worker: int | None) -> None:
-        """Something was committed for a run of which there is a copy: it is of no use if others have the run."""
+        """Evict the copy of a run that has ended, or that another worker has claimed."""
         if state.is_final or state.owner not in (None, worker):
             self.evict(state.key)
 
     def ended(self, attempt: Attempt) -> None:
-        """The code of a copy was unwound, for whichever reason."""
+        """Evict a copy whose code was unwound, for any reason."""
         if attempt.key in self.copies and self.copies[attempt.key].attempt is attempt:
             self.evict(attempt.key)
 
     def evict(self, key: int) -> None:
-        """Throw a copy away."""
+        """Discard a copy."""
         attempt = self._remove(key)
         attempt.leave(None)
         if attempt.branches:
             self._spawn(asyncio.wait(list(attempt.branches)))
 
     def clear(self) -> None:
-        """Throw all copies away."""
+        """Discard all copies."""
         for key in list(self.copies):
             self.evict(key)
 

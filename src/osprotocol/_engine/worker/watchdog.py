@@ -1,4 +1,4 @@
-"""Naming whatever holds the event loop."""
+"""`Watchdog`: reports code that blocks the event loop."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _log = logging.getLogger("osprotocol")
 
 
 class Watchdog:
-    """A thread that names whatever holds the event loop: a step or workflow code that blocks."""
+    """A thread that logs which step or workflow code blocks the event loop, and where."""
 
     def __init__(self, worker: Worker) -> None:
         self._worker = worker

@@ -52,7 +52,7 @@ _RETRY_S = 0.2
 
 
 class Worker:
-    """Executes runs of the workflows that this process knows.
+    """Executes runs of the workflows that this process defines.
 
     Args:
         concurrency: how many runs execute at once; runs that wait for people or timers do not count.
@@ -60,11 +60,10 @@ class Worker:
         options_by_run: options with functions, of runs that this process started.
 
     Attributes:
-        variables: the context variables when the client opened. Attempts and callbacks each begin with a copy.
-        selected: the workflows that it executes, with the child runs that they start; None for all that it knows.
-        left: runs that the code here does not fit and others' may, with their last event then: until something more
-            happens to them, they are not claimed here.
-        unusable: runs that are too damaged to be executed or stopped.
+        key: its row in the table of workers; None until it has registered.
+        accepts: whether it claims runs.
+        left: runs that the code here does not fit and other workers' code may, each with its last event at that time.
+            They are not claimed here until they have a newer event.
     """
 
     def __init__(
@@ -127,12 +126,12 @@ class Worker:
 
     @property
     def is_late(self) -> bool:
-        """Whether others may take this process for dead, and execute its runs."""
+        """Whether other workers may consider this process dead, and execute its runs."""
         return self.store.living.is_late
 
     @property
     def executing(self) -> int:
-        """Attempts in memory that do not just wait."""
+        """The number of attempts in memory that are not only waiting."""
         return len(self.attempts) - len(self._lingering)
 
     # ----------------------------------------------------------------- claiming
@@ -140,13 +139,10 @@ class Worker:
     def accept(
         self, transaction: Transaction, start: c.Start, options: RunOptions | None, who: Acting | None
     ) -> tuple[RunState, bool]:
-        """Store a run, which this process takes at once if it can; or give the run that there is instead, and False.
+        """Store a new run, and claim it in the same commit if possible.
 
-        Args:
-            transaction: in which that happens.
-            start: the command.
-            options: with the starter's functions.
-            who: for whom a server acts.
+        Returns:
+            The run, and whether it is new. An idempotency key or ``when_full`` may yield an existing run instead.
         """
         if start.idempotency_key is not None or start.line is not None:  # most starts have neither, and save the call
             existing = existing_run(transaction, start, options)
@@ -157,7 +153,7 @@ class Worker:
         begins_at_once = start.line is None and start.start_at is None
         claim = self.claims.claim_for_new_run(transaction, start.workflow) if begins_at_once else None
         decision = transaction.apply(None, start if claim is None else start._replace(claim=claim), who=who)
-        # Before the commit, which the first callback follows, and only for a run that is really new.
+        # Before the commit, because the first callback follows it, and only for a new run.
         self.callbacks.remember_options(start.id, options)
         if claim is not None:
             transaction.claimed.append((decision.state, decision.events))
@@ -167,8 +163,8 @@ class Worker:
         """Start the attempts of runs whose claim is committed."""
         for state, events in claimed:
             if state.owner != self.key:
-                continue  # it ended, or was taken away, in the same transaction
-            # A claim that was in doubt did not happen if this one, which is committed, has its epoch.
+                continue  # it ended, or another worker took it, in the same transaction
+            # If this committed claim has the epoch of a doubtful one, the doubtful one did not commit.
             self._releasing.discard((state.key, state.epoch))
             self.claims.free -= 1
             self.claims.begins(state)
@@ -182,11 +178,11 @@ class Worker:
                 continue
             try:
                 self._begin(workflow, state, events)
-            except Exception as error:  # noqa: BLE001 - the other claimed runs begin all the same
+            except Exception as error:  # noqa: BLE001 - the other claimed runs must still begin
                 self._not_begun(state, error)
 
     def _not_begun(self, state: RunState, error: Exception) -> None:
-        """No attempt could be made of a claimed run: it is held for a person, or it would be claimed without end."""
+        """Quarantine a claimed run whose attempt could not be created. Otherwise it would be claimed endlessly."""
         self.errors.report(f"cannot begin run {state.id}", error)
         if state.key not in self.attempts:
             self.claims.free += 1
@@ -194,12 +190,12 @@ class Worker:
             self.quarantine(state, describe(error))
 
     def quarantine(self, claimed: RunState, problem: str) -> None:
-        """Give a run back whose journal makes no sense, and ask a person."""
+        """Release a run whose journal is unusable, and open an attention request for it."""
         self.put_quietly(lambda transaction: self.claims.set_aside(transaction, claimed.key, problem))
         self.give_back(claimed)
 
     def _begin(self, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
-        """`events` are all of the chapter, or only those from the claim on if it is long."""
+        """Create or resume the attempt. `events` are the whole chapter, or start at the claim if that is long."""
         attempt = self.warm.take(state, workflow) if state.key in self.warm.copies else None
         is_read = attempt is None and events[0].number == state.chapter
         if attempt is None:
@@ -240,10 +236,10 @@ class Worker:
 
         self.variables.copy().run(attempt.start, execute(attempt))
 
-    # -------------------------------------------------- what an attempt tells us
+    # ---------------------------------------------------------- attempt lifecycle
 
     def attempt_ended(self, attempt: Attempt, error: BaseException | None, result: Any) -> None:
-        """The code of an attempt returned or raised."""
+        """Complete an attempt whose code returned or raised."""
         if attempt.is_parked:
             self.warm.ended(attempt)
             return
@@ -259,7 +255,7 @@ class Worker:
         self._room(attempt)
 
     def give_up(self, attempt: Attempt, error: Exception) -> None:
-        """Take the code of an attempt out of memory, and end the attempt with an error."""
+        """Unload the code of an attempt, and end the attempt with an error."""
         attempt.leave(None)
         self.tasks.spawn(self._completer.end_with_error(attempt, error))
 
@@ -272,7 +268,7 @@ class Worker:
             self._ended.set()
 
     def lingers(self, attempt: Attempt) -> None:
-        """The attempt only waits now: its place is free for another."""
+        """Free the slot of an attempt that is only waiting."""
         if attempt not in self._lingering:
             self._lingering[attempt] = None
             self.claims.free += 1
@@ -281,13 +277,13 @@ class Worker:
             next(iter(self._lingering)).park()
 
     def works(self, attempt: Attempt) -> None:
-        """The attempt goes on after it only waited."""
+        """Take a slot again for an attempt that continues after waiting."""
         if attempt in self._lingering:
             del self._lingering[attempt]
             self.claims.free -= 1
 
     def keep(self, attempt: Attempt) -> bool:
-        """The attempt is about to park its run: whether it stays in memory, in case the run is claimed here again."""
+        """Try to keep an attempt warm that is about to park its run. Returns whether it stays in memory."""
         if not self.warm.add(attempt):
             return False
         del self.attempts[attempt.key]
@@ -295,9 +291,9 @@ class Worker:
         return True
 
     def abandon(self, attempt: Attempt, coroutine: Any) -> None:
-        """Code that cannot be taken out of memory stays where it is, never resumed; its run goes on without it."""
+        """Leave code that cannot be unloaded in memory, never to be resumed. Its run continues without it."""
         self.abandoned.append(coroutine)
-        # Never freed, not even when the interpreter ends: that would close it, and so run the code that swallows all.
+        # Leak it, even at interpreter exit: freeing would close it, and so run the code that catches everything.
         ctypes.pythonapi.Py_IncRef(ctypes.py_object(coroutine))
         logging.getLogger("osprotocol").warning(
             "run %s: workflow %s cannot be parked, because it catches BaseException at %s; "
@@ -308,11 +304,11 @@ class Worker:
         )
 
     def lost(self, attempt: Attempt) -> None:
-        """The store failed under the attempt: give the run back as soon as the store works again."""
+        """Release the run of an attempt whose write failed, as soon as the store works again."""
         self.give_back(attempt.state.but(epoch=attempt.epoch))
 
     def give_back(self, claimed: RunState) -> None:
-        """Let anybody go on with a run, if it is still ours as claimed; tried until the store works."""
+        """Release a run to all workers if this claim on it still holds. Retries until the store works."""
         claim = claimed.key, claimed.epoch
         self._releasing.add(claim)
 
@@ -337,7 +333,7 @@ class Worker:
         self.writer.put(FunctionOperation(release, released))
 
     def on_loop(self, function: Callable[..., Any], *args: Any) -> None:
-        """Call on the event loop, from whichever thread this is. One that outlives the loop tells nobody."""
+        """Call a function on the event loop, from any thread. Does nothing once the loop is closed."""
         try:
             here = asyncio.get_running_loop()
         except RuntimeError:
@@ -347,7 +343,7 @@ class Worker:
         elif not self.loop.is_closed():
             self.loop.call_soon_threadsafe(function, *args)
 
-    # ------------------------------------------------------ what an attempt asks
+    # ------------------------------------------------------ services for attempts
 
     def newest_of(self, run_id: str) -> str:
         """The last of the runs that continue a run, one after the other; the run itself if there is none."""
@@ -355,7 +351,7 @@ class Worker:
         return run_id if newest is None else newest.id
 
     def report_progress(self, attempt: Attempt, current: int, total: int, message: str | None) -> None:
-        """Store how far the run is."""
+        """Store the progress of a run."""
         if not attempt.unwinding:
             text = None if message is None else str(message)[: _limits.TEXT_CHARACTERS]
             attempt.out.send(c.SetProgress(attempt.epoch, int(current), int(total), text))
@@ -370,26 +366,26 @@ class Worker:
         *,
         always: bool = False,
     ) -> None:
-        """Add a line to the run's log, also to a full one if it is to be there `always`."""
+        """Add a line to the run's log; with `always`, even if the log is full."""
         self.logs.add(attempt.key, attempt.id, attempt.state.attempt, level, message, step, fields, always=always)
 
     def warn_once(self, attempt: Attempt, message: str) -> None:
-        """Add a warning to the run's log, unless the log has it."""
+        """Add a warning to the run's log, unless the log already has it."""
         self.logs.warn_once(attempt.key, attempt.id, attempt.state.attempt, message)
 
     def judge_cancel(self, attempt: Attempt) -> None:
-        """Ask before_cancel, and tell the run what it said."""
+        """Call ``before_cancel`` in the background, and record its verdict."""
         attempt.judging = True
         self.tasks.spawn(self._completer.judge_cancel(attempt))
 
     def watch_timeout(self, attempt: Attempt) -> None:
-        """Judge the timeout of a run that was claimed when it was due."""
+        """Check the timeout of a run that was already due when it was claimed."""
         state = attempt.state
         if state.due_at is not None and state.due_at <= self.clock.now():
             self.loop.call_soon(self.timer_due, state.key)
 
     def timer_due(self, key: int) -> None:
-        """A timer of a run that we hold is due: its timeout is judged here, by the one that holds it."""
+        """Check the timeout of a run whose timer is due. Only the worker that owns a run decides on its timeout."""
         attempt = self.attempts.get(key)
         if attempt is not None and not attempt.unwinding:
             self.tasks.spawn(self._completer.judge_timeout(attempt))
@@ -397,26 +393,26 @@ class Worker:
     # -------------------------------------------------------------- distribution
 
     def on_changes(self, changes: dict[int, Change]) -> None:
-        """Tell the attempts what was committed for their runs."""
+        """Pass committed changes to the attempts of their runs, and claim runs that became ready."""
         for key, change in changes.items():
             attempt = self.attempts.get(key)
             if attempt is not None:
                 try:
                     attempt.on_change(changes)
-                except Exception as error:  # noqa: BLE001 - the other runs are told all the same
+                except Exception as error:  # noqa: BLE001 - the other attempts must still get their changes
                     self.errors.report(f"cannot pass a change on to run {attempt.id}", error)
             elif key in self.warm.copies:
                 self.warm.changed(change.state, self.key)
             if key in self.left and self.left[key] != change.state.event:
                 del self.left[key]
             if change.state.ready_at is not None:
-                # Also when an attempt was here: it has just been fenced, and the run is anybody's.
+                # Also if it had an attempt here: that has just been fenced, and any worker may claim the run.
                 self.claims.backlog = True
         if self.claims.backlog:
             self.claims.claim_more()
 
     def park_runs(self) -> None:
-        """Begin no more steps, and park each run as soon as its running steps have ended."""
+        """Start no more steps, and park each run as soon as its running steps have ended."""
         self.warm.clear()
         for attempt in list(self.attempts.values()):
             attempt.stopping = True
@@ -424,7 +420,7 @@ class Worker:
                 attempt.park_now()
 
     async def wait_until_idle(self, timeout_s: float) -> None:
-        """Wait until no run is in memory, or the time is over."""
+        """Wait until no attempt is in memory, or until the timeout."""
         if self.attempts:
             self._ended.clear()
             with contextlib.suppress(TimeoutError):
