@@ -127,7 +127,7 @@ async def test_a_run_that_cannot_begin_is_held_and_the_others_begin(faults: Faul
         assert request.kind == "attention"
         assert "injected" in request.prompt
         worker = engine_of(client).worker
-        assert worker.claims.free == worker.concurrency
+        assert worker.claims.free_slots == worker.concurrency
 
 
 async def test_a_task_of_the_worker_logs_its_error(faults: Faults) -> None:

@@ -70,7 +70,7 @@ async def empty(ctx: Context, number: int) -> int:
 @pytest.fixture
 def _small_caches(monkeypatch: pytest.MonkeyPatch) -> None:
     """What is kept up to a number is full soon."""
-    monkeypatch.setattr(engine_module, "_KEYS", _BOUND)
+    monkeypatch.setattr(engine_module, "_CACHED_KEYS", _BOUND)
     monkeypatch.setattr(listing_module, "_KEPT", _BOUND)
     monkeypatch.setattr(logs_module, "_RUNS_COUNTED", _BOUND)
     from_json(to_json([f"text {number}" for number in range(_STRINGS)]))

@@ -100,7 +100,7 @@ async def test_an_idle_worker_has_two_connections_and_sends_under_two_statements
         engine = client._engine
         store, membership = engine.store, engine._membership
         await engine.writer.drain()
-        membership.rest()
+        membership.stop_checks()
         store.beat(store._writer)
         await membership._check_once()
         await until(lambda: engine.writer.is_idle and not engine.worker.tasks.pending and not store.watermark.is_behind)

@@ -64,16 +64,16 @@ class ChangeRouter:
             self.listeners.add(key, listener)
         self.feed.ensure()
 
-    def subscribe(self, bell: asyncio.Event) -> Callable[[], None]:
+    def subscribe(self, event: asyncio.Event) -> Callable[[], None]:
         """Set an event after every commit of any process. Returns a function that unsubscribes."""
-        self._subscribers[bell] = None
+        self._subscribers[event] = None
         self.feed.ensure()
-        return lambda: self._subscribers.pop(bell, None)
+        return lambda: self._subscribers.pop(event, None)
 
     def wake_subscribers(self) -> None:
         """Set the events of all subscribers."""
-        for waiting in self._subscribers:
-            waiting.set()
+        for event in self._subscribers:
+            event.set()
 
     def watched_among(self, runs: set[int]) -> set[int]:
         """Return those of some runs whose changes by other processes matter here. Called from any thread."""
@@ -91,8 +91,8 @@ class ChangeRouter:
             self._news = self._store.news
             self.wake_subscribers()
             if self.membership is not None:
-                self.membership.notice()
-        self._take_up()
+                self.membership.on_notification()
+        self._pick_up_work()
         if not changes:
             return
         self._worker.on_changes(changes)
@@ -104,7 +104,7 @@ class ChangeRouter:
         self.wake_subscribers()
         self._worker.callbacks.on_changes(changes)
 
-    def _take_up(self) -> None:
+    def _pick_up_work(self) -> None:
         """Act on the timers and ready runs that other processes have reported."""
         store = self._store
         if store.due_at is not None:
@@ -113,7 +113,7 @@ class ChangeRouter:
                 self._timers.note(due_at)
         if store.ready:
             ready, store.ready = store.ready, 0
-            self._worker.claims.look(ready)
+            self._worker.claims.on_ready(ready)
 
     def notify_deleted(self) -> None:
         """End the listeners of deleted runs, which would otherwise wait forever."""
@@ -121,15 +121,15 @@ class ChangeRouter:
         self.wake_subscribers()
         watched = list(self.listeners)
 
-        def find_gone(reading: Reading) -> list[int]:
+        def find_deleted(reading: Reading) -> list[int]:
             return [key for key in watched if reading.load(key) is None]
 
-        def told(gone: list[int] | None, error: BaseException | None) -> None:
-            for key in gone or ():
+        def end_listeners(deleted: list[int] | None, error: BaseException | None) -> None:
+            for key in deleted or ():
                 self.listeners.end(key)
 
         if watched:
-            self._readers.tell(find_gone, told)
+            self._readers.tell(find_deleted, end_listeners)
 
     def close(self) -> None:
         """Wake all subscribers and end all listeners, because the engine has closed."""

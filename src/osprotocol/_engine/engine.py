@@ -92,16 +92,16 @@ from osprotocol.workflow import Workflow, find_workflow, known_workflows
 
 T = TypeVar("T")
 _EVENTS_AT_ONCE = 500
-_KEYS = 1_000
+_CACHED_KEYS = 1_000
 _STARTS_AT_ONCE = 250
-_HUMAN = (c.Vote, c.Respond, c.Delegate, c.Cancel, c.OpenRequest, c.Pause, c.Resume)
+_SYNCED_COMMANDS = (c.Vote, c.Respond, c.Delegate, c.Cancel, c.OpenRequest, c.Pause, c.Resume)
 
 
 def _load(key: int, reading: Reading) -> RunState | None:
     return reading.load(key)
 
 
-def _part_of(digest: str, number: int, reading: Reading) -> bytes | None:
+def _read_part(digest: str, number: int, reading: Reading) -> bytes | None:
     """Return one part of a large value; None after the last."""
     part: bytes | None = scalar(reading.rows("value_part", (digest, number)))
     return part
@@ -144,7 +144,7 @@ class EmbeddedEngine:
         self._closed = False
         self._closing = asyncio.Lock()
         self._options_by_run: dict[str, RunOptions] = {}
-        self._keys: dict[str, int] = {}
+        self._key_by_id: dict[str, int] = {}
         self._machine = machine
         self.store = self._machine.open_store(path, self.clock, durability, vfs)
         self.writer = Writer(self.store, self._on_group, self._machine.new_thread())
@@ -175,9 +175,8 @@ class EmbeddedEngine:
             self.worker,
             self.timers,
             watch=self._machine.watch_file(Path(f"{path}-wal")),
-            on_deleted=self._keys.clear,
+            on_deleted=self._key_by_id.clear,
         )
-        self._poll = self.router.feed
         self.ring, self.wake_readers = self.router.subscribe, self.router.wake_subscribers
         self.store.watched_among = self.router.watched_among
         self.database = Database(
@@ -196,7 +195,9 @@ class EmbeddedEngine:
         self.store.after = partial(self._before_commit, admit)
         if worker:
             self._unattend = self._machine.attend(self.worker, log_level)
-            self._membership = Membership(self.store, self.writer, self.worker, self.clock, self.ids, self._look_around)
+            self._membership = Membership(
+                self.store, self.writer, self.worker, self.clock, self.ids, self._on_membership_check
+            )
             self.router.membership = self._membership
             # Also after a rejoin or with new workflows: no notification covers what came due or was parked meanwhile.
             self.worker.on_joined = self.timers.sweep
@@ -214,8 +215,8 @@ class EmbeddedEngine:
 
     def _on_group(self, group: Group) -> None:
         for state in group.doubtful:
-            self.worker.give_back(state)
-        self.worker.claims.committed(group)
+            self.worker.release_claim(state)
+        self.worker.claims.on_commit(group)
         self.router.distribute(group.external_changes)
         self.router.distribute(group.changes)
         self._reporter.on_changes(group.changes)
@@ -225,18 +226,18 @@ class EmbeddedEngine:
     async def find(self, run_id: str) -> RunState:
         """Return the run with that id, which may be shortened."""
         self._check_open()
-        return self._known(await self.readers.look(lambda reading: find_run(reading, run_id)))
+        return self._cache_key(await self.readers.look(lambda reading: find_run(reading, run_id)))
 
-    def _known(self, state: RunState) -> RunState:
-        self._keys[state.id] = state.key
-        if len(self._keys) > _KEYS:
-            del self._keys[next(iter(self._keys))]
+    def _cache_key(self, state: RunState) -> RunState:
+        self._key_by_id[state.id] = state.key
+        if len(self._key_by_id) > _CACHED_KEYS:
+            del self._key_by_id[next(iter(self._key_by_id))]
         return state
 
     async def _key_of(self, run_id: str) -> int:
         """Return the key of a run. The keys of recently used runs are cached."""
         self._check_open()
-        return self._keys.get(run_id) or (await self.find(run_id)).key
+        return self._key_by_id.get(run_id) or (await self.find(run_id)).key
 
     def _check_open(self) -> None:
         if self._closed:
@@ -244,7 +245,7 @@ class EmbeddedEngine:
         self.store.check_usable()  # before the loop: a forked child has another one as well
         self.writer.check_loop()
 
-    async def _take_turn(self) -> None:
+    async def _yield_to_loop(self) -> None:
         """Yield before a read on the event loop itself, so that a caller that polls cannot starve other tasks."""
         await asyncio.sleep(0)
         self._check_open()
@@ -287,7 +288,7 @@ class EmbeddedEngine:
             await check_same_input(self.readers, defined, start, state)
         if not is_new and (command := joining(start, state)) is not None:
             state = (await self.writer.execute(lambda one: one.apply(state.key, command), human=True)).state
-        self._known(state)
+        self._cache_key(state)
         return StoredUpdate(self.store.here, self.store.owned.get(state.key, state), reply=state.id)
 
     async def _start_within(
@@ -307,7 +308,7 @@ class EmbeddedEngine:
         if not is_new:
             await add_starters_within(self.store, self.readers, self.writer, start, state.key, options)
         self.router.watch(state.key, listener)
-        return StoredUpdate(self.store.here, self._known(state), reply=state.id)
+        return StoredUpdate(self.store.here, self._cache_key(state), reply=state.id)
 
     async def start_many(
         self, workflow: Workflow[..., Any], inputs: Sequence[bytes], options: RunOptions | None, first: int = 0
@@ -331,11 +332,11 @@ class EmbeddedEngine:
         return ids
 
     async def _commit(self, run: Callable[[Transaction], Change], listener: Listener | None, *, human: bool) -> Update:
-        def committed(change: Change) -> None:
+        def on_commit(change: Change) -> None:
             self.router.watch(change.state.key, listener)
 
         # Add the listener before anything else can happen to the run, so that it sees even the first change.
-        change = await self.writer.execute(run, human=human, at_once=committed)
+        change = await self.writer.execute(run, human=human, at_once=on_commit)
         state = self.store.owned.get(change.state.key)
         if state is None and not change.events:
             # The run already existed, and may have ended in the same commit.
@@ -368,30 +369,30 @@ class EmbeddedEngine:
     async def execute(self, run_id: str, command: c.Command) -> Update:
         key = await self._key_of(run_id)
         request_id, who = getattr(command, "request_id", None), acting.get()
-        refused: list[Exception] = []
+        rejections: list[Exception] = []
         if (isinstance(command, c.Respond) and is_large(command.answer)) or writes_files(command):
             self.writer.has_large = True
 
         def do(transaction: Transaction) -> tuple[RunState, Any]:
-            asked = command
-            refused.clear()
+            keyed_command = command
+            rejections.clear()
             if isinstance(command, c.OpenRequest):
-                asked = command._replace(key=transaction.next_request_key())
+                keyed_command = command._replace(key=transaction.next_request_key())
             if not transaction.state(key).id.startswith(run_id):
                 raise RunNotFoundError(run_id)  # it was deleted, and its key was reused
             try:
-                decision = transaction.apply(key, asked, request_id, who)
+                decision = transaction.apply(key, keyed_command, request_id, who)
             except (RequestNotFoundError, InvalidTransitionError):
                 if isinstance(command, c.Vote | c.Respond | c.Delegate) and request_id is None:
                     retention.raise_if_decided(transaction, key, command)
                 raise
             if decision.error is not None:
-                refused.append(decision.error)
+                rejections.append(decision.error)
             return decision.state, decision.reply
 
-        state, reply = await self.writer.execute(do, human=isinstance(command, _HUMAN))
-        if refused:
-            raise refused[0]
+        state, reply = await self.writer.execute(do, human=isinstance(command, _SYNCED_COMMANDS))
+        if rejections:
+            raise rejections[0]
         if isinstance(reply, RequestState):
             reply = shown_request(reply, state.id, state.workflow)
         return StoredUpdate(self.store.here, state, reply=True if reply is None else reply)
@@ -413,7 +414,7 @@ class EmbeddedEngine:
         )
 
     async def schedules(self) -> list[ScheduleInfo]:
-        await self._take_turn()
+        await self._yield_to_loop()
         return await self.readers.look(partial(schedule_views.all_schedules, now=self.clock.now()))
 
     async def set_schedule(self, schedule: NewSchedule, by: str | None) -> ScheduleInfo:
@@ -440,14 +441,14 @@ class EmbeddedEngine:
             human=True,
         )
 
-    async def _look_around(self, is_oldest: bool) -> None:
+    async def _on_membership_check(self, is_oldest: bool) -> None:
         if is_oldest:
-            await self._reporter.look()
+            await self._reporter.check()
         if self.store.path is not None:  # SQLite does not signal the schedules that other processes create
             self.timers.note(schedules.next_due(self.store.here.rows, self.clock.now()))
 
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
-        await self._take_turn()
+        await self._yield_to_loop()
         if listener is None:
             return await self.readers.look(partial(self._read_update, run_id))
         # Add the listener before the read, so that it misses nothing in between.
@@ -480,12 +481,12 @@ class EmbeddedEngine:
         return page.page()
 
     async def find_request(self, request_id: str) -> Request:
-        await self._take_turn()
+        await self._yield_to_loop()
         return await self.readers.look(lambda reading: find_request(reading, request_id))
 
     def recent_logs(self, run_id: str) -> list[str]:
         self._check_open()
-        key = self._keys.get(run_id) or self._known(find_run(self.store.here, run_id)).key
+        key = self._key_by_id.get(run_id) or self._cache_key(find_run(self.store.here, run_id)).key
         rows = self.store.here.shown("newest_logs", (key, _limits.LOG_LINES_IN_MEMORY))
         return [message for _id, _at, _level, message, *_ in reversed(rows)]
 
@@ -565,7 +566,7 @@ class EmbeddedEngine:
         if not await self.readers.look(lambda reading: reading.rows("find_use", (key, digest))):
             raise ValueNotFoundError(run_id, digest)
         while True:
-            found = await self.readers.ask(partial(_part_of, digest, number))
+            found = await self.readers.ask(partial(_read_part, digest, number))
             if found is None:
                 break
             read.update(found)
@@ -617,15 +618,15 @@ class EmbeddedEngine:
         return await self.readers.ask(partial(count, now=self.clock.now()))
 
     async def failures(self, filter: Filter, columns: int) -> Failures:
-        return await self._counted(endings.failures, filter, columns)
+        return await self._aggregate(endings.failures, filter, columns)
 
     async def histogram(self, filter: Filter, columns: int) -> Histogram:
-        return await self._counted(endings.histogram, filter, columns)
+        return await self._aggregate(endings.histogram, filter, columns)
 
-    async def _counted(self, question: Callable[..., T], filter: Filter, columns: int) -> T:
+    async def _aggregate(self, aggregate: Callable[..., T], filter: Filter, columns: int) -> T:
         self._check_open()
         words, now = self.store.words, self.clock.now()
-        return await self.readers.ask(lambda reading: question(reading, filter, columns, words, now))
+        return await self.readers.ask(lambda reading: aggregate(reading, filter, columns, words, now))
 
     async def problems(self) -> list[str]:
         self._check_open()
@@ -636,7 +637,7 @@ class EmbeddedEngine:
         return []
 
     async def workers(self) -> list[WorkerInfo]:
-        await self._take_turn()
+        await self._yield_to_loop()
         rows = await self.readers.look(lambda reading: reading.shown("all_workers", (_limits.PAGE_SIZE,)))
         return [worker_info(row, self.clock.now()) for row in rows]
 
@@ -652,7 +653,7 @@ class EmbeddedEngine:
     async def _close(self) -> None:
         self.timers.stop()
         if self._membership is not None:
-            self._membership.rest()
+            self._membership.stop_checks()
         await self.shutdown.finish()
         self.router.feed.stop()
         await self.callbacks.close(self.shutdown.left_s)

@@ -27,7 +27,7 @@ class ChangeFeed:
     def __init__(
         self,
         store: Store,
-        wanted: Callable[[], bool],
+        is_wanted: Callable[[], bool],
         is_free: Callable[[], bool],
         distribute: Callable[[dict[int, Change]], None],
         watch: Notice | None,
@@ -35,7 +35,7 @@ class ChangeFeed:
         self._store = store
         # Never poll while a batch is in flight: the older state that it read would be delivered after ours.
         self._is_free = is_free
-        self._wanted = wanted
+        self._is_wanted = is_wanted
         self._distribute = distribute
         self._handle: asyncio.TimerHandle | None = None
         self._stopped = False
@@ -51,11 +51,11 @@ class ChangeFeed:
 
     def ensure(self) -> None:
         """Start polling, unless the feed is already active."""
-        if self._handle is None and not self._asleep and not self._stopped and self._wanted():
+        if self._handle is None and not self._asleep and not self._stopped and self._is_wanted():
             self._until_s = max(self._until_s, loop_s(self._loop) + self._awake_s)
-            self._handle = self._loop.call_later(self._pause_s, self._look)
+            self._handle = self._loop.call_later(self._pause_s, self._poll)
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         self._handle = None
         changes = None
         if self._is_free():
@@ -66,21 +66,21 @@ class ChangeFeed:
                 self._until_s = loop_s(self._loop) + self._awake_s
             with self._errors.guard("cannot handle a commit of another process"):
                 self._distribute(changes)
-        if self._stopped or not self._wanted():
+        if self._stopped or not self._is_wanted():
             return
         if self._watch is not None and changes is not None and loop_s(self._loop) >= self._until_s:
             self._sleep(self._watch)
         else:
-            self._handle = self._loop.call_later(self._pause_s, self._look)
+            self._handle = self._loop.call_later(self._pause_s, self._poll)
 
     def _sleep(self, watch: Notice) -> None:
         watch.drain()
         self._asleep, self._commits = True, self._store.commits
-        self._loop.add_reader(watch.fileno(), self._written)
+        self._loop.add_reader(watch.fileno(), self._on_written)
         if self._store.is_behind():
-            self._written()  # written between the last poll and the start of the watch
+            self._on_written()  # written between the last poll and the start of the watch
 
-    def _written(self) -> None:
+    def _on_written(self) -> None:
         assert self._watch is not None
         self._loop.remove_reader(self._watch.fileno())
         self._asleep = False
@@ -88,7 +88,7 @@ class ChangeFeed:
             # Another process writes. Its commit is visible only after its sync, which is long on a slow disk.
             self._until_s = loop_s(self._loop) + self._written_s
         if self._watch.is_exact and self._handle is None:
-            self._look()
+            self._poll()
         else:
             self.ensure()
 

@@ -100,7 +100,7 @@ def standing_of(
     known = list(requests)
     rules = list(_readable_rules(known))
     users = {name: user_called(ask, name) for name in dict.fromkeys((person, *others))}
-    me, key = users[person], _standing_among(users, workflow).key
+    me, key = users[person], _eligibility_among(users, workflow).key
     asked = set(map(key, users))
     starters = {key(starter) for one in rules for starter in one.starters} if strict else set[str]()
     restrained = frozenset(one for one in asked & starters if _has_other_approver(ask, one, workflow))
@@ -109,12 +109,12 @@ def standing_of(
         handers = [handed.by for one in rules for handed in one.handed if key(handed.to) in asked]
         absent = [] if me is None else [name for (name,) in ask("covered_by", me.name, now)]
         users |= {name: user_called(ask, name) for name in {*handers, *absent} - users.keys()}
-    return _standing_among(users, workflow)._replace(
+    return _eligibility_among(users, workflow)._replace(
         covers=frozenset(map(name_key, absent)), restrained=restrained, is_at_user=me is not None and is_group(me.name)
     )
 
 
-def _standing_among(found: Mapping[str, UserInfo | None], workflow: str | None) -> Standing:
+def _eligibility_among(found: Mapping[str, UserInfo | None], workflow: str | None) -> Standing:
     users = {name_key(user.name): user for user in found.values() if user is not None}
     if not users:
         return _NO_USERS

@@ -15,7 +15,7 @@ KEPT_US = 7 * 86_400 * US_PER_S
 """A message is kept at least this long."""
 _RECHECK_US = 3_600 * US_PER_S
 """Computing the watermark reads every run that can still execute, so it is done at most this often."""
-_HORIZON = "message-horizon"
+_WATERMARK = "message-horizon"
 """The setting with the watermark, and when it was computed."""
 _SCOPE = "messages"
 """The field in the origin of a retry or fork that stores its `Scope` once its source is deleted."""
@@ -82,7 +82,7 @@ def detach(transaction: Transaction, deleted: Collection[RunState]) -> None:
             if run_id not in ids and origin["runId"] in ids:
                 scope = scope_of(transaction, transaction.state(key))
                 transaction.change("set_origin", key, encode({**origin, _SCOPE: list(scope)}))
-    transaction.change("forget_setting", _HORIZON)
+    transaction.change("forget_setting", _WATERMARK)
 
 
 def forget_old(transaction: Transaction) -> None:
@@ -90,16 +90,16 @@ def forget_old(transaction: Transaction) -> None:
     now, oldest = transaction.now, transaction.rows("oldest_message")
     if not oldest or scalar(oldest) >= now - KEPT_US:
         return
-    stored = transaction.rows("find_setting", _HORIZON)
-    horizon, found_at = decode(scalar(stored)) if stored else (0, 0)
+    stored = transaction.rows("find_setting", _WATERMARK)
+    watermark, found_at = decode(scalar(stored)) if stored else (0, 0)
     if abs(now - found_at) >= _RECHECK_US:
-        horizon, found_at = _horizon(transaction), now
-        transaction.change("put_setting", _HORIZON, encode([horizon, found_at]))
-    if transaction.change("forget_messages", min(now, found_at) - KEPT_US, horizon):
+        watermark, found_at = _watermark(transaction), now
+        transaction.change("put_setting", _WATERMARK, encode([watermark, found_at]))
+    if transaction.change("forget_messages", min(now, found_at) - KEPT_US, watermark):
         transaction.release_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
 
 
-def _horizon(transaction: Transaction) -> int:
+def _watermark(transaction: Transaction) -> int:
     """Return the earliest start of a scope among the runs that are unfinished, failed or cancelled."""
     states = map(transaction.state, transaction.keys("retryable_roots"))
     return min((scope_of(transaction, state).since for state in states), default=ALL_ROWS)

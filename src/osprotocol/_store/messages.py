@@ -37,8 +37,10 @@ def send(transaction: Transaction, message: Message, by: str, who: Acting | None
     detail = {"name": message.name, "key": message.key}
     transaction.note("message.send", who, None, detail, by=by)
     transaction.keep()  # if one delivery fails, the message stays for the others
-    oldest = {request.run: request for request in reversed(transaction.waits_for(topic)) if not _is_over(request, now)}
-    return sum(_give(transaction, request, number, message.value, by) for request in oldest.values())
+    oldest = {
+        request.run: request for request in reversed(transaction.waits_for(topic)) if not _has_expired(request, now)
+    }
+    return sum(_deliver(transaction, request, number, message.value, by) for request in oldest.values())
 
 
 def _ids_of(message: Message) -> tuple[str, str]:
@@ -104,7 +106,7 @@ def wait_for(transaction: Transaction, key: int, command: c.OpenRequest, after: 
     transaction.keep()
     # A retry waits again for the message that it consumed at this position.
     has_returned = transaction.change("return_messages", key, request.position) > 0
-    _give_next(transaction, transaction.state(key), request, 0 if has_returned else after)
+    _deliver_next(transaction, transaction.state(key), request, 0 if has_returned else after)
     return has_returned
 
 
@@ -117,7 +119,7 @@ def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> boo
     for other in transaction.state(key).requests:  # another open wait may want it
         if other.is_open and other.topic is not None:
             transaction.lock(other.topic)
-            _give_next(transaction, transaction.state(key), other)
+            _deliver_next(transaction, transaction.state(key), other)
     return True
 
 
@@ -128,9 +130,9 @@ def pass_over(transaction: Transaction, key: int, request: RequestState, command
     transaction.apply(key, command)
     transaction.keep()
     for message in transaction.keys("taken_at", key, request.position):
-        _note_passed(transaction, request, message, command.message)
+        _log_skipped(transaction, request, message, command.message)
     state = transaction.state(key, request.id)
-    _give_next(transaction, state, next(one for one in state.requests if one.id == request.id))
+    _deliver_next(transaction, state, next(one for one in state.requests if one.id == request.id))
 
 
 def hand_over(transaction: Transaction, source: int, key: int, kept: set[str]) -> None:
@@ -171,22 +173,22 @@ def _unread(transaction: Transaction, state: RunState) -> Counter[str]:
     return unread
 
 
-def _give_next(transaction: Transaction, state: RunState, request: RequestState, after: int = 0) -> None:
+def _deliver_next(transaction: Transaction, state: RunState, request: RequestState, after: int = 0) -> None:
     scope, (name, awaited_key) = scope_of(transaction, state), decode(request.topic)
     for key, until in scope.keys(state, awaited_key):
         among = topic_of(name, key), scope.since, until
         while rows := transaction.rows("next_message", *among, state.key, state.event - _EVENTS_BACK, after):
             message, value, by, at, event = rows[0]
-            if _give(transaction, request, message, value, by, (at, event or 0)) or not _problems(request, value):
+            if _deliver(transaction, request, message, value, by, (at, event or 0)) or not _problems(request, value):
                 return
 
 
-def _is_over(request: RequestState, now: int) -> bool:
+def _has_expired(request: RequestState, now: int) -> bool:
     """Return whether a wait has expired, even if no worker has closed it yet."""
     return request.expires_at is not None and now >= request.expires_at
 
 
-def _give(
+def _deliver(
     transaction: Transaction,
     request: RequestState,
     message: int,
@@ -197,10 +199,10 @@ def _give(
     """Deliver a message to a wait, and return whether it was accepted. An invalid one is skipped and logged."""
     problems = _problems(request, value)
     if problems:
-        _note_passed(transaction, request, message, "; ".join(f"{path}: {problem}" for path, problem in problems))
+        _log_skipped(transaction, request, message, "; ".join(f"{path}: {problem}" for path, problem in problems))
         return False
     deliver = c.Deliver(request.id, by, value, message, sent)
-    if _is_over(request, transaction.now) or not transaction.try_apply(request.run, deliver):
+    if _has_expired(request, transaction.now) or not transaction.try_apply(request.run, deliver):
         return False
     transaction.change("take_message", request.run, message, request.position)
     return True
@@ -213,7 +215,7 @@ def _problems(request: RequestState, value: str) -> tuple[tuple[str, str], ...]:
     return problems_in(decode(opened(value)), decode(request.schema), Strictness.TYPE)
 
 
-def _note_passed(transaction: Transaction, request: RequestState, message: int, problem: str) -> None:
+def _log_skipped(transaction: Transaction, request: RequestState, message: int, problem: str) -> None:
     transaction.change("take_message", request.run, message, None)
     text = f"skipped a message {request.prompt!r} because its value is not valid: {problem}"
     transaction.log(

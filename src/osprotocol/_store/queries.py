@@ -48,14 +48,14 @@ def scalar(rows: Iterable[Sequence[Any]], default: Any = None) -> Any:
     return default
 
 
-def read_sql(room: str, name: str) -> str:
+def read_sql(package: str, name: str) -> str:
     """Return the text of a file in the sql folder of a subpackage."""
-    return files(f"osprotocol.{room}.sql").joinpath(name).read_text(encoding="utf-8")
+    return files(f"osprotocol.{package}.sql").joinpath(name).read_text(encoding="utf-8")
 
 
-def read_queries(room: str, name: str) -> dict[str, str]:
+def read_queries(package: str, name: str) -> dict[str, str]:
     """Return query text by name, from a file in which ``-- name: x`` begins each query."""
-    found = re.findall(r"^-- name: (\w+)\n(.*?);$", read_sql(room, name), flags=re.MULTILINE | re.DOTALL)
+    found = re.findall(r"^-- name: (\w+)\n(.*?);$", read_sql(package, name), flags=re.MULTILINE | re.DOTALL)
     return {name: query.strip() for name, query in found}
 
 
@@ -69,7 +69,7 @@ def runs_now(table: str, greatest: str) -> str:
     return ", ".join(last if column == "event" else f"{table}.{column}" for column in RUN_COLUMNS)
 
 
-def load_queries(room: str, greatest: str) -> dict[str, str]:
+def load_queries(package: str, greatest: str) -> dict[str, str]:
     """Return query text by name: the queries that all stores share, and those of the store in `package`."""
     filled = {
         "{runs}": ", ".join(RUN_COLUMNS),
@@ -87,7 +87,7 @@ def load_queries(room: str, greatest: str) -> dict[str, str]:
     }
     queries = read_queries("_store", "queries.sql") | read_queries("_store", "limits.sql")
     queries |= read_queries("_store", "people.sql")
-    queries |= read_queries(room, "queries.sql")
+    queries |= read_queries(package, "queries.sql")
     ready, selected = queries["ready_runs"], queries.pop("and_is_selected")
     for name, is_ready, also in (("ready_runs", _IS_READY, ""), ("ready_children", _IS_READY_CHILD, selected)):
         queries[name] = ready.replace("{is_ready}", is_ready).replace("{and_is_selected}", also)

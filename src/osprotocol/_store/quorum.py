@@ -71,8 +71,8 @@ class Roster:
     @reads_stored
     def seat_waiting_for(self, request: RequestState, person: str) -> Seat | None:
         """Return the voter slot in which a request waits for a person's answer, even if they cannot give it."""
-        seat = seat_to_reassign(request, person, standing_of(self._ask, person, [request], self._now, strict=False))
-        return seat if isinstance(seat, Seat) else None
+        slot = seat_to_reassign(request, person, standing_of(self._ask, person, [request], self._now, strict=False))
+        return slot if isinstance(slot, Seat) else None
 
     # ------------------------------------------------------------------- quorum
 
@@ -81,10 +81,10 @@ class Roster:
         anew = request._replace(responses="[]")
         escalation = escalates_at(request.rules)
         is_escalated = escalation is not None and escalation <= self._now
-        seat = self.seat(with_later_approvers(anew) if is_escalated else anew, workflow, editor)
-        if isinstance(seat, Bar):
+        slot = self.seat(with_later_approvers(anew) if is_escalated else anew, workflow, editor)
+        if isinstance(slot, Bar):
             return False  # the vote is rejected for that
-        changed = anew._replace(responses=encode([{"by": editor, "onBehalfOf": seat.name, "approved": True}]))
+        changed = anew._replace(responses=encode([{"by": editor, "onBehalfOf": slot.name, "approved": True}]))
         only_users = all(map(self.user, (editor, *_people_in(with_later_approvers(request)))))
         return not self._count(changed, workflow, 1, only_users=only_users)
 
@@ -93,21 +93,21 @@ class Roster:
         if request.approvers == "[]" and not only_users:
             return enough
         request = with_later_approvers(request)
-        people, seats = set[str](), set[str]()
+        people, slots = set[str](), set[str]()
         for name in self._candidates(request):
             user = self.user(name)
             person = name_key(name if user is None else user.name)
             if person in people or (only_users and (user is None or why_unable(user, workflow))):
                 continue
             people.add(person)
-            seat = self.seat(request, workflow, name)
-            if isinstance(seat, Seat):
-                owner = self.user(seat.name)
-                is_reassigned = any(one.reassigned and one.by == seat.name for one in parse_rules(request.rules).handed)
-                seats.add(identity(seat.name) if is_reassigned or owner is None else name_key(owner.name))
-            if len(seats) >= enough:
+            slot = self.seat(request, workflow, name)
+            if isinstance(slot, Seat):
+                owner = self.user(slot.name)
+                is_reassigned = any(one.reassigned and one.by == slot.name for one in parse_rules(request.rules).handed)
+                slots.add(identity(slot.name) if is_reassigned or owner is None else name_key(owner.name))
+            if len(slots) >= enough:
                 break
-        return len(seats)
+        return len(slots)
 
     def _candidates(self, request: RequestState) -> Iterator[str]:
         """Yield everyone who may have a voter slot. Deputies add none: the people they answer for can answer too."""
@@ -185,22 +185,22 @@ class Roster:
         unable, first_names = self.unable(request, workflow), dict[str, str]()
         yield from (f"{name} {why}" for name, why in unable.items())
         for name in _people_in(request):
-            user, seat = self.user(name), self.seat(request, workflow, name)
+            user, slot = self.user(name), self.seat(request, workflow, name)
             first = first_names.setdefault(name_key(name if user is None else user.name), name)
             if identity(first) != identity(name):
                 yield f"{first} and {name} are one person"
-            elif seat in (Bar.NOT_BY, Bar.FOUR_EYES):
+            elif slot in (Bar.NOT_BY, Bar.FOUR_EYES):
                 yield f"{name} is excluded"
-            elif user is None and isinstance(seat, Seat) and self._has_approvers and not is_group(name):
+            elif user is None and isinstance(slot, Seat) and self._has_approvers and not is_group(name):
                 yield f"{name} is not a user"
         for group in filter(is_group, decode(request.approvers) if request.at_sign != "person" else ()):
             members = [one for one in self._everybody if group_key(group) in map(group_key, one.groups)]
             yield f"{group} has {len(members) or 'no'} member{'s' * (len(members) != 1)}"
             for one in members:
-                seat = self.seat(request, workflow, one.name)
-                if seat is not Bar.ANSWERED and (why := why_unable(one, workflow)):
+                slot = self.seat(request, workflow, one.name)
+                if slot is not Bar.ANSWERED and (why := why_unable(one, workflow)):
                     yield f"{one.name} {why}"
-                elif seat in (Bar.NOT_BY, Bar.FOUR_EYES, Bar.OWN_RUN):
+                elif slot in (Bar.NOT_BY, Bar.FOUR_EYES, Bar.OWN_RUN):
                     yield f"{one.name} is excluded"
 
 

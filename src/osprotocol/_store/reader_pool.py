@@ -31,7 +31,7 @@ class Readers:
         self._threads = new_thread(_MOST)
         self._own = threading.local()
         self._free: list[Reading] = []
-        self._asked: set[asyncio.Future[Any]] = set()
+        self._pending: set[asyncio.Future[Any]] = set()
         self._closed = False
         self._errors = ErrorLog()
         self.answered = 0
@@ -39,22 +39,22 @@ class Readers:
     @property
     def is_idle(self) -> bool:
         """Whether no read is pending."""
-        return not self._asked
+        return not self._pending
 
-    async def ask(self, question: Callable[[Reading], T]) -> T:
+    async def ask(self, query: Callable[[Reading], T]) -> T:
         """Run a function on a reader thread, against a snapshot that includes every earlier commit."""
-        return await self._put_in_line(question)
+        return await self._enqueue(query)
 
-    async def look(self, question: Callable[[Reading], T]) -> T:
+    async def look(self, query: Callable[[Reading], T]) -> T:
         """As `ask`, for a read of a few rows. Where that takes microseconds, it runs at once on the event loop."""
         if self._store.is_local:
-            return question(self._store.here)
-        return await self._put_in_line(question)
+            return query(self._store.here)
+        return await self._enqueue(query)
 
     def tell(
         self,
-        question: Callable[[Reading], T],
-        told: Callable[[T | None, BaseException | None], None],
+        query: Callable[[Reading], T],
+        on_result: Callable[[T | None, BaseException | None], None],
         *,
         is_long: bool = False,
     ) -> None:
@@ -66,51 +66,51 @@ class Readers:
         def failed(error: BaseException) -> None:
             if not is_refusal(error):
                 self._errors.report("cannot read the database", error)
-            told(None, error)
+            on_result(None, error)
 
-        def done(answer: asyncio.Future[T]) -> None:
-            error = answer.exception()
+        def done(future: asyncio.Future[T]) -> None:
+            error = future.exception()
             if error is None:
-                told(answer.result(), None)
+                on_result(future.result(), None)
             else:
                 failed(error)
 
         if is_long or not self._store.is_local:
-            self._put_in_line(question).add_done_callback(done)
+            self._enqueue(query).add_done_callback(done)
             return
         try:
-            found = question(self._store.here)
+            found = query(self._store.here)
         except OSProtocolError as error:
             failed(error)
         else:
-            told(found, None)
+            on_result(found, None)
 
-    def _put_in_line(self, question: Callable[[Reading], T]) -> asyncio.Future[T]:
+    def _enqueue(self, query: Callable[[Reading], T]) -> asyncio.Future[T]:
         if self._closed:
             raise EngineClosedError()
-        answer: asyncio.Future[T] = asyncio.get_running_loop().create_future()
-        self._asked.add(answer)
-        answer.add_done_callback(self._asked.discard)
-        self._threads.do(lambda: self._read(question, answer), lambda outcome: self._tell(answer, *outcome))
-        return answer
+        future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
+        self._pending.add(future)
+        future.add_done_callback(self._pending.discard)
+        self._threads.do(lambda: self._read(query, future), lambda outcome: self._resolve(future, *outcome))
+        return future
 
-    def _read(self, question: Callable[[Reading], T], answer: asyncio.Future[T]) -> tuple[T | None, Exception | None]:
+    def _read(self, query: Callable[[Reading], T], future: asyncio.Future[T]) -> tuple[T | None, Exception | None]:
         """Run a read on a thread with its own connection. It is aborted once nothing awaits it."""
-        self._own.answer, reading = answer, None
+        self._own.future, reading = future, None
         try:
-            reading = self._take_reading()
-            if answer.done():
+            reading = self._take_reader()
+            if future.done():
                 return None, None
             with reading.as_of_one_commit():
-                return question(reading), None
+                return query(reading), None
         except Exception as error:  # noqa: BLE001 - it is passed to the caller
             return None, error
         finally:
-            self._own.answer = None  # or the thread would keep it alive until its next read
+            self._own.future = None  # or the thread would keep it alive until its next read
             if reading is not None:
                 self._free.append(reading)
 
-    def _take_reading(self) -> Reading:
+    def _take_reader(self) -> Reading:
         """Return the most recently used reader, so that sequential reads need only one connection."""
         try:
             return self._free.pop()
@@ -119,22 +119,22 @@ class Readers:
 
     def _is_abandoned(self) -> bool:
         """Return whether nothing awaits this thread's current read any more."""
-        answer = getattr(self._own, "answer", None)
-        return answer is not None and answer.done()
+        future = getattr(self._own, "answer", None)
+        return future is not None and future.done()
 
-    def _tell(self, answer: asyncio.Future[Any], found: Any, error: Exception | None) -> None:
+    def _resolve(self, future: asyncio.Future[Any], found: Any, error: Exception | None) -> None:
         self.answered += 1
-        if answer.done():
+        if future.done():
             return
         if error is not None:
-            answer.set_exception(error)
+            future.set_exception(error)
         else:
-            answer.set_result(found)
+            future.set_result(found)
 
     async def close(self) -> None:
         """Abort the running reads, fail the pending ones with `EngineClosedError`, and end the threads."""
         self._closed = True
-        for answer in list(self._asked):
-            if not answer.done():
-                answer.set_exception(EngineClosedError())
+        for future in list(self._pending):
+            if not future.done():
+                future.set_exception(EngineClosedError())
         await self._threads.close()

@@ -36,23 +36,23 @@ def hold_unfinished_runs(transaction: Transaction) -> bool:
     rows = transaction.rows("find_setting", MARK)
     if not rows:
         return False
-    told = decode(scalar(rows))
-    keys = [key for (key,) in transaction.rows("under_way", told["after"], told["at"], transaction.now, _AT_ONCE)]
-    told["held"] += sum(_ask(transaction, key, told["of"], told["at"]) for key in keys)
+    marker = decode(scalar(rows))
+    keys = [key for (key,) in transaction.rows("under_way", marker["after"], marker["at"], transaction.now, _AT_ONCE)]
+    marker["held"] += sum(_hold(transaction, key, marker["of"], marker["at"]) for key in keys)
     if keys:
-        told["after"] = keys[-1]
-        transaction.change("put_setting", MARK, encode(told))
+        marker["after"] = keys[-1]
+        transaction.change("put_setting", MARK, encode(marker))
         return True
     transaction.change("forget_setting", MARK)
     _log.warning(
         "this database is a backup of %s, made %s; %d runs were unfinished then and await attention: "
         "'osp inbox --kind attention' lists them, 'osp resume --restored' continues all of them",
-        told["of"], to_iso(told["at"]), told["held"],
+        marker["of"], to_iso(marker["at"]), marker["held"],
     )  # fmt: skip
     return False
 
 
-def _ask(transaction: Transaction, key: int, source: str, at: int) -> bool:
+def _hold(transaction: Transaction, key: int, source: str, at: int) -> bool:
     prompt = (
         f"This database is a backup of {source}, made {to_iso(at)}. This run was unfinished then, and its next steps "
         f"may already have run. Answer 'retry' to continue the run, or cancel it."

@@ -418,7 +418,7 @@ class Transaction(ABC):
         if decision.events and decision.error is None:
             record = record_of(self.now, command, decision.state.id, decision.reply, who, state)
             if record is not None:
-                self._note(record, who)
+                self._stage_audit(record, who)
         return decision
 
     def _follow(self, decision: Decision) -> None:
@@ -454,9 +454,9 @@ class Transaction(ABC):
             run,
             detail=encode(detail or {}),
         )
-        self._note(record, who, made)
+        self._stage_audit(record, who, made)
 
-    def _note(self, record: AuditRecord, who: Acting | None, made: str | None = None) -> None:
+    def _stage_audit(self, record: AuditRecord, who: Acting | None, made: str | None = None) -> None:
         self._staged_audit.append(record)
         if who is not None and who.reply_key is not None and who.reply_key not in self._staged_replies:
             self.check_reply(who)

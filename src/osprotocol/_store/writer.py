@@ -169,36 +169,36 @@ class Writer:
         self.round += 1
         if self.has_large:
             self.has_large = False
-            group, self._queue = self._queue, []
-            self._hand_over(group, self._store.commit)  # not timed: it is not typical
+            batch, self._queue = self._queue, []
+            self._commit_on_thread(batch, self._store.commit)  # not timed: it is not typical
             return
-        room = int(_SMALL * _QUICK_COMMIT_S / max(self._commit_s, _LEAST_S))
-        if room >= min(len(self._queue), _WORTH_A_SYNC) and self._store.lock.acquire(blocking=False):
-            group, self._queue = self._queue[:room], self._queue[room:]
+        capacity = int(_SMALL * _QUICK_COMMIT_S / max(self._commit_s, _LEAST_S))
+        if capacity >= min(len(self._queue), _WORTH_A_SYNC) and self._store.lock.acquire(blocking=False):
+            batch, self._queue = self._queue[:capacity], self._queue[capacity:]
             try:
-                finished = self._timed_commit(group) if self._store.begin_at_once(group) else None
+                finished = self._timed_commit(batch) if self._store.begin_at_once(batch) else None
             finally:
                 self._store.lock.release()
             if finished is not None:
                 self._finish(finished)
                 return
-            self._queue = group + self._queue
-        group, self._queue = self._queue, []
-        self._hand_over(group, self._timed_commit)
+            self._queue = batch + self._queue
+        batch, self._queue = self._queue, []
+        self._commit_on_thread(batch, self._timed_commit)
 
-    def _timed_commit(self, group: list[Operation]) -> Group:
+    def _timed_commit(self, batch: list[Operation]) -> Group:
         before = loop_s(self._loop)
-        finished = self._store.commit(group)
+        finished = self._store.commit(batch)
         # Moving average: one slow sync does not move the work to the thread, a slow disk does.
-        self._commit_s = 0.8 * self._commit_s + 0.2 * (loop_s(self._loop) - before) / max(1, len(group) / _SMALL)
+        self._commit_s = 0.8 * self._commit_s + 0.2 * (loop_s(self._loop) - before) / max(1, len(batch) / _SMALL)
         return finished
 
-    def _finish(self, group: Group) -> None:
+    def _finish(self, batch: Group) -> None:
         try:
-            self._on_group(group)
+            self._on_group(batch)
         except BaseException as error:  # noqa: BLE001 - the operations must still get their outcomes
             self.errors.report("cannot handle a commit", error)
-        for operation in group.operations:
+        for operation in batch.operations:
             if operation.error is not None and not isinstance(operation, _Awaited) and not is_refusal(operation.error):
                 self.errors.report("cannot store a change", operation.error)
             try:
@@ -219,19 +219,19 @@ class Writer:
 
     # --------------------------------------------------------- on the writer thread
 
-    def _hand_over(self, group: list[Operation], commit_group: Callable[[list[Operation]], Group]) -> None:
+    def _commit_on_thread(self, batch: list[Operation], commit_batch: Callable[[list[Operation]], Group]) -> None:
         self._in_flight += 1
 
         def commit() -> Group:
             with self._store.lock:
-                return commit_group(group)
+                return commit_batch(batch)
 
-        self.thread.do(commit, self._back)
+        self.thread.do(commit, self._on_thread_done)
 
-    def _back(self, group: Group) -> None:
+    def _on_thread_done(self, batch: Group) -> None:
         self._in_flight -= 1
         self._schedule()  # send what was queued meanwhile before what the callbacks queue
-        self._finish(group)
+        self._finish(batch)
 
     async def close(self) -> None:
         """Commit what is queued and end the thread."""

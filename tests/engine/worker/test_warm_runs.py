@@ -207,7 +207,7 @@ async def test_a_warm_run_is_parked_in_the_store_and_is_not_replayed():
         assert (await client._engine.find(execution.id)).owner is None
         await say(execution, "y", "bye")
         assert await execution.result == ["x"] * LONG + ["y"]
-        assert (passes[execution.id], kept(client), client._engine.worker.claims.free) == (1, [], 100)
+        assert (passes[execution.id], kept(client), client._engine.worker.claims.free_slots) == (1, [], 100)
 
 
 async def test_a_short_run_is_not_kept():
@@ -589,7 +589,7 @@ async def test_a_cancel_while_the_journal_is_read_ends_the_run(is_graceful, monk
         assert [attempt.root for attempt in worker.attempts.values()] == [None]
         await execution.cancel(graceful=is_graceful)
         await client.clock.settle()
-        assert (execution.status, worker.attempts, worker.claims.free) == ("cancelled", {}, 100)
+        assert (execution.status, worker.attempts, worker.claims.free_slots) == ("cancelled", {}, 100)
 
 
 @pytest.mark.parametrize("damage", ["UPDATE journal SET value = '1'", "DELETE FROM journal"])

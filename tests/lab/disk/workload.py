@@ -186,7 +186,7 @@ class RecordedLife(Life):
         self.engine = engine
         await engine.begin(worker=True, log_level=logging.INFO)
         assert engine._membership is not None
-        engine._membership.rest()  # it looks at the clock on the wall
+        engine._membership.stop_checks()  # it looks at the clock on the wall
         return engine
 
 

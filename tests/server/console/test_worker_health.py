@@ -39,7 +39,7 @@ async def server_and_worker(*, is_busy=True):
     """The worker's heartbeats stand still, as with a blocked event loop, unless the test calls `beat`."""
     async with world(worker=False) as made, testing.connect(beside=made.client) as other:
         membership = other._engine._membership
-        membership.rest()
+        membership.stop_checks()
 
         async def beat():
             membership._beat()

@@ -19,9 +19,9 @@ from osprotocol._text.alerts import Notices
 from osprotocol._values.json import decode
 from osprotocol.protocol.run import RunStatus
 
-_LOOK_EVERY_US = 5 * US_PER_S
-_PATIENCE_US = 5 * US_PER_S
-_ASKING = ("request.opened", "run.joined")
+_CHECK_EVERY_US = 5 * US_PER_S
+_UNCLAIMED_US = 5 * US_PER_S
+_OPENING_EVENTS = ("request.opened", "run.joined")
 
 
 class AlertReporter:
@@ -33,64 +33,68 @@ class AlertReporter:
         self._clock = clock
         self._notices = notices
         self._errors = ErrorLog()
-        self._looked_at = 0
-        self._short: set[str] = set()  # workflows reported for too few people; finding that out reads every user
-        self._unknown: dict[str, tuple[int, str]] = {}
+        self._checked_at = 0
+        self._understaffed: set[str] = set()  # workflows reported for too few people; finding that out reads every user
+        self._unknown_workflows: dict[str, tuple[int, str]] = {}
 
     def on_changes(self, changes: dict[int, Change]) -> None:
         """Report the changes that this process committed. Other processes report their own."""
-        asked: list[tuple[RunState, RequestState]] = []
+        requests: list[tuple[RunState, RequestState]] = []
         for state, events in changes.values():
             try:
-                if state.open_requests and any(event.type in _ASKING for event in events):
-                    asked += [(state, one) for one in state.requests if _has_rules(one) and _is_told(one, events)]
+                if state.open_requests and any(event.type in _OPENING_EVENTS for event in events):
+                    requests += [
+                        (state, one) for one in state.requests if _has_rules(one) and _is_affected(one, events)
+                    ]
                 if state.status is RunStatus.FAILED and any(event.type == "run.failed" for event in events):
                     error = decode(state.error)
                     self._notices.failed(state.id, state.workflow, error["type"], error["message"])
                 if state.length > _limits.EVENTS_PER_RUN // 2:
-                    for told in (decode(event.value) for event in events if event.type == NEAR_LIMIT):
-                        self._notices.near_limit(state.id, state.workflow, told["events"], told["limit"])
+                    for detail in (decode(event.value) for event in events if event.type == NEAR_LIMIT):
+                        self._notices.near_limit(state.id, state.workflow, detail["events"], detail["limit"])
                 for request in state.requests:
                     if request.kind == "attention" and request.is_open:
                         self._notices.needs_attention(state.id, request.id, request.prompt)
             except Exception as raised:  # noqa: BLE001 - the other runs must still be reported
                 self._errors.report(f"cannot report on run {state.id}", raised)
-        if asked:
+        if requests:
             with self._errors.guard("cannot check who may answer a request"):
-                self._check_people(asked)
+                self._check_people(requests)
 
-    def _check_people(self, asked: list[tuple[RunState, RequestState]]) -> None:
+    def _check_people(self, requests: list[tuple[RunState, RequestState]]) -> None:
         now = self._clock.now()
 
         def check(reading: Reading) -> list[list[Problem]]:
             roster = Roster(reading.ask, now)
             return [
                 roster.useless_guards(request)
-                if state.workflow in self._short
+                if state.workflow in self._understaffed
                 else roster.problems(request, state.workflow)
-                for state, request in asked
+                for state, request in requests
             ]
 
-        def tell(found: list[list[Problem]] | None, _: BaseException | None) -> None:
-            for (state, request), problems in zip(asked, found or (), strict=False):
+        def emit(found: list[list[Problem]] | None, _: BaseException | None) -> None:
+            for (state, request), problems in zip(requests, found or (), strict=False):
                 for problem in problems:
                     self._notices.cannot_hold(state.id, request.id, state.workflow, *problem)
                     if problem.kind in ("quorum", "accounts"):
-                        self._short.add(state.workflow)
+                        self._understaffed.add(state.workflow)
 
-        self._readers.tell(check, tell)
+        self._readers.tell(check, emit)
 
-    async def look(self) -> None:
+    async def check(self) -> None:
         """Report each workflow that has ready runs and no living worker. Only the oldest worker does this."""
         now = self._clock.now()
-        if now - self._looked_at < _LOOK_EVERY_US:
+        if now - self._checked_at < _CHECK_EVERY_US:
             return
-        self._looked_at = now
+        self._checked_at = now
         with self._errors.guard("cannot look for runs that no worker can execute"):
-            unknown = await self._readers.look(lambda reading: _unknown(reading, self._store.owner, now - _PATIENCE_US))
-            for name in unknown.keys() - self._unknown.keys():
+            unknown = await self._readers.look(
+                lambda reading: _unknown_workflows(reading, self._store.owner, now - _UNCLAIMED_US)
+            )
+            for name in unknown.keys() - self._unknown_workflows.keys():
                 self._notices.unknown(name, *unknown[name])
-            self._unknown = unknown
+            self._unknown_workflows = unknown
 
 
 def _has_rules(request: RequestState) -> bool:
@@ -101,13 +105,13 @@ def _has_rules(request: RequestState) -> bool:
     return request.approvers != "[]" or request.required > 1 or rules.four_eyes or bool(rules.not_by)
 
 
-def _is_told(request: RequestState, events: list[Event]) -> bool:
+def _is_affected(request: RequestState, events: list[Event]) -> bool:
     """Return whether these events opened the request, or excluded more people from it."""
     number = int(request.id.rpartition("-")[2])
     return any(event.number == number or event.type == "run.joined" for event in events)
 
 
-def _unknown(reading: Reading, me: int | None, since: int) -> dict[str, tuple[int, str]]:
+def _unknown_workflows(reading: Reading, me: int | None, since: int) -> dict[str, tuple[int, str]]:
     """Return the count and the oldest ready run of each workflow without a worker, if `me` is the oldest worker."""
     living = list(map(Peer._make, reading.shown("living_workers")))
     if not living or living[0].key != me:

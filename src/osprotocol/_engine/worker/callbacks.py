@@ -64,9 +64,9 @@ class Callbacks:
                 if event.status is None:
                     continue
                 if given is not None:
-                    self._put(change.state.id, partial(self._tell, given, False, change.state, event))
+                    self._put(change.state.id, partial(self._call_for_event, given, False, change.state, event))
                 if defined is not None:
-                    self._put(change.state.id, partial(self._tell, defined, True, change.state, event))
+                    self._put(change.state.id, partial(self._call_for_event, defined, True, change.state, event))
             if change.state.is_final and given is not None:
                 # Their last call is queued, and the run has no later events.
                 self._options_by_run.pop(change.state.id, None)
@@ -122,9 +122,9 @@ class Callbacks:
         except Exception as error:  # noqa: BLE001 - the user's code may raise anything
             logging.getLogger("osprotocol").warning("callback %s failed: %s", name, summary_of(error))
             info = error_info(error)
-            told = encode({"callback": name, "error": info["type"], "message": info["message"][:1_000],
+            detail = encode({"callback": name, "error": info["type"], "message": info["message"][:1_000],
                            "traceback": traceback_of(error)})  # fmt: skip
-            self._writer.put_quietly(lambda transaction: transaction.apply(key, c.Note("callback.error", told)))
+            self._writer.put_quietly(lambda transaction: transaction.apply(key, c.Note("callback.error", detail)))
             return default
 
     def enqueue(self, run_id: str, key: int, name: str, function: Callable[[], Any]) -> None:
@@ -164,7 +164,7 @@ class Callbacks:
         finally:
             del self._queues[run_id], self._runners[run_id]
 
-    async def _tell(self, options: RunOptions, shared: bool, state: RunState, event: Event) -> None:
+    async def _call_for_event(self, options: RunOptions, shared: bool, state: RunState, event: Event) -> None:
         if shared and not await self._claim(state.key, event.number):
             return
         if options.on_complete is not None and event.value is not None and is_away(event.value):

@@ -57,60 +57,60 @@ class Claimer:
         self._store = store
         self._writer = writer
         self._warm = warm
-        self.free = concurrency
+        self.free_slots = concurrency
         self.selected: frozenset[str] | None = None
         self.unusable: set[int] = set()
         self.on_evicted: Callable[[], None] = lambda: None
-        self._living: tuple[Transaction, list[tuple[Any, ...]]] | None = None
+        self._workers_in_transaction: tuple[Transaction, list[tuple[Any, ...]]] | None = None
         self.backlog = False
-        self._is_looking = False
-        self._suspects = CrashSuspects(host.loop, self.look)
-        self._share = FairShare(host.loop, self._look_again)
+        self._is_searching = False
+        self._suspects = CrashSuspects(host.loop, self.on_ready)
+        self._share = FairShare(host.loop, self._search_again)
 
     # ------------------------------------------------------------ on the event loop
 
-    def joined(self) -> None:
+    def on_joined(self) -> None:
         """Claim the backlog, now that the worker is registered."""
         self._share.take_backlog()
-        self._look_again()
+        self._search_again()
 
     def on_peers_changed(self, peers: list[Peer]) -> None:
         """Share the work with these workers from now on. Runs that were left to others become claimable again."""
         self._host.left.clear()
         self._share.set_peers(peers, self.selected)
-        self.look()
+        self.on_ready()
 
-    def look(self, runs: int = 1) -> None:
+    def on_ready(self, runs: int = 1) -> None:
         """Note that about `runs` runs may be ready, and claim them as soon as slots are free."""
-        self._share.offer(runs, is_drained=self._is_drained)
-        self._look_again()
+        self._share.grant(runs, is_drained=self._is_drained)
+        self._search_again()
 
-    def _look_again(self) -> None:
+    def _search_again(self) -> None:
         self.backlog = True
         self.claim_more()
 
     @property
     def _is_drained(self) -> bool:
-        return not self.backlog and not self._is_looking
+        return not self.backlog and not self._is_searching
 
-    def committed(self, group: Group) -> None:
+    def on_commit(self, group: Group) -> None:
         """Count the runs that this process made ready, including those that it claimed in the same commit."""
         if self._share.costs:
             ready = sum(change.state.ready_at is not None for change in group.changes.values())
             ready += sum(len(group.changes[state.key].events) > 1 for state, _ in group.claimed)
             if ready:
-                self._share.offer(ready, is_drained=self._is_drained)
+                self._share.grant(ready, is_drained=self._is_drained)
 
-    def begins(self, state: RunState) -> None:
+    def on_started(self, state: RunState) -> None:
         """Account for a claimed run that starts executing."""
         if state.deaths:
-            self._suspects.begins(state)
+            self._suspects.on_started(state)
         elif self._share.costs:
             self._share.pay(state.key, state.workflow)
 
-    def stops(self, key: int) -> None:
+    def on_stopped(self, key: int) -> None:
         """Account for a run that ended or is only waiting, and claim another for its slot."""
-        self._suspects.stops(key)
+        self._suspects.on_stopped(key)
         if self._share.costs and self._share.refund(key):
             self.backlog = True
         if self.backlog:
@@ -119,12 +119,12 @@ class Claimer:
     def claim_more(self) -> None:
         """Search the database for ready runs, if there may be some and a slot is free."""
         host = self._host
-        if self.backlog and not self._is_looking and host.accepts and self._room_in(None) > 0:
-            self._is_looking, self.backlog = True, False
+        if self.backlog and not self._is_searching and host.accepts and self._free_slots_in(None) > 0:
+            self._is_searching, self.backlog = True, False
             self._writer.put(FunctionOperation(self._claim_ready, self._claimed_ready))
 
     def _claimed_ready(self, operation: Operation) -> None:
-        self._is_looking = False
+        self._is_searching = False
         if operation.error is not None:
             self.backlog = True
             self._host.loop.call_later(_RETRY_S, self.claim_more)
@@ -146,8 +146,8 @@ class Claimer:
             return None
         if self.selected is not None and workflow not in self.selected:
             return None
-        has_room = self._room_in(transaction) > 0
-        return c.Claim(host.key, known.code) if has_room and self._is_registered(transaction) else None
+        has_slot = self._free_slots_in(transaction) > 0
+        return c.Claim(host.key, known.code) if has_slot and self._is_registered(transaction) else None
 
     def claim_touched(self, transaction: Transaction) -> None:
         """Claim the runs that this transaction made ready, which saves a second commit and a poll."""
@@ -160,7 +160,7 @@ class Claimer:
         if not ready:
             return
         if len(ready) > 1:
-            likely = ready[: max(0, self._room_in(transaction))]
+            likely = ready[: max(0, self._free_slots_in(transaction))]
             admission.prefetch_for_claims(transaction, likely)
             transaction.preload_journals(likely)
         credit = len(ready) + (self._credit_in(transaction, is_drained=self._is_drained) if self._share.costs else 0)
@@ -170,7 +170,7 @@ class Claimer:
             if self.selected is not None and not is_selected(run, self.selected, transaction.state_if_any):
                 continue
             cost = self._cost_of(run)
-            if self._room_in(transaction) > 0 and not run.deaths and (credit > 0 or not cost):
+            if self._free_slots_in(transaction) > 0 and not run.deaths and (credit > 0 or not cost):
                 if transaction.state(run.key).ready_at is not None:  # claiming another run may have changed it
                     self.claim(transaction, run.key)
                 credit -= cost
@@ -196,10 +196,10 @@ class Claimer:
             self._store.has_external_commits = False
         return True
 
-    def _room_in(self, transaction: Transaction | None) -> int:
+    def _free_slots_in(self, transaction: Transaction | None) -> int:
         """Return how many more runs can be claimed. A transaction's claims take their slots only once committed."""
         claimed = 0 if transaction is None else len(transaction.claimed) + len(transaction.rated_claims)
-        return 0 if self._host.threads.is_exhausted else self.free - claimed
+        return 0 if self._host.threads.is_exhausted else self.free_slots - claimed
 
     def _cost_of(self, run: RunState) -> int:
         """Return a run's cost in credit. A warm run is free, so it is never left to a worker that must replay it."""
@@ -215,8 +215,8 @@ class Claimer:
         """Fill the free slots. Returns whether to search again, and whether runs were left to other workers."""
         if not self._host.accepts or not self._is_registered(transaction):
             return False, False
-        room = self._room_in(transaction)
-        if room <= 0:
+        slots = self._free_slots_in(transaction)
+        if slots <= 0:
             return True, False  # the search is still to be done
         known, costs, credit = list(known_workflows()), self._share.costs, self._credit_in(transaction)
         names = known if credit > 0 else [name for name in known if name not in costs]
@@ -224,11 +224,11 @@ class Claimer:
         if not names:
             return False, has_left
         cheapest = min(costs.get(name, 0) for name in names) if costs else 0
-        most = room if credit >= room * cheapest or not cheapest else ceil(credit / cheapest)
+        most = slots if credit >= slots * cheapest or not cheapest else ceil(credit / cheapest)
         found = self._search(transaction, names, UNSUSPECTED, most)
         has_more = found.has_suspects and self._claim_suspects(transaction, names)
         for key in found.keys:
-            if self._room_in(transaction) <= 0:
+            if self._free_slots_in(transaction) <= 0:
                 return True, has_left
             if (cost := self._take(transaction, key, credit)) is not None:
                 credit -= cost
@@ -240,10 +240,10 @@ class Claimer:
     def _claim_suspects(self, transaction: Transaction, names: list[str]) -> bool:
         """Claim the crash suspects that may begin now. Returns whether there were any."""
         found = 0
-        for deaths, most in self._suspects.room_by_deaths().items():
-            room = min(most, self._room_in(transaction))
-            if room > 0 and not (deaths is PRIME_SUSPECTS and found):
-                for key in self._search(transaction, names, deaths, room).keys:
+        for deaths, most in self._suspects.slots_by_deaths().items():
+            slots = min(most, self._free_slots_in(transaction))
+            if slots > 0 and not (deaths is PRIME_SUSPECTS and found):
+                for key in self._search(transaction, names, deaths, slots).keys:
                     self._take(transaction, key, inf)
                     found += 1
         return found > 0
@@ -288,7 +288,7 @@ class Claimer:
                 read_journal(events)  # validates it: only a retry's list of forgotten steps can be inconsistent
             workflow = known_workflows().get(state.workflow)
             is_other_version = workflow is not None and state.version not in (None, workflow.version)
-            if is_other_version and self._has_own_worker(transaction, state):
+            if is_other_version and self._has_matching_worker(transaction, state):
                 self._host.left[key] = state.event
                 return
             if workflow is not None and deployed_limits.requeue(transaction, workflow, key):
@@ -302,31 +302,33 @@ class Claimer:
             if transaction.fails_whole_batch(error):
                 raise
             transaction.drop()
-            self.set_aside(transaction, key, str(error))
+            self.quarantine(transaction, key, str(error))
             return
         transaction.keep()
         transaction.claimed.append((decision.state, [*events, *decision.events]))
 
-    def _has_own_worker(self, transaction: Transaction, run: RunState) -> bool:
+    def _has_matching_worker(self, transaction: Transaction, run: RunState) -> bool:
         """Return whether another worker has the version that a run started with, and has not given up on the run."""
-        if self._living is None or self._living[0] is not transaction:
-            self._living = transaction, transaction.rows("living_workers")
-        found = definitions_elsewhere(self._living[1], self._host.key, run, transaction.state_if_any, transaction.now)
+        if self._workers_in_transaction is None or self._workers_in_transaction[0] is not transaction:
+            self._workers_in_transaction = transaction, transaction.rows("living_workers")
+        found = definitions_elsewhere(
+            self._workers_in_transaction[1], self._host.key, run, transaction.state_if_any, transaction.now
+        )
         if not any(one.version == run.version for one in found):
             return False
         return run.version not in read_journal(transaction.journal(run.key)).gave_up
 
-    def set_aside(self, transaction: Transaction, key: int, problem: str) -> None:
+    def quarantine(self, transaction: Transaction, key: int, problem: str) -> None:
         """Quarantine a damaged run, or skip it from now on if even that fails. Other runs are not affected."""
         try:
-            self._quarantine(transaction, key, problem)
+            self._open_attention(transaction, key, problem)
         except (OSProtocolError, ValueError, KeyError, TypeError) as error:
             transaction.drop()
             if key not in self.unusable:
                 self.unusable.add(key)
                 logging.getLogger("osprotocol").error("cannot execute the run in row %d: %s (%s)", key, problem, error)
 
-    def _quarantine(self, transaction: Transaction, key: int, problem: str) -> None:
+    def _open_attention(self, transaction: Transaction, key: int, problem: str) -> None:
         prompt = (
             f"The journal of this run is damaged ({problem}), so the run was stopped. Cancel it, or restore a backup."
         )

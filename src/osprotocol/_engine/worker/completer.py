@@ -56,8 +56,8 @@ class Completer:
             return
         try:
             data = attempt.workflow.output.dump(result, partial(report_losses, attempt))[0]
-        except OSProtocolError as unfit:
-            self._tasks.spawn(self.end_with_error(attempt, unfit))
+        except OSProtocolError as invalid:
+            self._tasks.spawn(self.end_with_error(attempt, invalid))
             return
         if len(data) > LARGE_BYTES:
             self._host.writer.has_large = True
@@ -146,8 +146,8 @@ class Completer:
         policy = parse_policy(attempt.state.policy)
         retry = self._callbacks.options_of(attempt).retry
         again = policy.retry_attempts >= attempt.state.attempt and not is_terminal(error)
-        told, trace = f"attempt {attempt.state.attempt} failed: {summary_of(error)}", traceback_of(error, whole=False)
-        self._host.log(attempt, "error", told, None, {"traceback": trace} if trace else {}, always=True)
+        text, trace = f"attempt {attempt.state.attempt} failed: {summary_of(error)}", traceback_of(error, whole=False)
+        self._host.log(attempt, "error", text, None, {"traceback": trace} if trace else {}, always=True)
         after_ms = error.after_ms if isinstance(error, RetryLater) else None
         if again and retry is not None:
             again = after_ms is not None or await self._callbacks.should_retry(attempt, retry, error)
@@ -168,13 +168,13 @@ class Completer:
         cancel = self._callbacks.options_of(attempt).cancel
         veto = False
         if cancel is not None and cancel.before_cancel is not None:
-            asking = self._callbacks.call_back(attempt.key, "before_cancel", cancel.before_cancel)
+            verdict = self._callbacks.call_back(attempt.key, "before_cancel", cancel.before_cancel)
             try:
-                veto = await asyncio.wait_for(asking, _limits.BEFORE_CANCEL_MS / 1_000) is False
+                veto = await asyncio.wait_for(verdict, _limits.BEFORE_CANCEL_MS / 1_000) is False
             except TimeoutError:
-                told = encode({"callback": "before_cancel", "error": "TimeoutError", "message": "took longer than 5 s"})
+                text = encode({"callback": "before_cancel", "error": "TimeoutError", "message": "took longer than 5 s"})
                 self._host.writer.put_quietly(
-                    lambda transaction: transaction.apply(attempt.key, c.Note("callback.error", told))
+                    lambda transaction: transaction.apply(attempt.key, c.Note("callback.error", text))
                 )
         attempt.out.send(c.JudgeCancel(attempt.epoch, veto), lambda operation: attempt.judged(operation))
 
@@ -205,14 +205,14 @@ class Completer:
             return
         self._host.log(attempt, "warning", f"the run is over its timeout of {policy.timeout_ms} ms", None, {})
 
-        def pass_on(transaction: Transaction) -> Any:
+        def record_timeout(transaction: Transaction) -> Any:
             decision = transaction.apply(attempt.key, c.PassTimeout(attempt.epoch))
             if policy.on_timeout == "cancel":
                 reason = f"timed out after {policy.timeout_ms} ms"
                 transaction.apply(attempt.key, c.Cancel("timeout", reason, None))
             return decision
 
-        attempt.out.transact(pass_on, passed)
+        attempt.out.transact(record_timeout, passed)
 
 
 def _ended_too_early(attempt: Attempt, how: str) -> bool:

@@ -22,36 +22,36 @@ class CrashSuspects:
         on_slot: called when another suspect may start.
     """
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, more: Callable[[], None]) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop, on_slot: Callable[[], None]) -> None:
         self._loop = loop
-        self._more = more
+        self._on_slot = on_slot
         self._on_probation: set[int] = set()
         self._at_once = 1
         self._prime: int | None = None
 
-    def room_by_deaths(self) -> dict[range, int]:
+    def slots_by_deaths(self) -> dict[range, int]:
         """Return how many runs of each kind may start now. The two kinds never execute together."""
         return {
             SUSPECTS: self._at_once - len(self._on_probation) if self._prime is None else 0,
             PRIME_SUSPECTS: 1 if self._prime is None and not self._on_probation else 0,
         }
 
-    def begins(self, state: RunState) -> None:
+    def on_started(self, state: RunState) -> None:
         """Account for a claimed run that starts executing."""
         if state.deaths > 1:
             self._prime = state.key
         elif state.deaths:
             self._on_probation.add(state.key)
-            self._loop.call_later(_PROBATION_S, self._lives_on, state.key)
+            self._loop.call_later(_PROBATION_S, self._end_probation, state.key)
 
-    def stops(self, key: int) -> None:
+    def on_stopped(self, key: int) -> None:
         """Clear a run that ended or is only waiting: it did not crash the worker."""
         if key in self._on_probation or key == self._prime:
             self._on_probation.discard(key)
             self._prime = None if key == self._prime else self._prime
-            self._more()
+            self._on_slot()
 
-    def _lives_on(self, key: int) -> None:
+    def _end_probation(self, key: int) -> None:
         if key in self._on_probation:
             self._at_once *= 2
-            self.stops(key)
+            self.on_stopped(key)

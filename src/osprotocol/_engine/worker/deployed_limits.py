@@ -71,9 +71,9 @@ class DeployedLimits:
                 some = partial(_move_some, workflows=workflows, has_begun=has_begun, after=key)
                 key = await self._writer.execute(some)
         for workflow in workflows.values():
-            line: str | None = ""
-            while line is not None:
-                line = await self._writer.execute(partial(_fill_some, workflow=workflow, after=line))
+            queue: str | None = ""
+            while queue is not None:
+                queue = await self._writer.execute(partial(_fill_some, workflow=workflow, after=queue))
 
 
 def _own_limits() -> dict[str, Limit]:
@@ -139,10 +139,10 @@ def _fill_some(transaction: Transaction, workflow: Workflow[..., Any], after: st
     transaction.lock("deployed limits")
     if not _is_deployed(transaction, workflow):
         return None
-    lines = [line for (line,) in transaction.rows("lines_of_workflow", after, workflow.name, _AT_ONCE)]
-    transaction.changed_queues.update(dict.fromkeys(lines))
-    if len(lines) == _AT_ONCE:
-        return str(lines[-1])
+    queues = [queue for (queue,) in transaction.rows("lines_of_workflow", after, workflow.name, _AT_ONCE)]
+    transaction.changed_queues.update(dict.fromkeys(queues))
+    if len(queues) == _AT_ONCE:
+        return str(queues[-1])
     transaction.change("put_setting", SETTING + workflow.name, _setting(declared(workflow), is_applied=True))
     return None
 
@@ -172,16 +172,16 @@ def _move(transaction: Transaction, workflow: Workflow[..., Any], key: int, *, f
     """
     with transaction.isolated(f"a run of workflow {workflow.name} keeps its old limit"):
         state, limit, deployed = transaction.state(key), workflow.options.limit, declared(workflow)
-        line = None if limit is None else admission.queue_of(workflow, _input_for_key(transaction, key, limit), limit)
+        queue = None if limit is None else admission.queue_of(workflow, _input_for_key(transaction, key, limit), limit)
         # Earlier releases stored no source. A limit outside the workflow's queue came with the start.
-        is_own = state.limit_source is None and state.line not in (None, line)
-        line = admission.queue_of_child(transaction, line, state.parent)
-        stays = state.limit_source is not None and state.line == line
+        is_own = state.limit_source is None and state.line not in (None, queue)
+        queue = admission.queue_of_child(transaction, queue, state.parent)
+        stays = state.limit_source is not None and state.line == queue
         is_outdated = for_quota and parse_policy(state.policy).quota != deployed.quota
         if state.is_final or is_own or (stays and not is_outdated):
             return
-        admission.lock_all(transaction, filter(None, (state.line, line)))
-        transaction.apply(key, c.ChangeLimit(line, *deployed))
+        admission.lock_all(transaction, filter(None, (state.line, queue)))
+        transaction.apply(key, c.ChangeLimit(queue, *deployed))
 
 
 def _input_for_key(transaction: Transaction, key: int, limit: Limit) -> bytes:

@@ -29,9 +29,9 @@ class FairShare:
         costs: by workflow. Workflows that no other worker executes are missing, and free.
     """
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, more: Callable[[], None]) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop, on_credit: Callable[[], None]) -> None:
         self._loop = loop
-        self._more = more
+        self._on_credit = on_credit
         self.costs: dict[str, int] = {}
         self._credit = self._granted = 0.0
         self._paid: dict[int, int] = {}
@@ -51,20 +51,20 @@ class FairShare:
         self.costs = {name: count + 1 for name, count in others.items()}
 
     def take_backlog(self) -> None:
-        """Grant unlimited credit for the runs that were ready before this worker joined: the others left them."""
+        """Grant unlimited credit for the runs that were ready before this worker joined: others left them."""
         self._credit, self._began_s = inf, -inf
 
     def credit(self, *, is_drained: bool = False) -> float:
-        """Return the credit; runs may be taken while it is positive. `is_drained`: this worker knows of no ready run."""
-        return 0 if is_drained and self._is_over else self._credit
+        """Grant unlimited credit for runs that were ready before this worker joined: others left them."""
+        return 0 if is_drained and self._is_batch_over else self._credit
 
     @property
-    def _is_over(self) -> bool:
+    def _is_batch_over(self) -> bool:
         return self._pause is None and loop_s(self._loop) - self._began_s >= _PAUSE_S
 
-    def offer(self, runs: int, *, is_drained: bool) -> None:
+    def grant(self, runs: int, *, is_drained: bool) -> None:
         """Grant credit for runs that have become ready."""
-        if is_drained and self._is_over:
+        if is_drained and self._is_batch_over:
             self._credit = self._granted = 0
             self._began_s, self._pause_s = loop_s(self._loop), _PAUSE_S
             self._paid.clear()
@@ -98,4 +98,4 @@ class FairShare:
         self._pause, self._pause_s = None, min(2 * self._pause_s, _LONGEST_PAUSE_S)
         self._credit = max(self._credit + self._granted, 1)
         self._granted = max(2 * self._granted, *self.costs.values(), 1)
-        self._more()
+        self._on_credit()

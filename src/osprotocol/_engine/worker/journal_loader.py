@@ -14,7 +14,7 @@ from osprotocol._store.transaction import checksum, event_of_row
 from osprotocol.errors import CorruptDatabaseError
 
 _PAGE = 200
-_ROWS_FROM_AFAR = 10_000
+_REMOTE_ROWS = 10_000
 """Rows per query where each query is a round trip, which a thread waits for."""
 
 
@@ -26,7 +26,7 @@ async def pages_of(readers: Readers, run: RunState, first: int, *, is_local: boo
         StoreError: the read failed.
     """
     while first <= run.event:
-        most = min(run.event - first + 1, _PAGE if is_local else _ROWS_FROM_AFAR)
+        most = min(run.event - first + 1, _PAGE if is_local else _REMOTE_ROWS)
         rows = await readers.look(partial(_rows, run.key, first, most))
         if not rows:
             raise CorruptDatabaseError(f"journal of run {run.key}", f"records after number {first - 1} are missing")

@@ -18,7 +18,7 @@ from osprotocol._values.json import encode
 from osprotocol._values.problems import find_problem
 from osprotocol.errors import EngineClosedError
 
-_ROUND_S = 0.02
+_FLUSH_EVERY_S = 0.02
 _LINES_PER_COMMIT = 2_000
 _RUNS_COUNTED = 10_000
 
@@ -80,7 +80,7 @@ class RunLogs:
         self._waiting.append(LogRow(run, self._clock.now(), level, text, attempt, name, more, position))
         if not self._scheduled:
             self._scheduled = True
-            asyncio.get_running_loop().call_later(_ROUND_S, self.flush)
+            asyncio.get_running_loop().call_later(_FLUSH_EVERY_S, self.flush)
 
     def warn_once(self, run: int, run_id: str, attempt: int, message: str) -> None:
         """Add a warning, unless this process or another one has added it before."""
@@ -116,7 +116,7 @@ class RunLogs:
     def _count(self, run: int) -> None:
         """Add a run's stored lines and bytes to those counted here. If the read fails, the next line retries it."""
 
-        def told(stored: tuple[int, int] | None, error: BaseException | None) -> None:
+        def add_stored(stored: tuple[int, int] | None, error: BaseException | None) -> None:
             if stored is None:
                 self._written.pop(run, None)
             elif run in self._written:
@@ -126,7 +126,7 @@ class RunLogs:
         self._written[run] = 0, 0
         if len(self._written) > _RUNS_COUNTED:
             self._written.pop(next(iter(self._written)))
-        self._readers.tell(lambda reading: reading.rows("count_logs", (run,))[0], told)
+        self._readers.tell(lambda reading: reading.rows("count_logs", (run,))[0], add_stored)
 
     def flush(self) -> None:
         """Queue the buffered lines for the writer."""

@@ -29,7 +29,7 @@ from osprotocol.errors import AmbiguousRunIdError, WorkerNotFoundError
 
 _TAKEOVER_S = 0.5
 _ALONE_S = 1.0
-_LIFE_SIGN_US = 2 * US_PER_S
+_HEARTBEAT_US = 2 * US_PER_S
 
 
 class Membership:
@@ -46,24 +46,24 @@ class Membership:
         worker: Worker,
         clock: Clock,
         ids: Ids,
-        on_look: Callable[[bool], Awaitable[None]],
+        on_check: Callable[[bool], Awaitable[None]],
     ) -> None:
         self._store = store
         self._writer = writer
         self._worker = worker
         self._clock = clock
         self._ids = ids
-        self._on_look = on_look
+        self._on_check = on_check
         self.worker_id: str | None = None
-        self._enlisted: int | None = None
+        self._registered: int | None = None
         self._handle: asyncio.TimerHandle | None = None
         self._seen_at = 0
         self._abandoned = 0
         self._definitions: dict[str, Definition] = {}
-        self._neighbours: list[Any] = []
+        self._peer_facts: list[Any] = []
         self._living: list[Peer] = []
         self._revision: int | None = None
-        self._is_looking = False
+        self._is_checking = False
         self._limits = DeployedLimits(writer)
         self._stopped = False
         worker.claims.on_evicted = self._evicted
@@ -84,76 +84,76 @@ class Membership:
             transaction.change("touch_worker", key, now, abandoned)
             self._dismiss()
             self._store.living.register(key)  # before others can see the row and check its liveness
-            self._enlisted = key
+            self._registered = key
             return key
 
         try:
             self._worker.key = self._store.owner = await self._writer.execute(register)
             self._revision = None
             await self._reap_dead()
-            if await _ask(self._store, self._writer, "find_setting", restore.MARK):
+            if await _query(self._store, self._writer, "find_setting", restore.MARK):
                 while await self._writer.execute(restore.hold_unfinished_runs):
                     pass
         except BaseException:
             self._dismiss()  # another try registers a new worker
             raise
         self._worker.accepts = True
-        self._worker.claims.joined()
+        self._worker.claims.on_joined()
         self._worker.on_joined()
         reconsider(self._worker)
-        self._next()
+        self._schedule_check()
 
     def _dismiss(self) -> None:
-        if self._enlisted is not None:
-            self._store.living.unregister(self._enlisted)
-            self._enlisted = None
+        if self._registered is not None:
+            self._store.living.unregister(self._registered)
+            self._registered = None
 
-    def _next(self) -> None:
+    def _schedule_check(self) -> None:
         if not self._stopped:
             if self._handle is not None:
                 self._handle.cancel()
             wait_s = _ALONE_S if len(self._living) == 1 else _TAKEOVER_S
-            self._handle = asyncio.get_running_loop().call_later(wait_s, self._look)
+            self._handle = asyncio.get_running_loop().call_later(wait_s, self._check)
 
-    def notice(self) -> None:
+    def on_notification(self) -> None:
         """Check the other workers now if the latest notification was about workers."""
         if self._store.living.revision != self._revision and self._worker.accepts and not self._stopped:
-            self._look()
+            self._check()
 
-    def _look(self) -> None:
-        if not self._is_looking:
-            self._is_looking = True
+    def _check(self) -> None:
+        if not self._is_checking:
+            self._is_checking = True
             self._worker.tasks.spawn(self._check_once())
 
     async def _check_once(self) -> None:
         try:
             self._store.check_file()
             self._beat()
-            self._describe()
+            self._publish_workflows()
             with self._worker.errors.guard("cannot take over the runs of dead workers"):
                 await self._reap_dead()
-            await self._on_look(bool(self._living) and self._living[0].key == self._worker.key)
+            await self._on_check(bool(self._living) and self._living[0].key == self._worker.key)
         except Exception as error:  # noqa: BLE001 - the next check tries again
             self._worker.errors.report("cannot look for other workers and schedules", error)
         finally:
-            self._is_looking = False
-            self._next()
+            self._is_checking = False
+            self._schedule_check()
 
     def _beat(self) -> None:
         """Send a heartbeat from the event loop. When these stop, other processes report the worker as blocked."""
         now, abandoned = self._clock.now(), len(self._worker.threads.abandoned)
-        pause_us = _LIFE_SIGN_US if self._worker.attempts else _limits.IDLE_HEARTBEAT_MS * US_PER_MS
+        pause_us = _HEARTBEAT_US if self._worker.attempts else _limits.IDLE_HEARTBEAT_MS * US_PER_MS
         if abs(now - self._seen_at) > pause_us or abandoned != self._abandoned:
             self._seen_at, self._abandoned = now, abandoned
             self._write("touch_worker", now, abandoned)
 
-    def _describe(self) -> None:
+    def _publish_workflows(self) -> None:
         """Publish the workflows that were defined since the last check: runs may be waiting for exactly those."""
         definitions = own_definitions()
         if definitions != self._definitions:
             self._definitions = definitions
             self._write("describe_worker", *columns_for(definitions, self._worker.claims.selected))
-            self._worker.claims.look()
+            self._worker.claims.on_ready()
             self._worker.on_joined()
             reconsider(self._worker)
 
@@ -164,23 +164,23 @@ class Membership:
     async def _reap_dead(self) -> None:
         revision = self._store.living.revision
         if revision is None or revision != self._revision:
-            self._note_living(await reap_dead(self._store, self._writer, self._worker.key))
+            self._update_peers(await reap_dead(self._store, self._writer, self._worker.key))
             self._revision = revision
         if self._worker.key is not None and not self._stopped:
             await self._limits.update(self._worker.key, [(peer.key, peer.workflows) for peer in self._living])
 
-    def _note_living(self, living: list[Peer]) -> None:
+    def _update_peers(self, living: list[Peer]) -> None:
         self._living, now = living, self._clock.now()
         peers = [peer for peer in living if peer.key != self._worker.key]
-        neighbours = [(peer.key, peer.workflows, peer.accepts, peer.takes_runs(now)) for peer in peers]
-        if neighbours != self._neighbours:
-            self._neighbours = neighbours
+        peer_facts = [(peer.key, peer.workflows, peer.accepts, peer.takes_runs(now)) for peer in peers]
+        if peer_facts != self._peer_facts:
+            self._peer_facts = peer_facts
             self._worker.claims.on_peers_changed([peer for peer in peers if peer.takes_runs(now)])
 
     def before_start(self, workflow: str) -> None:
         """Publish a limit that was defined after the last check, so that it applies to the run that starts now."""
         if self._worker.key is not None and self._limits.is_outdated(workflow):
-            self._describe()
+            self._publish_workflows()
             self._limits.publish(self._worker.key)
 
     def _evicted(self) -> None:
@@ -201,7 +201,7 @@ class Membership:
                 self._worker.errors.report("cannot register this worker again", error)
                 await asyncio.sleep(_TAKEOVER_S)
 
-    def rest(self) -> None:
+    def stop_checks(self) -> None:
         """Stop the periodic checks: their unawaited writes would keep a hanging store busy forever."""
         self._stopped = True
         if self._handle is not None:
@@ -209,7 +209,7 @@ class Membership:
 
     async def leave(self) -> None:
         """Record that this worker has stopped."""
-        self.rest()
+        self.stop_checks()
         key = self._worker.key
         if key is not None:
             with self._worker.errors.guard("cannot record that this worker stopped"):  # releasing the lock shows it too
@@ -217,7 +217,7 @@ class Membership:
         self._dismiss()
 
 
-async def _ask(store: Store, writer: Writer, query: str, *arguments: object) -> list[tuple[Any, ...]]:
+async def _query(store: Store, writer: Writer, query: str, *arguments: object) -> list[tuple[Any, ...]]:
     """Return the rows of a query. A server is queried through the writer, so a worker needs no read connection."""
     if store.is_local:
         return store.here.shown(query, arguments)
@@ -226,7 +226,7 @@ async def _ask(store: Store, writer: Writer, query: str, *arguments: object) -> 
 
 async def reap_dead(store: Store, writer: Writer, me: int | None) -> list[Peer]:
     """Make the runs of dead workers claimable, and return the living workers. `me` is this process's worker."""
-    orphans, workers = await _ask(store, writer, "orphans"), await _ask(store, writer, "living_workers")
+    orphans, workers = await _query(store, writer, "orphans"), await _query(store, writer, "living_workers")
     living, dead = [], [(key, 0) for (key,) in orphans]
     for peer in map(Peer._make, workers):
         if peer.key == me or store.living.is_alive(peer.key):
@@ -249,14 +249,14 @@ async def evict(store: Store, writer: Writer, readers: Readers, worker_id: str, 
     [(key, full_id, seen_at)] = rows
     who = acting.get()
 
-    def take_away(transaction: Transaction) -> int:
+    def reap_evicted(transaction: Transaction) -> int:
         transaction.check_reply(who)
         count = reap(transaction, key, seen_at, "evicted")
         store.has_external_commits = True  # it may be this process's own worker, which has to notice
         transaction.note("worker.evict", who, None, {"worker": full_id, "runs": count}, by=by)
         return count
 
-    return await writer.execute(take_away, human=True)
+    return await writer.execute(reap_evicted, human=True)
 
 
 def reap(transaction: Transaction, key: int, last_seen: int, status: str) -> int:

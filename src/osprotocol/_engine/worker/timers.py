@@ -107,7 +107,7 @@ class DueTimers:
         self._at_once = min(2 * self._at_once, _DUE_AT_ONCE)
         ours, upcoming = operation.result
         for key in ours:
-            self._worker.timer_due(key)
+            self._worker.on_timer_due(key)
         if upcoming is not None:
             self.note(upcoming)
 

@@ -42,24 +42,24 @@ def reconsider(worker: Worker) -> None:
     def is_ours(transaction: Transaction, key: int) -> bool:
         return selected is None or is_selected(transaction.state(key), selected, transaction.state_if_any)
 
-    def take_up(transaction: Transaction) -> bool:
-        taken = 0
+    def resume_some(transaction: Transaction) -> bool:
+        resumed = 0
         for key, workflow, payload in transaction.rows("stopped_runs"):
             if workflow not in known:
                 continue
             with transaction.isolated(f"cannot continue the stopped run in row {key}"):
-                about = decode(payload)
-                code = known[workflow].input_code if about.get("key") == INPUT else known[workflow].code
-                if code not in about.get("tried", (code,)) and is_ours(transaction, key):
+                detail = decode(payload)
+                code = known[workflow].input_code if detail.get("key") == INPUT else known[workflow].code
+                if code not in detail.get("tried", (code,)) and is_ours(transaction, key):
                     transaction.apply(key, c.Reconsider(code))
-                    taken += 1
-            if taken == _AT_ONCE:
+                    resumed += 1
+            if resumed == _AT_ONCE:
                 return True
         return False
 
-    def taken_up(operation: Operation) -> None:
+    def on_done(operation: Operation) -> None:
         if operation.error is None and operation.result:
             reconsider(worker)
 
     if worker.accepts:
-        worker.writer.put(FunctionOperation(take_up, taken_up))
+        worker.writer.put(FunctionOperation(resume_some, on_done))

@@ -21,7 +21,7 @@ class Watchdog:
     def __init__(self, worker: Worker) -> None:
         self._worker = worker
         self._stop = threading.Event()
-        self._told = 0.0
+        self._reported_since = 0.0
         self._loop_thread = threading.get_ident()
         self._thread = threading.Thread(target=self._watch, name="osprotocol-watchdog", daemon=True)
         self._thread.start()
@@ -30,15 +30,15 @@ class Watchdog:
         limit_s = _limits.BLOCKED_LOOP_MS / 1_000
         while not self._stop.wait(limit_s):
             with self._worker.errors.guard("cannot tell what blocks the event loop"):
-                self._look(limit_s)
+                self._check(limit_s)
 
-    def _look(self, limit_s: float) -> None:
+    def _check(self, limit_s: float) -> None:
         stall = self._worker.stall
         branch, since = stall.branch, stall.since
         step = None if branch is None else branch.step
-        if branch is None or since == self._told or monotonic_s() - since < limit_s:
+        if branch is None or since == self._reported_since or monotonic_s() - since < limit_s:
             return
-        self._told = since
+        self._reported_since = since
         attempt = next((a for a in list(self._worker.attempts.values()) if branch in a.branches.values()), None)
         if attempt is None:
             return

@@ -36,7 +36,6 @@ from osprotocol._runtime.core.threads import StepThreads
 from osprotocol._runtime.replay import Replay, read_journal
 from osprotocol._runtime.signals import Unwind
 from osprotocol._store.interface import Store
-from osprotocol._store.reader import newest_of
 from osprotocol._store.reader_pool import Readers
 from osprotocol._store.transaction import Change, FunctionOperation, Operation, Transaction
 from osprotocol._store.writer import Writer
@@ -88,7 +87,6 @@ class Worker:
         self.errors = writer.errors
         self.loop = asyncio.get_running_loop()
         self.tasks = BackgroundTasks(writer.errors)
-        self._tasks = self.tasks.pending
         self.variables = self.tasks.variables
         self.linger_s = linger_s
         self.concurrency = concurrency
@@ -105,9 +103,9 @@ class Worker:
         # The parts of `Host` that others implement. They are bound here, so they cost no extra call.
         self.start_command, self.start_child = self.starts.build, start_child
         self.call_back, self.should_retry = self.callbacks.call_back, self.callbacks.should_retry
-        self.remember_options, self.put_quietly = self.callbacks.remember_options, writer.put_quietly
+        self.remember_options = self.callbacks.remember_options
         self.claims = Claimer(self, store, writer, self.warm, concurrency)
-        self.threads = StepThreads(concurrency, self.claims.look)
+        self.threads = StepThreads(concurrency, self.claims.on_ready)
         self.processes = StepProcesses()
         self.make_attempt: Callable[..., Attempt] = Attempt
         self.on_joined: Callable[[], None] = lambda: None
@@ -115,14 +113,6 @@ class Worker:
         self._lingering: dict[Attempt, None] = {}
         self._releasing: set[tuple[int, int]] = set()
         self._ended: asyncio.Event = asyncio.Event()
-
-    @property
-    def selected(self) -> frozenset[str] | None:
-        return self.claims.selected
-
-    @selected.setter
-    def selected(self, names: frozenset[str] | None) -> None:
-        self.claims.selected = names
 
     @property
     def is_late(self) -> bool:
@@ -166,33 +156,33 @@ class Worker:
                 continue  # it ended, or another worker took it, in the same transaction
             # If this committed claim has the epoch of a doubtful one, the doubtful one did not commit.
             self._releasing.discard((state.key, state.epoch))
-            self.claims.free -= 1
-            self.claims.begins(state)
+            self.claims.free_slots -= 1
+            self.claims.on_started(state)
             known = self.attempts.get(state.key)
             if known is not None:
                 known.fence()
             try:
                 workflow = find_workflow(state.workflow)
             except UnknownWorkflowError:
-                self.claims.free += 1
+                self.claims.free_slots += 1
                 continue
             try:
                 self._begin(workflow, state, events)
             except Exception as error:  # noqa: BLE001 - the other claimed runs must still begin
-                self._not_begun(state, error)
+                self._quarantine_unstarted(state, error)
 
-    def _not_begun(self, state: RunState, error: Exception) -> None:
+    def _quarantine_unstarted(self, state: RunState, error: Exception) -> None:
         """Quarantine a claimed run whose attempt could not be created. Otherwise it would be claimed endlessly."""
         self.errors.report(f"cannot begin run {state.id}", error)
         if state.key not in self.attempts:
-            self.claims.free += 1
-            self.claims.stops(state.key)
+            self.claims.free_slots += 1
+            self.claims.on_stopped(state.key)
             self.quarantine(state, describe(error))
 
     def quarantine(self, claimed: RunState, problem: str) -> None:
         """Release a run whose journal is unusable, and open an attention request for it."""
-        self.put_quietly(lambda transaction: self.claims.set_aside(transaction, claimed.key, problem))
-        self.give_back(claimed)
+        self.writer.put_quietly(lambda transaction: self.claims.quarantine(transaction, claimed.key, problem))
+        self.release_claim(claimed)
 
     def _begin(self, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
         """Create or resume the attempt. `events` are the whole chapter, or start at the claim if that is long."""
@@ -214,7 +204,7 @@ class Worker:
         if state.cancel == "asked":
             self.judge_cancel(attempt)
         if state.due_at is not None:
-            self.watch_timeout(attempt)
+            self.check_timeout(attempt)
 
     async def _catch_up(self, attempt: Attempt, claimed: RunState) -> None:
         is_warm = attempt.root is not None
@@ -226,7 +216,7 @@ class Worker:
             if not is_warm:
                 self.start_code(attempt)
             self.on_changes({attempt.key: Change(attempt.state, missed)})
-            self.watch_timeout(attempt)
+            self.check_timeout(attempt)
         elif not is_warm:
             attempt.has_ended(Unwind(), None)
 
@@ -252,18 +242,18 @@ class Worker:
                 self.tasks.spawn(self._completer.end_with_error(attempt, error))
             else:
                 self._completer.end_with_result(attempt, result)
-        self._room(attempt)
+        self._free_slot(attempt)
 
     def give_up(self, attempt: Attempt, error: Exception) -> None:
         """Unload the code of an attempt, and end the attempt with an error."""
         attempt.leave(None)
         self.tasks.spawn(self._completer.end_with_error(attempt, error))
 
-    def _room(self, attempt: Attempt) -> None:
+    def _free_slot(self, attempt: Attempt) -> None:
         if attempt not in self._lingering:
-            self.claims.free += 1
+            self.claims.free_slots += 1
         self._lingering.pop(attempt, None)
-        self.claims.stops(attempt.key)
+        self.claims.on_stopped(attempt.key)
         if not self.attempts:
             self._ended.set()
 
@@ -271,8 +261,8 @@ class Worker:
         """Free the slot of an attempt that is only waiting."""
         if attempt not in self._lingering:
             self._lingering[attempt] = None
-            self.claims.free += 1
-            self.claims.stops(attempt.key)
+            self.claims.free_slots += 1
+            self.claims.on_stopped(attempt.key)
         if len(self._lingering) > _limits.LINGERING_RUNS:
             next(iter(self._lingering)).park()
 
@@ -280,14 +270,14 @@ class Worker:
         """Take a slot again for an attempt that continues after waiting."""
         if attempt in self._lingering:
             del self._lingering[attempt]
-            self.claims.free -= 1
+            self.claims.free_slots -= 1
 
     def keep(self, attempt: Attempt) -> bool:
         """Try to keep an attempt warm that is about to park its run. Returns whether it stays in memory."""
         if not self.warm.add(attempt):
             return False
         del self.attempts[attempt.key]
-        self._room(attempt)
+        self._free_slot(attempt)
         return True
 
     def abandon(self, attempt: Attempt, coroutine: Any) -> None:
@@ -305,9 +295,9 @@ class Worker:
 
     def lost(self, attempt: Attempt) -> None:
         """Release the run of an attempt whose write failed, as soon as the store works again."""
-        self.give_back(attempt.state.but(epoch=attempt.epoch))
+        self.release_claim(attempt.state.but(epoch=attempt.epoch))
 
-    def give_back(self, claimed: RunState) -> None:
+    def release_claim(self, claimed: RunState) -> None:
         """Release a run to all workers if this claim on it still holds. Retries until the store works."""
         claim = claimed.key, claimed.epoch
         self._releasing.add(claim)
@@ -322,11 +312,11 @@ class Worker:
 
         def released(operation: Operation) -> None:
             if isinstance(operation.error, StoreError) and self.accepts:
-                self.loop.call_later(_RETRY_S, again)
+                self.loop.call_later(_RETRY_S, retry)
             else:
                 self._releasing.discard(claim)
 
-        def again() -> None:
+        def retry() -> None:
             if self.accepts:
                 self.writer.put(FunctionOperation(release, released))
 
@@ -344,11 +334,6 @@ class Worker:
             self.loop.call_soon_threadsafe(function, *args)
 
     # ------------------------------------------------------ services for attempts
-
-    def newest_of(self, run_id: str) -> str:
-        """The last of the runs that continue a run, one after the other; the run itself if there is none."""
-        newest = newest_of(self.store.here.find, run_id)
-        return run_id if newest is None else newest.id
 
     def report_progress(self, attempt: Attempt, current: int, total: int, message: str | None) -> None:
         """Store the progress of a run."""
@@ -378,13 +363,13 @@ class Worker:
         attempt.judging = True
         self.tasks.spawn(self._completer.judge_cancel(attempt))
 
-    def watch_timeout(self, attempt: Attempt) -> None:
+    def check_timeout(self, attempt: Attempt) -> None:
         """Check the timeout of a run that was already due when it was claimed."""
         state = attempt.state
         if state.due_at is not None and state.due_at <= self.clock.now():
-            self.loop.call_soon(self.timer_due, state.key)
+            self.loop.call_soon(self.on_timer_due, state.key)
 
-    def timer_due(self, key: int) -> None:
+    def on_timer_due(self, key: int) -> None:
         """Check the timeout of a run whose timer is due. Only the worker that owns a run decides on its timeout."""
         attempt = self.attempts.get(key)
         if attempt is not None and not attempt.unwinding:
