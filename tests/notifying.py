@@ -5,18 +5,16 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from datetime import timedelta
-from functools import partial
 from typing import Any
 
 from osprotocol import Context, testing, workflow
-from osprotocol._services.notifications.dispatcher import Notifier
+from osprotocol._services.notifications.dispatcher import NotificationDispatcher
 from osprotocol._services.notifications.outbox import News
 from osprotocol._services.notifications.recipients import PUSH, Kind
-from osprotocol._services.services import Books
 from osprotocol.execution import Execution
 from osprotocol.protocol.reach import Address
 from osprotocol.testing.client import VirtualClient
-from tests.services.opening import engine_of, signed_in
+from tests.services.opening import engine_of, services_of, signed_in, without_jitter
 
 CHANNELS: dict[str, Kind] = {"mail": "mail", "phone": "address", "chat": "fixed"}
 
@@ -37,37 +35,29 @@ class Office:
 
     def __init__(self, client: VirtualClient) -> None:
         self.client, self.engine = client, engine_of(client)
-        self.books = Books(self.engine)
+        self.services = services_of(client)
         self.sent: list[News] = []
         self.broken = set[str]()
         self.notifier = self.new_notifier()
 
-    def new_notifier(self, *, strict: bool = True) -> Notifier:
+    def new_notifier(self, *, strict: bool = True) -> NotificationDispatcher:
         """One more server, or this one after a crash."""
-        return Notifier(
-            ask=self.engine.readers.ask,
-            commit=partial(self.engine.writer.execute, human=True),
-            now=self.client.clock.now,
-            chance=lambda: 0.0,
-            tell=self.tell,
-            channels=(*CHANNELS, PUSH),
-            strict=strict,
-        )
+        return NotificationDispatcher(without_jitter(self.engine.database), self.tell, (*CHANNELS, PUSH), strict=strict)
 
     async def tell(self, news: News) -> str | None:
         """What a channel does."""
         self.sent.append(news)
-        return "it is down" if news.place.channel in self.broken else None
+        return "it is down" if news.destination.channel in self.broken else None
 
     async def add(self, name: str, *groups: str, mail: bool = True, roles: Sequence[str] = ("approver",)) -> None:
         """An approver with an e-mail address."""
-        await self.books.add_user(name, roles, groups=groups, by="setup")
+        await self.services.users.add(name, roles, groups=groups, by="setup")
         if mail:
             await self.reach(name, Address(channel="mail", to=f"{name}@example.org"))
 
     async def reach(self, owner: str, *addresses: Address) -> None:
         """Where somebody is notified from now on."""
-        await self.books.set_reach(owner, addresses, by="setup")
+        await self.services.addresses.set(owner, addresses, by="setup")
 
     async def ask(self, *approvers: str, by: str | None = None, prompt: str = "Pay?", **options: Any) -> Execution[str]:
         """A run that waits for an approval; `by` started it."""
@@ -86,9 +76,9 @@ class Office:
         while True:
             known = len(self.sent)
             await self.notifier.work()
-            await self.notifier.idle()
+            await self.notifier.drain()
             if len(self.sent) == known:
-                return sorted(f"{one.place.owner} {one.place.channel}" for one in self.sent[before:])
+                return sorted(f"{one.destination.owner} {one.destination.channel}" for one in self.sent[before:])
 
     async def wait(self, length: timedelta) -> list[str]:
         """Let time pass, with a look each minute; gives who was told."""
@@ -104,7 +94,7 @@ async def office() -> AsyncIterator[Office]:
     """An office in which ann, bo and cy get mail."""
     async with testing.connect(autojump=False) as client:
         made = Office(client)
-        await made.books.set_channels(CHANNELS)
+        await made.services.addresses.set_channels(CHANNELS)
         for name in ("ann", "bo", "cy"):
             await made.add(name)
         yield made

@@ -9,12 +9,12 @@ from typing import Any, Self
 
 from osprotocol._http.address import Address, Token, read_address
 from osprotocol._lifecycle.votes import identity
-from osprotocol._services.services import Books
 from osprotocol.client import Client
 from osprotocol.server.app import create_app
 from osprotocol.server.auth.permissions import Role
 from osprotocol.server.serve import stop_accepting
 from osprotocol.server.settings import ServerSettings
+from tests.services.opening import services_of
 
 HOST = "127.0.0.1"
 # A handler notices that its connection is gone, or ends by itself.
@@ -66,15 +66,14 @@ class Served:
 
     async def open(self) -> Self:
         """Start to answer."""
-        engine: Any = self._client._engine
-        self.books = Books(engine)
+        self.services = services_of(self._client)
         listening = socket.socket(
             socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP
         )  # asyncio looks for TCP by number
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listening.bind((HOST, self._port))
         self._port = listening.getsockname()[1]
-        self.app = create_app(self._client, self.books, ServerSettings(port=self._port, **self._settings))
+        self.app = create_app(self._client, self.services, ServerSettings(port=self._port, **self._settings))
         import uvicorn  # the server's modules, which say so when an extra is missing, come first
 
         config = uvicorn.Config(self.app, log_config=None, access_log=False, lifespan="on", date_header=False)
@@ -108,8 +107,8 @@ class Served:
         person = identity(name)
         async with self._making:
             if person not in self._tokens:
-                if await self.books.find_user(name) is None:
-                    await self.books.add_user(name, roles, by="tests")
-                _, secret = await self.books.add_token(name, "tests", roles, by="tests")
+                if await self.services.users.find(name) is None:
+                    await self.services.users.add(name, roles, by="tests")
+                _, secret = await self.services.tokens.add(name, "tests", roles, by="tests")
                 self._tokens[person] = Token(secret)
             return self._tokens[person]

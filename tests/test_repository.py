@@ -166,6 +166,19 @@ def test_each_dependency_stays_behind_its_door() -> None:
     assert not strays
 
 
+def test_nothing_reaches_through_the_engine_of_another_object() -> None:
+    """Entry points get it once with `engine_of`, and pass it on."""
+    reaching = [
+        f"{place(path, node)} uses {dotted(node)}"
+        for path in sources()
+        if inside(path) != "_client/engine_access.py"
+        for node in ast.walk(tree_of(path))
+        if isinstance(node, ast.Attribute) and node.attr == "_engine" and dotted(node.value) != "self"
+        if not (inside(path) == "_run.py" and isinstance(node.ctx, ast.Store))  # `Run` sets that of its own copy
+    ]
+    assert not reaching
+
+
 def test_no_file_names_a_folder_of_somebodys_machine() -> None:
     found = [
         f"{path.relative_to(ROOT)}:{number}: {match.group()}"

@@ -26,7 +26,7 @@ from typing import Any
 import httpx2
 
 from osprotocol import connect
-from osprotocol._services.services import Books
+from osprotocol._services.services import Services
 
 FLOW = Path(__file__).with_name("flow.py")
 STREAMS_A_PERSON = 6
@@ -99,10 +99,12 @@ async def make_tokens(database: Path, people: int) -> list[str]:
     """One token for each of so many people, who may do everything."""
     tokens = []
     async with connect(database, worker=False) as client:
-        books = Books(client._engine)
+        services = Services(client._engine.database)
         for number in range(people):
-            await books.add_user(f"person{number}", ("operator", "approver"), by="benchmark")
-            _, secret = await books.add_token(f"person{number}", "benchmark", ("operator", "approver"), by="benchmark")
+            await services.users.add(f"person{number}", ("operator", "approver"), by="benchmark")
+            _, secret = await services.tokens.add(
+                f"person{number}", "benchmark", ("operator", "approver"), by="benchmark"
+            )
             tokens.append(secret)
     return tokens
 
@@ -321,8 +323,8 @@ async def sign_in_link(database: Path, address: str) -> str:
     from datetime import UTC, datetime, timedelta
 
     async with connect(database, worker=False) as client:
-        books = Books(client._engine)
-        secret = await books.open_link("person0", datetime.now(UTC) + timedelta(minutes=10))
+        services = Services(client._engine.database)
+        secret = await services.links.create_sign_in("person0", datetime.now(UTC) + timedelta(minutes=10))
     return f"{address}/sign-in?code={secret}"
 
 

@@ -15,7 +15,7 @@ from playwright.async_api import Browser, BrowserContext, ConsoleMessage, Error,
 
 from osprotocol import Client, Execution, connect
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._services.services import Books
+from osprotocol._services.services import Services
 from osprotocol.server.auth.permissions import Role
 from osprotocol.server.serve import serving
 from osprotocol.server.settings import ServerSettings
@@ -63,9 +63,9 @@ class Watch:
 class Server:
     """Our server on a port of loopback, as `osp serve` runs it; it can be stopped and started again."""
 
-    def __init__(self, client: Client, books: Books) -> None:
+    def __init__(self, client: Client, services: Services) -> None:
         self._client = client
-        self._books = books
+        self._services = services
         self.port = 0
         self._serving = contextlib.AsyncExitStack()
 
@@ -76,7 +76,7 @@ class Server:
     async def start(self) -> None:
         """Listen on a free port, later on the same one."""
         taken = await self._serving.enter_async_context(
-            serving(self._client, self._books, ServerSettings(port=self.port))
+            serving(self._client, self._services, ServerSettings(port=self.port))
         )
         self.port = taken.port
 
@@ -95,7 +95,7 @@ class Desk:
     """
 
     client: Client
-    books: Books
+    services: Services
     server: Server
     browser: Browser
     folder: Path
@@ -108,8 +108,8 @@ class Desk:
 
     async def person(self, name: str, roles: tuple[str, ...] = EVERY_ROLE) -> None:
         """Somebody whom the server knows."""
-        if await self.books.find_user(name) is None:
-            await self.books.add_user(name, roles, by="test")
+        if await self.services.users.find(name) is None:
+            await self.services.users.add(name, roles, by="test")
 
     async def window(self, **options: Any) -> BrowserContext:
         """A browser without any cookies."""
@@ -123,7 +123,7 @@ class Desk:
         """A page of a browser in which this person is signed in."""
         await self.person(name, roles)
         context = await self.window(**options)
-        secret = await self.books.open_session(name, datetime.now(UTC) + timedelta(hours=1))
+        secret = await self.services.sessions.open(name, datetime.now(UTC) + timedelta(hours=1))
         name = f"osp_session_{self.server.port}"
         await context.add_cookies(
             [{"name": name, "value": secret, "url": self.server.url, "httpOnly": True, "sameSite": "Strict"}]
@@ -150,9 +150,9 @@ async def open_desk(browser: Browser, folder: Path, **settings: Any) -> AsyncIte
     async with connect(folder / "runs.db", **settings) as client:
         engine = client._engine
         assert isinstance(engine, EmbeddedEngine)
-        books = Books(engine)
-        server = Server(client, books)
-        desk = Desk(client, books, server, browser, folder)
+        services = Services(engine.database)
+        server = Server(client, services)
+        desk = Desk(client, services, server, browser, folder)
         try:
             await server.start()
             yield desk

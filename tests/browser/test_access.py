@@ -182,7 +182,7 @@ async def test_settings_with_tokens_and_people_fit_a_phone(desk: Desk) -> None:
     """Their tables scroll inside themselves."""
     await desk.person("Bartholomew Maximilian Longname")
     for label in ("laptop", "a" * 60):
-        await desk.books.add_token("Bartholomew Maximilian Longname", label, EVERY_ROLE, by="test")
+        await desk.services.tokens.add("Bartholomew Maximilian Longname", label, EVERY_ROLE, by="test")
     page = await desk.sign_in("ada", viewport={"width": 390, "height": 844}, is_mobile=True, has_touch=True)
     await page.goto("/settings")
     assert await page.evaluate("document.scrollingElement.scrollWidth") == 390

@@ -19,7 +19,7 @@ async def link_to(desk: Desk, execution: Execution[Any], name: str = "ada") -> s
     """The address in a message to a person."""
     await desk.person(name)
     request = execution.requests[0].id
-    return f"/requests/{request}?code={await desk.books.open_answer_link(name, request)}"
+    return f"/requests/{request}?code={await desk.services.links.create_answer(name, request)}"
 
 
 async def test_somebody_answers_on_a_phone(desk: Desk) -> None:

@@ -52,7 +52,7 @@ async def test_somebody_signs_in_at_a_provider(desk: Desk) -> None:
     async with provider(f"{ours}/sign-in/sso/back") as issuer:
         company = ProviderSettings(issuer, "osp", "s" * 40)
         settings = ServerSettings(port=port, public_url=ours, provider=company, group_roles=ROLES)
-        async with serving(desk.client, desk.books, settings):
+        async with serving(desk.client, desk.services, settings):
             page = await (await desk.window()).new_page()
             await page.goto(f"{ours}/runs?status=failed")
             await page.get_by_role("link", name="Sign in with your company account").click()
@@ -74,7 +74,7 @@ async def test_somebody_signs_in_at_a_provider(desk: Desk) -> None:
 async def test_a_link_of_another_site_leads_through_the_proxy_to_its_page(desk: Desk) -> None:
     """Whom the proxy names sees no sign-in page, and is not sent in circles."""
     settings = ServerSettings(port=0, proxy=ProxySettings("Remote-User", None, ("127.0.0.1",)), group_roles=ROLES)
-    async with serving(desk.client, desk.books, settings) as taken:
+    async with serving(desk.client, desk.services, settings) as taken:
         window = await desk.window(extra_http_headers={"Remote-User": "ann"})
         page = await window.new_page()
         ours = f"http://127.0.0.1:{taken.port}"
@@ -90,8 +90,8 @@ async def test_a_link_signs_in_through_a_tunnel_when_the_proxy_is_down(desk: Des
     """Browsers keep a secure cookie of this machine, although the tunnel is plain http."""
     await desk.person("ann")
     settings = ServerSettings(port=0, public_url="https://runs.example.org")
-    async with serving(desk.client, desk.books, settings) as taken:
-        secret = await desk.books.open_link("ann", datetime.now(UTC) + timedelta(minutes=5), by="test")
+    async with serving(desk.client, desk.services, settings) as taken:
+        secret = await desk.services.links.create_sign_in("ann", datetime.now(UTC) + timedelta(minutes=5), by="test")
         page = await (await desk.window()).new_page()
         await page.goto(f"http://127.0.0.1:{taken.port}/sign-in?code={secret}")
         await page.get_by_role("button", name="Sign in with this link").click()

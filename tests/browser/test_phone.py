@@ -45,7 +45,7 @@ async def turned_on(desk: Desk) -> Page:
 async def test_a_button_turns_notifications_on(desk: Desk) -> None:
     """The server knows the device then, by name."""
     await turned_on(desk)
-    [device] = await desk.books.devices("ada")
+    [device] = await desk.services.devices.of_user("ada")
     assert (device.endpoint, device.key, device.auth) == ("https://push.example/1", BROWSER, AUTH)
     assert re.match("Chrome on", device.name)
 

@@ -19,13 +19,13 @@ PASSWORD = "correct horse battery staple"
 
 async def link_for(desk: Desk, name: str) -> str:
     await desk.person(name)
-    secret = await desk.books.open_link(name, datetime.now(UTC) + timedelta(minutes=5), by="test")
+    secret = await desk.services.links.create_sign_in(name, datetime.now(UTC) + timedelta(minutes=5), by="test")
     return f"/sign-in?code={secret}"
 
 
 async def ada_with_password(desk: Desk) -> None:
     hashed = await asyncio.to_thread(hash_password, PASSWORD)
-    await desk.books.add_user("ada", EVERY_ROLE, password_hash=hashed, by="test")
+    await desk.services.users.add("ada", EVERY_ROLE, password_hash=hashed, by="test")
 
 
 async def sign_in_with(page: Page, name: str, password: str) -> None:

@@ -89,7 +89,7 @@ async def test_the_offered_command_does_what_it_says(desk: Desk) -> None:
     """“Copy” gives a line that works in a terminal, with a token in the environment."""
     execution = await desk.client.create_run(flows.wait_a_day).start()
     page = await desk.sign_in("ada")
-    _, token = await desk.books.add_token(
+    _, token = await desk.services.tokens.add(
         "ada", "test", EVERY_ROLE, expires_at=datetime.now(UTC) + timedelta(hours=1), by="ada"
     )
     await page.goto(f"/runs/{execution.id}")

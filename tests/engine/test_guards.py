@@ -11,9 +11,9 @@ import pytest
 
 import osprotocol
 from osprotocol import Context, connect, step, testing, workflow
-from osprotocol._services.services import Books
 from osprotocol.client import Client
 from osprotocol.errors import NotAnApproverError
+from tests.services.opening import services_of
 
 
 @workflow(name="guarded-by")
@@ -33,11 +33,6 @@ def start_in_process() -> str:
 @workflow(name="starting-in-steps")
 async def starting(ctx: Context, in_process: bool) -> str:
     return await ctx.step(start_in_process if in_process else start_in_thread)
-
-
-def books_of(client: Client) -> Books:
-    engine: Any = client._engine
-    return Books(engine)
 
 
 async def starters_of(client: Client, run_id: str) -> tuple[str, ...]:
@@ -72,7 +67,7 @@ async def test_a_start_in_a_callback_inherits() -> None:
 
 async def test_invisible_characters_and_addresses_give_no_second_vote() -> None:
     async with testing.connect() as client:
-        await books_of(client).add_user("ann", ["approver"], account="ann@example.org", by="tests")
+        await services_of(client).users.add("ann", ["approver"], account="ann@example.org", by="tests")
         execution = await guarded.start({"required": 2})
         await client.clock.settle()
         for name in ("ann", "ann\u200b", "\u202eAnn", "ann@example.org", "ann\ufe0f@example.org"):
@@ -81,8 +76,8 @@ async def test_invisible_characters_and_addresses_give_no_second_vote() -> None:
 
 async def test_a_disabled_user_neither_votes_nor_delegates() -> None:
     async with testing.connect() as client:
-        await books_of(client).add_user("ann", ["approver"], by="tests")
-        await books_of(client).change_user("ann", disabled=True, by="tests")
+        await services_of(client).users.add("ann", ["approver"], by="tests")
+        await services_of(client).users.change("ann", disabled=True, by="tests")
         execution = await guarded.start({"approvers": ["ann"]})
         await client.clock.settle()
         for act in (execution.approve(by="ann"), execution.delegate("bob", by="ann")):
@@ -93,16 +88,16 @@ async def test_a_disabled_user_neither_votes_nor_delegates() -> None:
 async def warnings_for(who: dict[str, Any], by: str, caplog: pytest.LogCaptureFixture, *, users: bool) -> list[str]:
     """What the log says of two runs that ask by these rules."""
     async with testing.connect() as client:
-        books = books_of(client)
+        services = services_of(client)
         if users:
-            await books.add_user("ann", ["approver"], groups=["one", "two"], account="ann@example.org", by="tests")
-            await books.add_user("bob", ["approver"], groups=["two"], workflows=["other"], by="tests")
-            await books.add_user("cy", ["approver"], by="tests")
+            await services.users.add("ann", ["approver"], groups=["one", "two"], account="ann@example.org", by="tests")
+            await services.users.add("bob", ["approver"], groups=["two"], workflows=["other"], by="tests")
+            await services.users.add("cy", ["approver"], by="tests")
         with caplog.at_level(logging.WARNING, "osprotocol"):
             for _ in range(2):
                 await guarded.with_options(by=by).start(who)
             await client.clock.settle()
-        assert len(await books.request_problems()) == 2 * len(caplog.messages)
+        assert len(await services.open_requests.problems()) == 2 * len(caplog.messages)
     return caplog.messages
 
 
@@ -145,8 +140,8 @@ async def test_checking_a_sound_request_does_not_read_every_user(monkeypatch: py
     monkeypatch.setattr("osprotocol._store.quorum.user_of_row", read.append)
     async with testing.connect() as client:
         for name in ("ann", "bob", "cy"):
-            await books_of(client).add_user(name, ["approver"], groups=["Finance"], by="tests")
+            await services_of(client).users.add(name, ["approver"], groups=["Finance"], by="tests")
         for approvers in (["@finance"], []):
             await guarded.with_options(by="ann").start({"approvers": approvers, "required": 2, "four_eyes": True})
         await client.clock.settle()
-        assert (await books_of(client).request_problems(), read) == ([], [])
+        assert (await services_of(client).open_requests.problems(), read) == ([], [])

@@ -123,8 +123,8 @@ async def test_without_a_token_nobody_is_signed_in() -> None:
 async def test_a_revoked_token_is_not_signed_in() -> None:
     """A token that is revoked while a client is connected is refused from then on."""
     async with site() as s:
-        [token] = await s.served.books.tokens(PERSON)
-        await s.served.books.revoke_token(token.id, by="tests")
+        [token] = await s.served.services.tokens.all(PERSON)
+        await s.served.services.tokens.revoke(token.id, by="tests")
         with pytest.raises(e.NotSignedInError):
             await s.client.runs()
 

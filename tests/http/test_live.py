@@ -237,8 +237,8 @@ async def test_a_reader_of_events_is_told_that_the_token_was_revoked() -> None:
         await until(lambda: execution.requests)
         reading = asyncio.ensure_future(anext(s.client.events(after=1_000_000)))
         await until(lambda: s.client._engine.stream.is_open)  # type: ignore[attr-defined]
-        [token] = await s.served.books.tokens("ann")
-        await s.served.books.revoke_token(token.id, by="tests")
+        [token] = await s.served.services.tokens.all("ann")
+        await s.served.services.tokens.revoke(token.id, by="tests")
         s.served.app.state.gate.changed()
         with pytest.raises(NotSignedInError):
             await reading

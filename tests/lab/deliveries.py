@@ -13,19 +13,21 @@ import types
 from collections import defaultdict
 from collections.abc import Callable, Coroutine, Generator
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import apsw
 
 from osprotocol._clock import US_PER_S
 from osprotocol._lifecycle.state import Event
+from osprotocol._services.background import SendResult
 from osprotocol._services.webhooks import outbox
-from osprotocol._services.webhooks.dispatcher import Courier, Work
-from osprotocol._services.webhooks.outbox import Answer, Delivery, Webhook
-from osprotocol._services.webhooks.payloads import types_of
+from osprotocol._services.webhooks.dispatcher import WebhookDispatcher
+from osprotocol._services.webhooks.outbox import Delivery
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._sqlite.reader import SqliteReading
 from osprotocol._sqlite.transaction import Ids, SqliteTransaction
+from osprotocol._store.consumers import Webhook
 from osprotocol._store.interface import Reading
 from tests.lab.harness import Harness, Tally, Violation, main
 from tests.lab.tables import opened
@@ -67,6 +69,7 @@ class World:
         for table in _TABLES:
             connection.execute(f"DELETE FROM {table}")
         made = Webhook(NAME, "https://x", EVENTS, 0, "whsec_", None, None, 0, 0, None, 0, None, None, self.now)
+        self.event_types = made.event_types
         self.do(lambda transaction: transaction.change("add_webhook", *made))
 
     # ------------------------------------------------------------------ what happens
@@ -99,7 +102,7 @@ class World:
         self.ids.journal += 1
         event = Event(number, self.now, kind)
         self.connection.execute(QUERIES["append"], (self.ids.journal, run, *event, 0))
-        if kind in types_of(EVENTS):
+        if kind in self.event_types:
             self.wanted[run].append(number)
             if self.refuses_some and self.chance.random() < 0.05:
                 self.refused.add(f"run{run}-{number}")
@@ -126,20 +129,20 @@ class World:
             place = self.chance.randrange(self.ids.journal + 1)
 
             def replay(transaction: SqliteTransaction) -> None:
-                webhook = outbox.find_webhook(transaction, NAME)
+                webhook = outbox.find_webhook(transaction.rows, NAME)
                 assert webhook is not None
-                outbox.move_back(transaction, webhook, place)
+                outbox.rewind(transaction, webhook, place)
 
             self.do(replay)
 
     # ------------------------------------------------------------------ the receiver
 
-    def receive(self, delivery: Delivery) -> Answer:
+    def receive(self, delivery: Delivery) -> SendResult:
         """What the sender learns, which is not always what came of it."""
         if self.is_down:
-            return Answer("down")
+            return SendResult("down")
         if delivery.id in self.refused:
-            return Answer("refused")
+            return SendResult("refused")
         number = int(delivery.id.rpartition("-")[2])
         self.tally.count("messages received")
         if number in self.received[delivery.run]:
@@ -147,8 +150,8 @@ class World:
         self.received[delivery.run].append(number)
         if not self.is_calm and self.chance.random() < 0.05:
             self.tally.mark("an answer was lost")
-            return Answer("lost")
-        return Answer()
+            return SendResult("lost")
+        return SendResult()
 
     # ------------------------------------------------------------------ the story
 
@@ -229,20 +232,18 @@ class Process:
     def _begin(self) -> None:
         world = self.world
         self._work: Coroutine[Any, Any, int | None] | None = None
-        self._courier = Courier(
-            NAME,
-            ask=self._ask,
+        database: Any = SimpleNamespace(
+            read_small=self._read,
             commit=self._commit,
-            now=lambda: world.now,
-            chance=world.chance.random,
-            send=self._send,
-            address="https://runs.example.org",
+            clock=SimpleNamespace(now=lambda: world.now),
+            ids=SimpleNamespace(fraction=world.chance.random),
         )
+        self._dispatcher = WebhookDispatcher(database, NAME, self._send, "https://runs.example.org")
 
     def step(self) -> None:
         """Go on to the next instant at which others may act."""
         if self._work is None:
-            self._work = self._courier.work()
+            self._work = self._dispatcher.work()
         try:
             if not self.world.is_calm and self.world.chance.random() < 0.01:
                 self.world.tally.mark("stopped in order")
@@ -260,9 +261,9 @@ class Process:
             self.world.tally.mark(f"died {where}")
             raise Died
 
-    async def _ask(self, question: Callable[[Reading], Work]) -> Work:
-        await pause()
-        return question(self.world.reading)
+    async def _read(self, query: Callable[[Reading], Any]) -> Any:
+        """The dispatcher pauses before each read by itself."""
+        return query(self.world.reading)
 
     async def _commit(self, change: Callable[..., Any]) -> Any:
         await pause()
@@ -271,8 +272,8 @@ class Process:
         self._may_die("after a commit")
         return result
 
-    async def _send(self, webhook: Webhook, claimed: list[Delivery]) -> list[Answer]:
-        answers = dict[int, Answer]()
+    async def _send(self, webhook: Webhook, claimed: list[Delivery]) -> list[SendResult]:
+        answers = dict[int, SendResult]()
         sending = self.world.sending
         for delivery in self.world.chance.sample(claimed, len(claimed)):
             sending[delivery.id] += 1

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from osprotocol import Context, connect, step, workflow
-from osprotocol._services.services import Books
+from osprotocol._services.services import Services
 from osprotocol.connect import connect_hooked
 from osprotocol.server import serve
 from osprotocol.server.settings import ServerSettings
@@ -154,7 +154,7 @@ async def test_a_connection_that_comes_while_a_server_stops(
     monkeypatch.setattr(serve._Server, "shutdown", shutdown_later)
     monkeypatch.setattr(serve, "_GRACE_S", 3_600)  # a test that waits for it does not end
     async with connect(tmp_path / "runs.db", worker=False) as client:
-        books = Books(client._engine)  # type: ignore[arg-type]
-        async with serve.serving(client, books, ServerSettings(port=0)) as settings:
+        services = Services(client._engine.database)  # type: ignore[attr-defined]
+        async with serve.serving(client, services, ServerSettings(port=0)) as settings:
             address.append(("127.0.0.1", settings.port))
     late[0].close()

@@ -23,7 +23,6 @@ from pathlib import Path
 import psycopg
 
 from osprotocol import Client, Request, connect
-from osprotocol._services.services import Books as Accounts
 from osprotocol.errors import EngineError
 from tests.lab.forked_kills import People
 from tests.lab.kill_ledger import Books, Told, contradictions
@@ -32,6 +31,7 @@ from tests.postgres.server import free_port, wait_for_port
 from tests.processes.nursery import Nursery
 from tests.processes.programs import Ledger, note
 from tests.served import EVERY_ROLE
+from tests.services.opening import services_of
 
 _RUNS = 300
 """At least, however long that takes."""
@@ -146,9 +146,9 @@ class Trouble:
 
 
 async def _token(client: Client, name: str) -> str:
-    accounts = Accounts(client._engine)  # type: ignore[arg-type]
-    await accounts.add_user(name, EVERY_ROLE, by="chaos")
-    _, secret = await accounts.add_token(name, "chaos", EVERY_ROLE, by="chaos")
+    services = services_of(client)
+    await services.users.add(name, EVERY_ROLE, by="chaos")
+    _, secret = await services.tokens.add(name, "chaos", EVERY_ROLE, by="chaos")
     return secret
 
 

@@ -8,15 +8,14 @@ from functools import partial
 import pytest
 
 from osprotocol import connect
-from osprotocol._services.notifications.dispatcher import notifying
+from osprotocol._services.notifications.dispatcher import NotificationDispatcher
 from osprotocol._services.notifications.outbox import News
-from osprotocol._services.services import Books
 from osprotocol.protocol.reach import Address
 from tests.notifying import CHANNELS, asking
 from tests.patience import PATIENCE_S
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
-from tests.services.opening import engine_of
+from tests.services.opening import engine_of, services_of
 
 pytestmark = pytest.mark.postgres
 
@@ -29,16 +28,16 @@ async def test_two_servers_tell_each_person_once(server: Server) -> None:
         sent.put_nowait(news)
 
     async with connect(url) as client, connect(url, worker=False) as other:
-        books = Books(engine_of(client))
-        await books.set_channels(CHANNELS)
+        services = services_of(client)
+        await services.addresses.set_channels(CHANNELS)
         for name in ("ann", "bo"):
-            await books.add_user(name, ["approver"], by="setup")
-            await books.set_reach(name, [Address(channel="chat")], by="setup")
-        notify = partial(notifying, tell=tell, channels=CHANNELS, strict=True)
-        async with notify(engine_of(client)), notify(engine_of(other)):
+            await services.users.add(name, ["approver"], by="setup")
+            await services.addresses.set(name, [Address(channel="chat")], by="setup")
+        notify = partial(NotificationDispatcher, send=tell, channels=CHANNELS, strict=True)
+        async with notify(services.database), notify(engine_of(other).database):
             run = await client.start(asking, {"approvers": ["ann", "bo"], "required": 2})
             told = [await asyncio.wait_for(sent.get(), PATIENCE_S) for _ in range(2)]
-            assert {one.place.owner for one in told} == {"ann", "bo"}
+            assert {one.destination.owner for one in told} == {"ann", "bo"}
             await run.approve(by="ann")
             await run.approve(by="bo")
             await run.result

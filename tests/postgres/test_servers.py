@@ -9,12 +9,11 @@ import pytest
 
 from osprotocol import Context, connect, workflow
 from osprotocol._services.accounts.sso import Account
-from osprotocol._services.services import Books
-from osprotocol.client import Client
 from osprotocol.errors import NotPermittedError
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.served import Served
+from tests.services.opening import services_of
 
 pytestmark = pytest.mark.postgres
 
@@ -33,15 +32,11 @@ def url(server: Server) -> str:
     return f"{server.url}?schema={new_schema()}"
 
 
-def books_of(client: Client) -> Books:
-    return Books(client._engine)  # type: ignore[arg-type]
-
-
 async def test_who_signs_in_at_one_is_known_at_the_other(url: str) -> None:
     """A session, a token and what is taken back count everywhere at once."""
     later = datetime.now(UTC) + timedelta(days=1)
     async with connect(url, worker=False) as here, connect(url, worker=False) as there:
-        first, second = books_of(here), books_of(there)
+        first, second = services_of(here), services_of(there)
         await first.add_user("ann", ["admin"], by="root")
         session = await first.open_session("ann", later)
         token, secret = await second.add_token("ann", "ci", ["admin"], by="ann")
@@ -58,8 +53,10 @@ async def test_a_company_account_that_signs_in_at_both_is_one_person(url: str) -
     """Also the first time, at the same moment; another account does not get that name."""
     account = Account("https://id.example.org", "a1", "ann@example.org", ("finance",))
     async with connect(url, worker=False) as here, connect(url, worker=False) as there:
-        both = books_of(here), books_of(there)
-        found = await asyncio.gather(*(books.admit(account, {"approver": True}, via="sso") for books in both))
+        both = services_of(here), services_of(there)
+        found = await asyncio.gather(
+            *(services.sso.sign_in(account, {"approver": True}, via="sso") for services in both)
+        )
         assert [(user.name, user.roles, user.groups) for user in found] == [
             ("ann@example.org", ("approver",), ("finance",))
         ] * 2
@@ -71,7 +68,7 @@ async def test_a_company_account_that_signs_in_at_both_is_one_person(url: str) -
 async def test_the_audit_log_is_one_chain(url: str) -> None:
     """Servers that write at the same moment do not break it."""
     async with connect(url, worker=False) as here, connect(url, worker=False) as there:
-        both = books_of(here), books_of(there)
+        both = services_of(here), services_of(there)
         await asyncio.gather(*(both[number % 2].note("sign-in", f"{number}", "session") for number in range(40)))
         assert (await both[0].audit_head())[0] == 40
         assert await both[1].verify_audit() is None

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from osprotocol import Context, connect, workflow
-from osprotocol._services.audit_export import decisions
-from osprotocol._services.services import Books
+from osprotocol._services.audit_export import read_decisions
+from osprotocol._services.services import Services
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.errors import ValueNotFoundError
 from osprotocol.server.auth.permissions import Principal, Role
@@ -52,7 +52,9 @@ async def test_lists_counts_and_the_export_have_the_workflows_of_a_user(server: 
         with pytest.raises(ValueNotFoundError):
             await anext(seen.read_value(run.id, "0" * 64))
         for by in (None, "ann"):
-            assert [one.run_id for one in await Books(engine).audit(workflows=only, by=by)] == [run.id]
-        everything = [(one.question, one.votes[0].by) async for one in decisions(engine.readers, None, None)]
+            assert [one.run_id for one in await Services(engine.database).audit_log.entries(workflows=only, by=by)] == [
+                run.id
+            ]
+        everything = [(one.question, one.votes[0].by) async for one in read_decisions(engine.database, None, None)]
         assert everything == [("Hire?", "bo"), (None, "bo"), ("Pay?", "ann")]
-        assert [one.payload_decided async for one in decisions(engine.readers, None, None, only)] == [5]
+        assert [one.payload_decided async for one in read_decisions(engine.database, None, None, only)] == [5]

@@ -10,13 +10,12 @@ import pytest
 
 from osprotocol import Context, Limit, _transfer, connect, step, workflow
 from osprotocol._postgres.address import read_address
-from osprotocol._services.services import Books
-from osprotocol.client import Client
 from osprotocol.connect import connect_hooked
 from osprotocol.errors import EngineError, StoreError
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.processes.waiting import until
+from tests.services.opening import services_of
 
 pytestmark = pytest.mark.postgres
 
@@ -41,10 +40,6 @@ def url(server: Server) -> str:
     return f"{server.url}?schema={new_schema()}"
 
 
-def books_of(client: Client) -> Books:
-    return Books(client._engine)  # type: ignore[arg-type]
-
-
 async def fill(path: Path) -> list[str]:
     """A file with runs that have ended, and some that wait; gives the ids of these."""
     async with connect_hooked(path, linger_ms=0) as client:
@@ -54,7 +49,7 @@ async def fill(path: Path) -> list[str]:
         for run in runs[:2]:
             await run.approve(by="ann")
             await run.result
-        await books_of(client).add_user("ann", ["admin"], by="root")
+        await services_of(client).users.add("ann", ["admin"], by="root")
     return [run.id for run in runs[2:]]
 
 
@@ -71,10 +66,10 @@ async def test_waiting_runs_are_answered_in_the_other_database(tmp_path: Path, u
         new = await client.create_run(moving, 7).start()
         assert (await client.runs(limit=1)).items[0].id == new.id
         assert (await client.statistics()).runs["completed"] == 6
-        books = books_of(client)
-        assert [user.name for user in await books.users()] == ["ann"]
-        assert await books.verify_audit() is None
-        await books.add_user("bob", ["viewer"], by="ann")
+        services = services_of(client)
+        assert [user.name for user in await services.users.all()] == ["ann"]
+        assert await services.audit_log.verify() is None
+        await services.users.add("bob", ["viewer"], by="ann")
     with pytest.raises(EngineError, match="its runs were moved to postgresql://osp@127"):
         async with connect(tmp_path / "runs.db"):
             pass

@@ -8,7 +8,9 @@ import psycopg
 import pytest
 
 from osprotocol import connect
-from osprotocol._services.webhooks.outbox import Answer, Delivery, Webhook
+from osprotocol._services.background import SendResult
+from osprotocol._services.webhooks.outbox import Delivery
+from osprotocol._store.consumers import Webhook
 from osprotocol.server.outbound.webhooks import Sending
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
@@ -26,13 +28,13 @@ async def test_an_event_that_is_committed_late_is_told(server: Server, monkeypat
     sent: list[str] = []
     post = Sending.send
 
-    async def send(sending: Sending, webhook: Webhook, deliveries: list[Delivery]) -> list[Answer]:
+    async def send(sending: Sending, webhook: Webhook, deliveries: list[Delivery]) -> list[SendResult]:
         sent.extend(json.loads(one.body)["data"]["runId"] for one in deliveries)
         return await post(sending, webhook, deliveries)
 
     monkeypatch.setattr(Sending, "send", send)
-    async with connect(f"{server.url}?schema={new_schema()}") as client, Receiving() as ci, serving(client) as books:
-        await books.set_webhook("ci", ci.url, ["run.started"], private=True, by="ann")
+    async with connect(f"{server.url}?schema={new_schema()}") as client, Receiving() as ci, serving(client) as services:
+        await services.webhooks.set("ci", ci.url, ["run.started"], private=True, by="ann")
         with psycopg.connect(server.url) as own:
             late = await client.start(quick.with_options(connection=own))
             early = await client.start(quick)
@@ -49,10 +51,10 @@ async def test_two_servers_tell_each_run_in_order(server: Server) -> None:
         connect(url) as client,
         connect(url, worker=False) as other,
         Receiving() as ci,
-        serving(client) as books,
+        serving(client) as services,
         serving(other),
     ):
-        await books.set_webhook("ci", ci.url, ["run.started", "run.completed"], private=True, by="ann")
+        await services.webhooks.set("ci", ci.url, ["run.started", "run.completed"], private=True, by="ann")
         runs = [await client.start(quick) for _ in range(20)]
         numbers_by_run: dict[str, list[int]] = {run.id: [] for run in runs}
         while any(len(numbers) < 2 for numbers in numbers_by_run.values()):

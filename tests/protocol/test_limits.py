@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from osprotocol import ApprovalConfig, Budget, Client, Context, Timeout, _ids, _limits, step, testing, workflow
-from osprotocol._services.services import Books
+from osprotocol._services.services import Services
 from osprotocol._services.webhooks.endpoints import check_url
 from osprotocol._values.given import given_text
 from osprotocol.errors import OSProtocolError
@@ -59,20 +59,20 @@ async def change(client: Client) -> None:
 
 async def join(client: Client) -> None:
     engine: Any = client._engine
-    await Books(engine).add_user("ann", ["viewer"], groups=map(str, range(1_001)), by="tests")
+    await Services(engine.database).users.add("ann", ["viewer"], groups=map(str, range(1_001)), by="tests")
 
 
 async def equip(client: Client) -> None:
     engine: Any = client._engine
-    books = Books(engine)
-    await books.add_user("ann", ["viewer"], by="tests")
+    services = Services(engine.database)
+    await services.users.add("ann", ["viewer"], by="tests")
     for number in range(11):
-        await books.add_device("ann", "phone", f"https://push.example/{number}", "", "")
+        await services.devices.add("ann", "phone", f"https://push.example/{number}", "", "")
 
 
 async def reach(client: Client) -> None:
     engine: Any = client._engine
-    await Books(engine).set_reach("*", 21 * [Address(channel="mail", to="ann@example.org")], by="tests")
+    await Services(engine.database).addresses.set("*", 21 * [Address(channel="mail", to="ann@example.org")], by="tests")
 
 
 async def backfill(client: Client) -> None:

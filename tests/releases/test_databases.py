@@ -6,10 +6,10 @@ from collections import Counter
 import pytest
 
 from osprotocol import Context, Workflow, connect
-from osprotocol._services.services import Books
 from osprotocol.errors import AlreadyRetriedError, InvalidNameError, NotAnApproverError
 from tests.releases import databases, migrations
 from tests.releases.catalog import RECORDED, RELEASES, ROOT
+from tests.services.opening import services_of
 
 
 def each_dump(store="*", started_by="*"):
@@ -154,7 +154,7 @@ async def test_an_at_sign_in_an_old_request_is_part_of_the_name(url, dump, perso
 @OF_THE_FIRST
 async def test_a_new_group_cannot_answer_for_the_person_of_that_name(url, dump):
     async with connect(url, worker=False) as client:
-        await Books(client._engine).add_user("eve", ["approver"], groups=["bob"], by="ann")
+        await services_of(client).users.add("eve", ["approver"], groups=["bob"], by="ann")
         with pytest.raises(NotAnApproverError):
             await (await run_of(client, dump, "at_sign_quorum")).approve(by="eve")
 

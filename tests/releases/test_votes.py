@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from osprotocol import connect
-from osprotocol._services.services import Books
 from tests.releases.catalog import RELEASES
 from tests.releases.votes import program
+from tests.services.opening import services_of
 
 RESULTS = {
     "address": "approved 500 by ['ann', 'ann@example.org']",
@@ -27,7 +27,7 @@ def dump(request):
 @asynccontextmanager
 async def upgraded(url):
     async with connect(url) as client:
-        await Books(client._engine).change_user("ann", account="ann@example.org", by="tests")
+        await services_of(client).users.change("ann", account="ann@example.org", by="tests")
         yield client
 
 
@@ -73,11 +73,13 @@ async def test_a_fork_keeps_a_decision_that_its_person_could_have_made(url):
 async def test_an_open_request_that_counted_one_person_twice_can_be_finished(url):
     """It needs a second person now. That is reported, and a reassignment brings one in."""
     async with upgraded(url) as client:
-        runs, books = await runs_in(client, "open"), Books(client._engine)
+        runs, services = await runs_in(client, "open"), services_of(client)
         twice = [runs[case] for case in program.OF_FIRST_RELEASE]
-        short = {request_id for request_id, problem in await books.request_problems() if problem.kind == "quorum"}
+        short = {
+            request_id for request_id, problem in await services.open_requests.problems() if problem.kind == "quorum"
+        }
         assert short == {one.requests[0].id for one in twice}
-        await books.reassign("ann", "b\ufffcob", by="admin")
+        await services.reassignment.reassign("ann", "b\ufffcob", by="admin")
         for execution in twice:
             await execution.approve(by="b\ufffcob")
             assert await finish(execution) == "approved 500 by ['ann', 'b\ufffcob']"
@@ -85,4 +87,4 @@ async def test_an_open_request_that_counted_one_person_twice_can_be_finished(url
 
 async def test_a_user_of_a_release_with_an_invisible_character_is_still_found(url):
     async with upgraded(url) as client:
-        assert (await Books(client._engine).find_user("B\ufffcob")).name == "b\ufffcob"
+        assert (await services_of(client).users.find("B\ufffcob")).name == "b\ufffcob"

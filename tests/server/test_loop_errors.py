@@ -10,6 +10,7 @@ import pytest
 from osprotocol import connect, testing
 from osprotocol._http import watches
 from osprotocol._http.engine import HttpEngine
+from osprotocol._services.background import BackgroundService
 from osprotocol._services.notifications import run_results
 from osprotocol._services.notifications.recipients import Recipients
 from osprotocol._services.webhooks import dispatcher, payloads
@@ -32,10 +33,14 @@ from tests.services.opening import engine_of
 
 @pytest.mark.parametrize("failing", ["announcing", "posting"])
 async def test_a_bad_event_keeps_no_other_from_a_webhook(faults: Faults, tmp_path, failing: str) -> None:
-    async with connect(tmp_path / "runs.db", durability="off") as client, Receiving() as ci, serving(client) as books:
-        await books.set_webhook("ci", ci.url, ["run.started"], private=True, by="ann")
+    async with (
+        connect(tmp_path / "runs.db", durability="off") as client,
+        Receiving() as ci,
+        serving(client) as services,
+    ):
+        await services.webhooks.set("ci", ci.url, ["run.started"], private=True, by="ann")
         if failing == "announcing":
-            faults.inject(payloads, "_announce", lambda _, event, run, *rest: run == 1)
+            faults.inject(payloads, "delivery_of", lambda _, header, url: header.run == 1)
         else:
             faults.inject(Sending, "_post", lambda *args: '"told"' in args[-1])
         _, good = await asyncio.gather(told.start("Tokyo"), quick.start())
@@ -46,9 +51,13 @@ async def test_a_bad_event_keeps_no_other_from_a_webhook(faults: Faults, tmp_pat
 
 
 async def test_a_failing_database_leaves_out_no_event_of_a_webhook(faults: Faults, tmp_path) -> None:
-    async with connect(tmp_path / "runs.db", durability="off") as client, Receiving() as ci, serving(client) as books:
-        await books.set_webhook("ci", ci.url, ["run.started"], private=True, by="ann")
-        faults.inject(payloads, "_announce", error=lambda text: StoreError("runs.db", text))
+    async with (
+        connect(tmp_path / "runs.db", durability="off") as client,
+        Receiving() as ci,
+        serving(client) as services,
+    ):
+        await services.webhooks.set("ci", ci.url, ["run.started"], private=True, by="ann")
+        faults.inject(payloads, "delivery_of", error=lambda text: StoreError("runs.db", text))
         first = await quick.start()
         await until(lambda: faults.raised)
         faults.heal()
@@ -56,23 +65,26 @@ async def test_a_failing_database_leaves_out_no_event_of_a_webhook(faults: Fault
         assert {json.loads((await ci.next()).body)["data"]["runId"] for _ in range(2)} == {first.id, second.id}
 
 
-async def test_the_loops_of_couriers_survive_errors(faults: Faults, monkeypatch) -> None:
+async def test_background_services_survive_errors(faults: Faults, monkeypatch) -> None:
     monkeypatch.setattr(dispatcher, "_PAUSE_S", 0)
     async with testing.connect(autojump=False) as client, serving(client):
         engine = engine_of(client)
         faults.inject(engine.store.here, "rows", lambda query, *_: query == "all_webhooks")
-        working = asyncio.create_task(dispatcher.keep_at_it(engine, faults.fail, "work", lambda: 0))
-        await until(lambda: engine.database.wake_subscribers() or faults.raised > 6)
-        working.cancel()
+
+        class Failing(BackgroundService):
+            work = staticmethod(faults.fail)
+
+        async with Failing(engine.database, "work", min_pause_s=0):
+            await until(lambda: engine.database.wake_subscribers() or faults.raised > 6)
         assert faults.logged == 2
 
 
-@pytest.mark.parametrize("failing", ["asked", "_find_places", "turn_of", "tell"])
+@pytest.mark.parametrize("failing", ["owners_to_notify", "_addresses_of", "availability", "_send"])
 async def test_what_fails_for_one_approver_keeps_no_notification_from_another(faults: Faults, failing: str) -> None:
     async with office() as it:
         await it.ask("ann")
         await it.ask("bo")
-        owner, name = (it.notifier, "_tell") if failing == "tell" else (Recipients, failing)
+        owner, name = it.notifier if failing == "_send" else Recipients, failing
         faults.inject(owner, name, lambda *args: "'ann'" in repr(args) or '"ann"' in repr(args))
         assert await it.look() == ["bo mail"]
         assert await it.wait(timedelta(minutes=2)) == []
@@ -83,7 +95,7 @@ async def test_a_bad_outcome_hides_no_other(faults: Faults) -> None:
     async with office() as it:
         await it.reach("cy", Address(channel="mail", to="cy@example.org", outcomes=True))
         runs = [await it.ask("nobody", by="cy") for _ in range(2)]
-        faults.inject(run_results, "_outcome", lambda _, recipients, run, number, kind, now: run == 1)
+        faults.inject(run_results, "_notifications_of", lambda _, recipients, header, now: header.run == 1)
         for run in runs:
             await run.cancel(by="bo")
         await it.client.clock.settle()
@@ -101,11 +113,11 @@ async def test_a_slack_message_that_cannot_be_updated_keeps_no_other_outdated(fa
         for run in runs:
             await run.cancel()
         await it.it.client.clock.settle()
-        first = (await engine_of(it.it.client).readers.ask(message_sync.outdated_posts))[0]
+        first = (await engine_of(it.it.client).readers.ask(message_sync.outdated_messages))[0]
         faults.inject(it.board.slack, "call", lambda _, **fields: fields["ts"] == first.id, error)
         for _ in range(2):
             assert await it.board.work() is not None
-        assert await engine_of(it.it.client).readers.ask(message_sync.outdated_posts) == [first]
+        assert await engine_of(it.it.client).readers.ask(message_sync.outdated_messages) == [first]
         assert faults.logged == 1
 
 
@@ -126,7 +138,7 @@ async def test_the_connection_to_slack_survives_errors(faults: Faults, monkeypat
 async def test_a_bad_event_delays_no_other_in_live_streams(faults: Faults, monkeypatch) -> None:
     monkeypatch.setattr(hub, "_AGAIN_S", 3_600)
     async with testing.connect() as client:
-        live = hub.Hub(client, ServerSettings())
+        live = hub.Hub(engine_of(client), ServerSettings())
         await live.subscribe(SimpleNamespace(name="ann"), None)
         faults.inject(hub, "Entry", lambda event: event.type != "run.completed")
         await (await quick.start()).result

@@ -15,9 +15,9 @@ import httpx2
 import pytest
 
 from osprotocol import testing
-from osprotocol._services.services import Books
 from osprotocol.server.serve import CannotListenError, address_of, serving
 from osprotocol.server.settings import ServerSettings
+from tests.services.opening import services_of
 
 _OSP = "from osprotocol.cli import main; main()"
 WORKFLOWS = """
@@ -113,8 +113,8 @@ async def test_what_is_not_served_leaves_no_database(tmp_path: Path) -> None:
 async def test_who_is_no_user_is_told_how_to_sign_in(tmp_path: Path) -> None:
     """Where others are users and the one who starts the server is none, it names the command that makes a link."""
     async with testing.connect(path=tmp_path / "runs.db") as client:
-        books = Books(client._engine)  # type: ignore[arg-type]
-        await books.add_user("somebody-else", ["admin"], by="somebody-else")
+        services = services_of(client)
+        await services.users.add("somebody-else", ["admin"], by="somebody-else")
     async with served(tmp_path, "--db", "runs.db") as (process, said):
         assert not said["signIn"]
         process.send_signal(signal.SIGTERM)
@@ -139,9 +139,9 @@ async def test_a_link_leads_to_the_server_that_was_served_last(tmp_path: Path) -
 async def test_the_told_address_is_answered() -> None:
     """Listening everywhere, the address that is told is one of the names under which it answers; others are not."""
     async with testing.connect() as client:
-        books = Books(client._engine)  # type: ignore[arg-type]
-        await books.add_user("ann", ["admin"], by="ann", password_hash="x")
-        async with serving(client, books, ServerSettings(host="0.0.0.0", port=0)) as taken:
+        services = services_of(client)
+        await services.users.add("ann", ["admin"], by="ann", password_hash="x")
+        async with serving(client, services, ServerSettings(host="0.0.0.0", port=0)) as taken:
             told = address_of(taken).removeprefix("http://")
             async with httpx2.AsyncClient(base_url=f"http://127.0.0.1:{taken.port}", verify=False) as http:
                 answers = [await http.get("/healthz", headers={"Host": host}) for host in (told, "evil.example")]
@@ -151,12 +151,12 @@ async def test_the_told_address_is_answered() -> None:
 async def test_port_is_free_again() -> None:
     """Leaving the block closes the port; the same one can be taken again at once."""
     async with testing.connect() as client:
-        books = Books(client._engine)  # type: ignore[arg-type]
-        async with serving(client, books, ServerSettings(port=0)) as first:
+        services = services_of(client)
+        async with serving(client, services, ServerSettings(port=0)) as first:
             async with httpx2.AsyncClient(base_url=address_of(first), verify=False) as http:
                 assert (await http.get("/healthz")).status_code == 200
             with pytest.raises(CannotListenError):
-                async with serving(client, books, first):
+                async with serving(client, services, first):
                     raise AssertionError
-        async with serving(client, books, first) as second:
+        async with serving(client, services, first) as second:
             assert second.port == first.port

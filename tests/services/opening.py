@@ -1,7 +1,8 @@
-"""Books for tests, people who act, commits that fail, and a log that somebody tampers with."""
+"""Services for tests, people who act, commits that fail, and a log that somebody tampers with."""
 
 from __future__ import annotations
 
+import copy
 import logging
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
@@ -12,10 +13,12 @@ import apsw
 
 from osprotocol._clock import Clock, to_datetime
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._services.services import Books, first_wrong
+from osprotocol._services.audit_log import first_altered_record
+from osprotocol._services.services import Services
 from osprotocol._sqlite.backend import SqliteMachine
 from osprotocol._sqlite.database import open_reader
 from osprotocol._sqlite.reader import SqliteReading
+from osprotocol._store.database import Database
 from osprotocol.client import Client
 from osprotocol.engine import Acting, acting
 from osprotocol.testing import VirtualClock
@@ -24,40 +27,61 @@ from tests.store.stores import sqlite_of
 DAY = timedelta(days=1)
 
 
-async def open_books(path: Path, *, clock: Clock | None = None) -> Books:
-    """The books in a file, which is closed with them."""
+class EngineServices(Services):
+    """Services with their engine, for tests that look at its store or make it fail."""
+
+    def __init__(self, engine: EmbeddedEngine) -> None:
+        super().__init__(engine.database)
+        self.engine = engine
+
+
+def services_of(client: Client) -> EngineServices:
+    """The services of a client's database."""
+    return EngineServices(engine_of(client))
+
+
+async def open_services(path: Path, *, clock: Clock | None = None) -> EngineServices:
+    """The services in a file, which is closed with them."""
     engine = EmbeddedEngine(path, machine=SqliteMachine(), clock=clock)
     try:
         await engine.begin(worker=False, log_level=logging.INFO)
     except BaseException:
         await engine.close()
         raise
-    return Books(engine)
+    return EngineServices(engine)
 
 
 def verify_audit(path: Path, head: tuple[int, str] | None = None) -> int | None:
-    """As `Books.verify_audit`, on a connection of its own."""
+    """As `AuditLog.verify`, on a connection of its own."""
     reading = SqliteReading(path, open_reader(path))
     try:
         with reading.as_of_one_commit():
-            return first_wrong(reading, head)
+            return first_altered_record(reading, head)
     finally:
         reading.reader.close()
 
 
 @asynccontextmanager
-async def opened(path: Path, clock: Clock | None = None) -> AsyncIterator[Books]:
-    """Books in a file, with a clock that stands still."""
-    books = await open_books(path / "books.db", clock=clock or VirtualClock())
+async def opened(path: Path, clock: Clock | None = None) -> AsyncIterator[EngineServices]:
+    """Services in a file, with a clock that stands still."""
+    services = await open_services(path / "books.db", clock=clock or VirtualClock())
     try:
-        yield books
+        yield services
     finally:
-        await books._engine.close()
+        await services.engine.close()
 
 
-def ahead(books: Books, by: timedelta = DAY) -> datetime:
+def ahead(services: Services, by: timedelta = DAY) -> datetime:
     """An instant after now."""
-    return to_datetime(books._engine.clock.now()) + by
+    return to_datetime(services.clock.now()) + by
+
+
+def without_jitter(database: Database) -> Database:
+    """A copy whose random numbers are 0, so that retries come at known times."""
+    made = copy.copy(database)
+    made.ids = copy.copy(database.ids)
+    made.ids.fraction = lambda: 0.0  # type: ignore[method-assign]
+    return made
 
 
 def engine_of(client: Client) -> EmbeddedEngine:

@@ -24,12 +24,12 @@ RECORDS = 6
 
 async def written(tmp_path: Path) -> tuple[Path, tuple[int, str]]:
     """A log of so many records, and its head."""
-    async with opened(tmp_path) as books:
+    async with opened(tmp_path) as services:
         for number in range(RECORDS):
-            await books.note("sign-in", f"person {number}", "session", {"n": number})
-        assert await books.verify_audit() is None
-        assert await books.verify_audit(await books.audit_head()) is None
-        return sqlite_of(books._engine).path, await books.audit_head()
+            await services.audit_log.record("sign-in", f"person {number}", "session", {"n": number})
+        assert await services.audit_log.verify() is None
+        assert await services.audit_log.verify(await services.audit_log.head()) is None
+        return sqlite_of(services.engine).path, await services.audit_log.head()
 
 
 COLUMNS = {
@@ -117,10 +117,10 @@ async def test_a_log_that_was_made_anew_is_found_by_a_head_noted_elsewhere(tmp_p
 async def test_an_older_head_holds_while_the_log_grows(tmp_path: Path) -> None:
     """Number and hash stay those of that record."""
     path, head = await written(tmp_path)
-    async with opened(tmp_path) as books:
-        await books.note("sign-in", "ann", "session")
-        assert await books.verify_audit(head) is None
-        assert await books.verify_audit((0, "")) is None
+    async with opened(tmp_path) as services:
+        await services.audit_log.record("sign-in", "ann", "session")
+        assert await services.audit_log.verify(head) is None
+        assert await services.audit_log.verify((0, "")) is None
     assert verify_audit(path, (head[0], "0" * 64)) == head[0]
 
 

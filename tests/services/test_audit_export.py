@@ -147,7 +147,7 @@ async def test_the_command_prints_the_same_from_a_database_and_from_a_server(
         await (await asked(it, {"to": "Zoë"})).approve(by="ann")
         monkeypatch.setenv("OSP_TOKEN", it.secrets["admin"])
         remote = await asyncio.to_thread(osp, "--url", served.url)
-        assert remote == await asyncio.to_thread(osp, "--db", str(it.books._engine.store.path))
+        assert remote == await asyncio.to_thread(osp, "--db", str(it.services.engine.store.path))
     assert remote.startswith(b'\xef\xbb\xbf"time",')
     [row] = csv.DictReader(io.StringIO(remote.decode("utf-8-sig"), newline=""))
     assert (row["question"], row["voter"], json.loads(row["payload_decided"])) == ("Pay?", "ann", {"to": "Zoë"})

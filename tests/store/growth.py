@@ -15,7 +15,7 @@ from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.request_checks import approval_request
 from osprotocol._lifecycle.state import RequestState
-from osprotocol._services.services import Books
+from osprotocol._services.services import Services
 from osprotocol._store.directory import may_answer, standing_of
 from osprotocol.engine import RequestFilter, every
 
@@ -67,15 +67,15 @@ async def ask(client: Client, approvers: Sequence[Sequence[str]], of: Any = grow
 async def check_inboxes_have_what_the_judge_allows(url: Any) -> None:
     """For any spelling, group, deputy, delegation and limit to workflows, across pages."""
     async with opened(url) as (client, engine):
-        books = Books(engine)
+        services = Services(engine.database)
         for name, groups in (("ann", ["legal"]), ("bob", ["Prüfer"]), ("carl", []), ("dora", []), ("Zoë", [])):
-            await books.add_user(name, ["approver"], groups=groups, by="root")
-        await books.add_user("limited", ["approver"], groups=["legal"], by="root")
-        await books.change_user("limited", workflows=["growing"], by="root")
-        await books.add_user("gone", ["approver"], by="root")
-        await books.change_user("gone", disabled=True, by="root")
+            await services.users.add(name, ["approver"], groups=groups, by="root")
+        await services.users.add("limited", ["approver"], groups=["legal"], by="root")
+        await services.users.change("limited", workflows=["growing"], by="root")
+        await services.users.add("gone", ["approver"], by="root")
+        await services.users.change("gone", disabled=True, by="root")
         await engine.writer.execute(lambda one: one.change("connect_user", 1, "ann@example.org", None, None))
-        await books.set_away("ann", to_datetime(engine.clock.now()) + timedelta(days=1), "dora", by="root")
+        await services.users.set_away("ann", to_datetime(engine.clock.now()) + timedelta(days=1), "dora", by="root")
         ids = await ask(client, APPROVERS)
         await ask(client, APPROVERS, elsewhere)
         await (await client.get(ids[-1])).delegate("Zoë", 'see ["a","b"]', by="carl")

@@ -11,9 +11,9 @@ from osprotocol._clock import from_datetime, to_datetime
 from osprotocol._engine.views.snapshots import shown_request, with_whole_value
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._store.audit import entry_of_row
+from osprotocol._store.database import Database
 from osprotocol._store.interface import Reading
 from osprotocol._store.queries import ALL_ROWS
-from osprotocol._store.reader_pool import Readers
 from osprotocol._values.redaction import MASK, redact, redact_text
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._previews import whole_bytes
@@ -21,12 +21,12 @@ from osprotocol.protocol.audit import Decision, DecisionVote
 from osprotocol.protocol.http import AuditEntry
 from osprotocol.protocol.request import Request, Response
 
-_AT_ONCE: Final = 20
-"""Requests that are in memory together; each may have two payloads of 1 MiB."""
-_VOTING: Final = ("request.vote", "request.respond")
+_BATCH_SIZE: Final = 20
+"""How many requests are in memory at a time; each may have two payloads of 1 MiB."""
+_VOTE_ACTIONS: Final = ("request.vote", "request.respond")
 
 
-class _Found(NamedTuple):
+class _RequestRef(NamedTuple):
     """A request of the period; `workflow` is None if it was deleted."""
 
     at: int
@@ -34,61 +34,64 @@ class _Found(NamedTuple):
     workflow: str | None
 
 
-def decisions(
-    readers: Readers, since: datetime | None, until: datetime | None, workflows: Container[str] | None = None
+def read_decisions(
+    database: Database, since: datetime | None, until: datetime | None, workflows: Container[str] | None = None
 ) -> AsyncIterator[Decision]:
-    """The requests that were closed from `since` on and before `until`, oldest first.
+    """Iterate over the requests that were closed from `since` on and before `until`, oldest first.
 
     A request that is open or deleted counts at its last vote, so each one belongs to exactly one period.
 
     Args:
-        readers: of the database.
-        since: None is the beginning.
-        until: None is now.
-        workflows: only requests of these, and so no deleted ones; None means all.
+        database: where they are stored.
+        since: None means the beginning.
+        until: None means now.
+        workflows: only requests of these workflows, which excludes deleted requests; None means all.
 
     Raises:
         InvalidOptionError: the period is empty. It is raised by the call, not by the iteration.
     """
-    bounds = 0 if since is None else from_datetime(since), ALL_ROWS if until is None else from_datetime(until)
-    if since is not None and bounds[0] >= bounds[1]:
+    since_at = 0 if since is None else from_datetime(since)
+    until_at = ALL_ROWS if until is None else from_datetime(until)
+    if since is not None and since_at >= until_at:
         raise InvalidOptionError("since", "must be before until")
 
-    def find(reading: Reading) -> list[_Found]:
+    def find(reading: Reading) -> list[_RequestRef]:
+        bounds = since_at, until_at
         rows = [*reading.shown("closed_between", bounds), *reading.shown("voted_between", bounds)]
-        found = (one for one in map(_Found._make, rows) if workflows is None or one.workflow in workflows)
+        found = (one for one in map(_RequestRef._make, rows) if workflows is None or one.workflow in workflows)
         # A request may close between the two queries.
-        return sorted({one[1:]: one for one in found}.values(), key=lambda one: one[:2])
+        unique = {(one.request_id, one.workflow): one for one in found}
+        return sorted(unique.values(), key=lambda one: (one.at, one.request_id))
 
     async def each() -> AsyncIterator[Decision]:
-        found = await readers.ask(find)
-        for start in range(0, len(found), _AT_ONCE):
-            for decision in await readers.ask(partial(_read_all, found[start : start + _AT_ONCE])):
+        found = await database.read(find)
+        for start in range(0, len(found), _BATCH_SIZE):
+            for decision in await database.read(partial(_read_all, found[start : start + _BATCH_SIZE])):
                 yield decision
 
     return each()
 
 
-def _read_all(found: Sequence[_Found], reading: Reading) -> list[Decision]:
+def _read_all(found: Sequence[_RequestRef], reading: Reading) -> list[Decision]:
     return [_read(reading, one) for one in found]
 
 
-def _read(reading: Reading, found: _Found) -> Decision:
+def _read(reading: Reading, found: _RequestRef) -> Decision:
     at, run_id = to_datetime(found.at), found.request_id.rpartition("-")[0]
     rows = reading.shown("audit_of_run", (ALL_ROWS, run_id, None, found.request_id, ALL_ROWS))
-    records = [entry for entry in map(entry_of_row, reversed(rows)) if entry.action in _VOTING]
+    records = [entry for entry in map(entry_of_row, reversed(rows)) if entry.action in _VOTE_ACTIONS]
     requests = reading.shown("request_by_id", (found.request_id,))
     run = reading.find(run_id) if requests else None
     if run is None or found.workflow is None:
-        return _deleted(at, found.request_id, run_id, [record for record in records if record.at <= at])
+        return _decision_of_deleted(at, found.request_id, run_id, [record for record in records if record.at <= at])
     request = shown_request(RequestState._make(requests[0]), run.id, run.workflow)
     if whole_bytes(request):
         request = with_whole_value(reading, request)
     # An idempotency key gives a new run the ids of a deleted one.
-    return _existing(at, request, [record for record in records if record.at >= to_datetime(run.created_at)])
+    return _decision_of(at, request, [record for record in records if record.at >= to_datetime(run.created_at)])
 
 
-def _deleted(at: datetime, request_id: str, run_id: str, records: Sequence[AuditEntry]) -> Decision:
+def _decision_of_deleted(at: datetime, request_id: str, run_id: str, records: Sequence[AuditEntry]) -> Decision:
     last = records[-1].detail if records else {}
     status = None if last.get("outcome") == "open" else last.get("outcome")
     return Decision(
@@ -103,14 +106,18 @@ def _deleted(at: datetime, request_id: str, run_id: str, records: Sequence[Audit
     )
 
 
-def _existing(at: datetime, request: Request, records: Sequence[AuditEntry]) -> Decision:
-    asked = request.payload if request.original is None else request.original
-    exact = (asked, request.payload, request.answer)
-    shown = [redact(value, fully=True, schema=request.schema_) for value in exact]
+def _decision_of(at: datetime, request: Request, records: Sequence[AuditEntry]) -> Decision:
+    original = request.payload if request.original is None else request.original
+    shown_original, shown_payload, shown_answer = (
+        redact(value, fully=True, schema=request.schema_) for value in (original, request.payload, request.answer)
+    )
     question = redact_text(request.prompt, fully=True)
-    votes = [_vote(record, request.revision) for record in records] or list(map(_unrecorded, request.responses))
+    votes = [_vote(record, request.revision) for record in records] or list(
+        map(_vote_without_record, request.responses)
+    )
     digest = request.digest
-    if (question, *shown[:2]) != (request.prompt, *exact[:2]):  # a digest would confirm a guess of the secret
+    if (question, shown_original, shown_payload) != (request.prompt, original, request.payload):
+        # A digest would confirm a guess of the redacted secret.
         digest, votes = MASK, [vote.model_copy(update={"digest": MASK}) for vote in votes]
     is_decided = request.kind == "approval" and request.status != "open"
     is_approved = request.status == "approved" or (request.status == "expired" and request.auto_approve_on_timeout)
@@ -126,9 +133,9 @@ def _existing(at: datetime, request: Request, records: Sequence[AuditEntry]) -> 
         approvers=request.approvers,
         status=request.status,
         approved=is_approved if is_decided else None,
-        payload_asked=shown[0],
-        payload_decided=shown[1] if is_decided else None,
-        answer=shown[2],
+        payload_asked=shown_original,
+        payload_decided=shown_payload if is_decided else None,
+        answer=shown_answer,
         digest=digest,
         votes=tuple(votes),
     )
@@ -139,7 +146,7 @@ def _vote(record: AuditEntry, last_revision: int | None) -> DecisionVote:
     return DecisionVote(
         by=record.by,
         on_behalf_of=detail.get("onBehalfOf"),
-        vote=_word(detail.get("approved")),
+        vote=_vote_label(detail.get("approved")),
         reason=detail.get("reason"),
         at=record.at,
         via=record.via,
@@ -151,12 +158,12 @@ def _vote(record: AuditEntry, last_revision: int | None) -> DecisionVote:
     )
 
 
-def _unrecorded(response: Response) -> DecisionVote:
-    """A vote that is older than the audit log of its database."""
+def _vote_without_record(response: Response) -> DecisionVote:
+    """Describe a vote that is older than the audit log of its database."""
     reason = None if response.reason is None else redact_text(response.reason, fully=True)
-    vote = _word(response.approved)
+    vote = _vote_label(response.approved)
     return DecisionVote(by=response.by, on_behalf_of=response.on_behalf_of, vote=vote, reason=reason, at=response.at)
 
 
-def _word(approved: bool | None) -> Any:
+def _vote_label(approved: bool | None) -> Any:
     return "answered" if approved is None else "approved" if approved else "rejected"

@@ -52,7 +52,7 @@ class Beside(_Terminal):
 
     def emit(self, record: logging.LogRecord) -> None:
         """Write it if it is not about the run."""
-        from osprotocol._engine.worker.logs import run_of
+        from osprotocol._engine.worker.log_capture import run_of
 
         about = run_of(record)
         if self._run_id is None:

@@ -8,12 +8,17 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
+from osprotocol._client.engine_access import engine_of
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, is_terminal, to_json, write, write_table
 from osprotocol.client import Client
 from osprotocol.connect import check_path, connect_hooked, is_postgres
+
+if TYPE_CHECKING:
+    from osprotocol._engine.engine import EmbeddedEngine
+    from osprotocol._services.services import Services
 
 T = TypeVar("T")
 
@@ -86,6 +91,22 @@ class Session:
         async with connect_hooked(self.url, worker=worker, **settings) as client:
             yield client
 
+    @asynccontextmanager
+    async def services(
+        self, *, create: bool = False, alternative: str | None = "the server's settings page"
+    ) -> AsyncIterator[Services]:
+        """Open the services of the database for one command.
+
+        Args:
+            create: as in `connect`.
+            alternative: what the error suggests besides ``--db``, if the address is a server's.
+        """
+        if self.is_remote:
+            advice = "use --db on the server's machine" + ("" if alternative is None else f", or {alternative}")
+            raise CommandError(f"{self.address!r} is a server, but this command needs its database; {advice}")
+        async with self.connect(create=create) as client:
+            yield services_of(client)
+
     def write(self, value: Any, text: object) -> None:
         """Write a result: the value as JSON if that is wanted, else the text."""
         write(to_json(value) if self.json else clean(text))
@@ -106,3 +127,19 @@ class Session:
                 write(to_json(item))
         else:
             write_table(titles, [row(item) for item in items], nothing)
+
+
+def embedded_engine_of(client: Client) -> EmbeddedEngine:
+    """Return the engine of a client that is connected to a database, not to a server."""
+    from osprotocol._engine.engine import EmbeddedEngine
+
+    engine = engine_of(client)
+    assert isinstance(engine, EmbeddedEngine), "the command must reject the address of a server first"
+    return engine
+
+
+def services_of(client: Client) -> Services:
+    """Return the services of the database that a client is connected to."""
+    from osprotocol._services.services import Services
+
+    return Services(embedded_engine_of(client).database)

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import cache
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from fastapi import FastAPI
 
 from osprotocol import __version__
+from osprotocol._client.engine_access import engine_of
 from osprotocol.client import Client
 from osprotocol.server import console, error_handlers
 from osprotocol.server.agents import a2a, mcp_mount
@@ -40,7 +41,8 @@ from osprotocol.server.state import Serving
 from osprotocol.server.streaming.hub import Hub
 
 if TYPE_CHECKING:
-    from osprotocol._services.services import Books
+    from osprotocol._engine.engine import EmbeddedEngine
+    from osprotocol._services.services import Services
 
 # "/runs/bulk" has to come before "/runs/{run_id}".
 _MODULES = (
@@ -50,20 +52,21 @@ _MODULES = (
 API_ROUTERS = tuple(module.router for module in _MODULES)
 
 
-def create_app(client: Client, books: Books, settings: ServerSettings) -> FastAPI:
-    """The server's application. The caller opens and closes the client and the books.
+def create_app(client: Client, books: Services, settings: ServerSettings) -> FastAPI:
+    """The server's application. The caller opens and closes the client.
 
     Args:
         client: the runs; connected.
-        books: people, tokens and the audit log.
+        books: the services of the client's database.
         settings: how it behaves.
     """
     app = api()
-    hub = Hub(client, settings)
-    serving = app.state.serving = Serving(client, books, settings, hub)
-    app.state.gate = Gate(serving)
+    engine, services = cast("EmbeddedEngine", engine_of(client)), books
+    hub = Hub(engine, settings)
+    app.state.serving = Serving(client, engine, services, settings, hub)
+    app.state.gate = Gate(settings, services)
     metrics = app.state.metrics = Metrics(hub)
-    app.state.channels = Channels(settings.channels, books, metrics.notified)
+    app.state.channels = Channels(settings.channels, services, metrics.notified)
     app.state.readiness = health.Readiness()
     app.state.histories = Histories()
     error_handlers.install(app)

@@ -31,7 +31,7 @@ async def turn_of(here: ServingFor, request: Request) -> Seat | str:
         if request.kind == "attention":
             return "This is about the code. It needs a person with the role operator."
         return "Only people with the role approver can answer this."
-    seat = await here.books.seat(request.id, here.who.name, strict=here.who.strict)
+    seat = await here.services.open_requests.voter_slot(request.id, here.who.name, strict=here.who.strict)
     match seat:
         case Bar.ANSWERED:
             vote = {True: "approved", False: "rejected", None: "voted on"}[vote_of(here.who, request)]

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, cast
 
 import uvicorn
 
-from osprotocol._services.notifications.dispatcher import notifying
-from osprotocol._services.webhooks.dispatcher import delivering
+from osprotocol._services.notifications.dispatcher import NotificationDispatcher
+from osprotocol._services.webhooks.dispatcher import WebhookSupervisor
 from osprotocol._store.callback_urls import ADDRESS, SECRET
 from osprotocol.client import Client
 from osprotocol.errors import EngineError
@@ -28,7 +28,7 @@ from osprotocol.server.start_checks import check_start
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from osprotocol._services.services import Books
+    from osprotocol._services.services import Services
 
 _GRACE_S = 5
 _TURNS = 4
@@ -117,25 +117,25 @@ def listen(host: str, port: int) -> socket.socket:
 
 
 @asynccontextmanager
-async def serving(client: Client, books: Books, settings: ServerSettings) -> AsyncIterator[ServerSettings]:
+async def serving(client: Client, books: Services, settings: ServerSettings) -> AsyncIterator[ServerSettings]:
     """Serve while the block lasts; gives the settings with the port that was taken.
 
-    Leaving it ends the live streams, lets other requests finish for a grace time and closes the port. The client and
-    the books stay open.
+    Leaving it ends the live streams, lets other requests finish for a grace time and closes the port. The client stays
+    open. `books` are the services of its database.
 
     Raises:
         CannotListenError: the port is in use.
         InvalidOptionError: it would not be safe, for example because nobody could sign in; see `check_start`.
     """
-    file = books._engine.store.path
-    for told in await check_start(settings, books, [] if file is None else [file]):
+    services, database, file = books, books.database, books.database.path
+    for told in await check_start(settings, services, [] if file is None else [file]):
         _log.warning("%s", told)
     taken = listen(settings.host, settings.port)
     settings = replace(settings, port=taken.getsockname()[1])
     if settings.host.strip("[]") in _EVERYWHERE:  # what `address_of` tells has to be answered
         mine = f"{socket.gethostname()}:{settings.port}"
         settings = replace(settings, allow_hosts=(*settings.allow_hosts, mine))
-    app = create_app(client, books, settings)
+    app = create_app(client, services, settings)
     connections = Connections(places())
     config = uvicorn.Config(
         app,
@@ -148,7 +148,7 @@ async def serving(client: Client, books: Books, settings: ServerSettings) -> Asy
         proxy_headers=False,
         server_header=False,
         timeout_keep_alive=_KEEP_ALIVE_S,
-        timeout_graceful_shutdown=min(_GRACE_S, max(1, int(books._engine.shutdown.grace_s))),
+        timeout_graceful_shutdown=min(_GRACE_S, max(1, int(app.state.serving.engine.shutdown.grace_s))),
         h11_max_incomplete_event_size=_HEADER_BYTES,
     )
     logging.getLogger("uvicorn").setLevel(logging.WARNING)
@@ -164,15 +164,15 @@ async def serving(client: Client, books: Books, settings: ServerSettings) -> Asy
         if running.done():
             running.result()
         address = address_of(settings)
-        await make_known(books, address)
+        await make_known(services, address)
         channels = app.state.channels
         channels.address = address
-        await books.set_channels(channels.kinds)
+        await services.addresses.set_channels(channels.kinds)
         async with (
-            Sending(books._engine.clock, app.state.metrics.tried) as sending,
-            delivering(books._engine, sending.send, address),
-            notifying(books._engine, channels.tell, channels.names, strict=not settings.allow_self_approval),
-            voting_in_slack(app.state.serving, channels),
+            Sending(services.clock, app.state.metrics.tried) as sending,
+            WebhookSupervisor(database, sending.send, address),
+            NotificationDispatcher(database, channels.tell, channels.names, strict=not settings.allow_self_approval),
+            voting_in_slack(app.state.serving, channels.board, address),
         ):
             yield settings
     finally:
@@ -185,10 +185,10 @@ async def serving(client: Client, books: Books, settings: ServerSettings) -> Asy
             logger.removeFilter(connections.tally)
 
 
-async def make_known(books: Books, address: str) -> None:
+async def make_known(books: Services, address: str) -> None:
     """Keep where the server is reached, for sign-in links and for the services that steps call."""
-    await books.set_setting(ADDRESS, address)
-    await books.set_setting(SECRET, books._engine.ids.secret(), only_new=True)
+    await books.settings.set(ADDRESS, address)
+    await books.settings.set(SECRET, books.database.ids.secret(), only_new=True)
 
 
 def address_of(settings: ServerSettings) -> str:

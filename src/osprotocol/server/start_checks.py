@@ -19,18 +19,18 @@ from osprotocol.server.settings import ServerSettings
 from osprotocol.server.sso.company import check_company
 
 if TYPE_CHECKING:
-    from osprotocol._services.services import Books
+    from osprotocol._services.services import Services
 
 STARLETTE_MIN = (1, 0, 1)
 _HOST_ENTRY = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+)(:[0-9]{1,5})?\Z")
 
 
-async def check_start(settings: ServerSettings, books: Books, paths: Sequence[Path] = ()) -> list[str]:
+async def check_start(settings: ServerSettings, services: Services, paths: Sequence[Path] = ()) -> list[str]:
     """Refuse to serve where that would not be safe.
 
     Args:
         settings: what the server was told.
-        books: who may sign in.
+        services: who may sign in.
         paths: database files that the server works with.
 
     Returns:
@@ -43,8 +43,8 @@ async def check_start(settings: ServerSettings, books: Books, paths: Sequence[Pa
     check_starlette(version("starlette"))
     told = _check_names(settings)
     check_company(settings)
-    Channels(settings.channels, books)
-    if not await _somebody_can_sign_in(books):
+    Channels(settings.channels, services)
+    if not await _somebody_can_sign_in(services):
         check_host_without_people(settings, next(iter(paths), None))
     if not is_loopback(settings.host) and urlsplit(settings.public_url or "").scheme != "https":
         told.append(
@@ -92,16 +92,16 @@ def check_starlette(installed: str) -> None:
         )
 
 
-async def _somebody_can_sign_in(books: Books) -> bool:
-    people = {user.name: user for user in await books.users() if not user.disabled}
+async def _somebody_can_sign_in(services: Services) -> bool:
+    people = {user.name: user for user in await services.users.all() if not user.disabled}
     if any(user.has_password for user in people.values()):
         return True
-    now = books._engine.clock.now()
+    now = services.clock.now()
     return any(
         token.user in people
         and token.revoked_at is None
         and (token.expires_at is None or from_datetime(token.expires_at) > now)
-        for token in await books.tokens()
+        for token in await services.tokens.all()
     )
 
 

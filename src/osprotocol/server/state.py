@@ -14,7 +14,8 @@ from osprotocol.server.auth.scoped_engine import SeenEngine
 from osprotocol.server.settings import ServerSettings
 
 if TYPE_CHECKING:
-    from osprotocol._services.services import Books
+    from osprotocol._engine.engine import EmbeddedEngine
+    from osprotocol._services.services import Services
     from osprotocol.server.streaming.hub import Hub
 
 
@@ -24,13 +25,15 @@ class Serving:
 
     Attributes:
         client: the runs.
-        books: people, tokens, sessions, replies and the audit log.
+        engine: of the client.
+        services: users, tokens, sessions, webhooks and the audit log.
         settings: what it was told.
         hub: live events, shared by all streams.
     """
 
     client: Client
-    books: Books
+    engine: EmbeddedEngine
+    services: Services
     settings: ServerSettings
     hub: Hub
 
@@ -44,7 +47,7 @@ class ServingFor(Serving):
 
     def __init__(self, request: Request) -> None:
         self.whole: Serving = request.app.state.serving
-        self.books, self.settings, self.hub = self.whole.books, self.whole.settings, self.whole.hub
+        self.services, self.settings, self.hub = self.whole.services, self.whole.settings, self.whole.hub
         self._request = request
 
     @property
@@ -59,9 +62,9 @@ class ServingFor(Serving):
         return (self.settings.public_url or str(self._request.base_url)).rstrip("/")
 
     @property
-    def engine(self) -> Engine:
+    def engine(self) -> Engine:  # type: ignore[override]
         """For what the client has no verb."""
-        return cast(Engine, SeenEngine(self.books._engine, self.who))
+        return cast(Engine, SeenEngine(self.whole.engine, self.who))
 
     @property
     def client(self) -> Client:  # type: ignore[override]

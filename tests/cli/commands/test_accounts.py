@@ -10,7 +10,7 @@ import pytest
 from osprotocol.engine import operating_system_user
 from osprotocol.server.auth.passwords import verify_password
 from tests.cli.conftest import Osp
-from tests.services.opening import open_books
+from tests.services.opening import open_services
 
 pytestmark = pytest.mark.slow
 
@@ -43,11 +43,14 @@ def test_a_link_signs_a_person_in_once(osp: Osp) -> None:
     assert address == "https://runs.example.org"
 
     async def used() -> list[str | None]:
-        books = await open_books(DATABASE)
+        services = await open_services(DATABASE)
         try:
-            return [user.name if user else None for user in [await books.use_link(code), await books.use_link(code)]]
+            return [
+                user.name if user else None
+                for user in [await services.links.redeem_sign_in(code), await services.links.redeem_sign_in(code)]
+            ]
         finally:
-            await books._engine.close()
+            await services.engine.close()
 
     assert asyncio.run(used()) == ["ann", None]
     assert osp("user", "link", "bob").code == 4
@@ -60,11 +63,11 @@ def test_a_password_comes_from_standard_input(osp: Osp, monkeypatch: pytest.Monk
     assert said.json["hasPassword"]
 
     async def kept() -> str | None:
-        books = await open_books(DATABASE)
+        services = await open_services(DATABASE)
         try:
-            return await books.password_hash_of("ann")
+            return await services.users.password_hash_of("ann")
         finally:
-            await books._engine.close()
+            await services.engine.close()
 
     stored = asyncio.run(kept())
     assert verify_password("correct horse battery", stored)

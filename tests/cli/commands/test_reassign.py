@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from osprotocol import Context, testing, workflow
-from osprotocol._services.services import Books
+from osprotocol._services.services import Services
 from tests.cli.conftest import Osp
 from tests.served import Served
 
@@ -72,7 +72,7 @@ async def test_reassign_works_against_a_server(osp: Osp, monkeypatch: pytest.Mon
     pay = workflow(name="pay-remotely")(_pay)
     async with testing.connect(autojump=False) as client, Served(client) as served:
         engine: Any = client._engine
-        await Books(engine).add_user("bob", ["approver"], by="tests")
+        await Services(engine.database).users.add("bob", ["approver"], by="tests")
         await pay.start({"approvers": ["ann"]})
         await client.clock.settle()
         monkeypatch.setenv("OSP_TOKEN", (await served.token_of("boss")).secret)

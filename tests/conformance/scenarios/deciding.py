@@ -60,7 +60,7 @@ async def nobody_votes_who_is_excluded_and_nobody_for_them(h: Harness) -> None:
     """Somebody in not_by never votes, even if named, and nobody votes for them."""
     await _add(h, "ann", "bo", "cy")
     until = h.now() + timedelta(days=1)
-    await h.books().set_away("ann", until, "bo", by="tests")
+    await h.services().users.set_away("ann", until, "bo", by="tests")
     execution = await h.start(_asks(h, approvers=["ann", "cy"], not_by=["ann", None]))
     for person in ("ann", "bo"):
         with refused(NotAnApproverError):
@@ -174,10 +174,10 @@ async def membership_counts_when_the_vote_is_given(h: Harness) -> None:
     await h.add_user("bo")
     execution = await h.start(_asks(h, approvers=["@finance"], required=2))
     await execution.approve(by="ann")
-    await h.books().change_user("ann", groups=[], by="tests")
+    await h.services().users.change("ann", groups=[], by="tests")
     with refused(NotAnApproverError):
         await execution.approve(by="bo")
-    await h.books().change_user("bo", groups=["finance"], by="tests")
+    await h.services().users.change("bo", groups=["finance"], by="tests")
     await execution.approve(by="bo")
     assert [one.by for one in (await h.result(execution)).responses] == ["ann", "bo"]
 
@@ -227,7 +227,7 @@ async def a_deputy_votes_for_a_named_person_who_is_away(h: Harness) -> None:
     """A deputy votes for a named person until that person is back, but not for a member of a group."""
     await h.add_user("ann", "finance")
     await h.add_user("bo")
-    await h.books().set_away("ann", h.now() + timedelta(hours=1), "bo", by="tests")
+    await h.services().users.set_away("ann", h.now() + timedelta(hours=1), "bo", by="tests")
     team = await h.start(_asks(h, approvers=["@finance"]))
     named = await h.start(_asks(h, approvers=["ann"]))
     late = await h.start(_asks(h, approvers=["ann"]))
@@ -244,7 +244,7 @@ async def a_deputy_votes_for_a_named_person_who_is_away(h: Harness) -> None:
 async def a_seat_is_taken_by_who_comes_first(h: Harness) -> None:
     """The person away may still vote; the first vote takes the seat."""
     await _add(h, "ann", "bo", "cy")
-    await h.books().set_away("ann", h.now() + timedelta(days=1), "bo", by="tests")
+    await h.services().users.set_away("ann", h.now() + timedelta(days=1), "bo", by="tests")
     first, second = [await h.start(_asks(h, approvers=["ann", "cy"], required=2)) for _ in range(2)]
     await first.approve(by="ann")
     with refused(NotAnApproverError):
@@ -259,7 +259,7 @@ async def a_seat_is_taken_by_who_comes_first(h: Harness) -> None:
 async def one_person_has_one_vote(h: Harness) -> None:
     """Who voted for themselves cannot vote for another as well; the audit log has who voted and for whom."""
     await _add(h, "ann", "bo", "cy")
-    await h.books().set_away("ann", h.now() + timedelta(days=1), "bo", by="tests")
+    await h.services().users.set_away("ann", h.now() + timedelta(days=1), "bo", by="tests")
     execution = await h.start(_asks(h, approvers=["ann", "bo", "cy"], required=3))
     await execution.approve(by="bo")
     await execution.approve(by="bo")  # changes nothing
@@ -268,7 +268,7 @@ async def one_person_has_one_vote(h: Harness) -> None:
         await execution.reject(by="bo")
     other = await h.start(_asks(h, approvers=["ann"]))
     await other.approve(by="bo")
-    entry = (await h.books().audit(run=other.id))[0]
+    entry = (await h.services().audit_log.entries(run=other.id))[0]
     assert (entry.action, entry.by, entry.detail["onBehalfOf"]) == ("request.vote", "bo", "ann")
 
 

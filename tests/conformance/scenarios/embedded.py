@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from osprotocol._services.services import Books
+from osprotocol._services.services import Services
 from osprotocol.client import Client
 from osprotocol.testing.client import VirtualClient, connect
 from tests.conformance.scenarios.clocked import ClockedHarness
@@ -31,10 +31,10 @@ class EmbeddedHarness(ClockedHarness[VirtualClient]):
         """One more client of the same database."""
         return await self._open(beside=self._clients[0], **settings)
 
-    def books(self) -> Books:
+    def services(self) -> Services:
         """Those of the database."""
         engine: Any = self.client._engine
-        return Books(engine)
+        return Services(engine.database)
 
     async def crash(self, client: Client) -> None:
         """Drop the client without its goodbyes."""

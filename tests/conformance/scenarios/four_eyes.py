@@ -35,7 +35,7 @@ async def add(h: Harness, *names: str) -> None:
     """Approvers, each with the account NAME@example.org."""
     for name in names:
         await h.add_user(name)
-        await h.books().change_user(name, account=f"{name}@example.org", by="tests")
+        await h.services().users.change(name, account=f"{name}@example.org", by="tests")
 
 
 async def inbox(h: Harness, person: str) -> list[str]:
@@ -150,7 +150,7 @@ async def a_user_answers_what_names_their_account(h: Harness) -> None:
     assert await inbox(h, "ann") == [execution.id]
     await _vote(h, execution, "ann")
     await _open(h, execution)
-    await h.books().change_user("ann", account="", by="tests")
+    await h.services().users.change("ann", account="", by="tests")
     await h.restart()
     execution = await h.again(execution)
     await _vote(h, execution, "ann")
@@ -173,7 +173,7 @@ async def other_names_of_a_person_are_excluded_too(h: Harness) -> None:
 async def two_names_of_a_person_have_one_vote(h: Harness) -> None:
     """A person whom the approvers name twice has one vote, and their deputy adds none."""
     await add(h, "ann", "bo", "cy")
-    await h.books().set_away("ann", h.now().replace(year=h.now().year + 1, day=1), "cy", by="tests")
+    await h.services().users.set_away("ann", h.now().replace(year=h.now().year + 1, day=1), "cy", by="tests")
     execution = await h.start(asks(h, approvers=["ann", "ann@example.org", "bo"], required=2))
     await execution.approve(by="ann")
     assert (await execution.approve(by="ann")).status == "open"
@@ -244,8 +244,8 @@ async def nobody_approves_their_own_change_through_another(h: Harness) -> None:
 async def a_change_that_nobody_else_could_approve_is_rejected(h: Harness) -> None:
     """With four eyes and nobody else to approve it, a change is rejected, and the request stays as it was."""
     await add(h, "ann", "bo", "cy")
-    await h.books().change_user("ann", groups=["finance"], by="tests")
-    await h.books().change_user("bo", groups=["finance"], disabled=True, by="tests")
+    await h.services().users.change("ann", groups=["finance"], by="tests")
+    await h.services().users.change("bo", groups=["finance"], disabled=True, by="tests")
     for approvers in (["ann"], ["ann", "ann@example.org"], ["ann", "bo"], ["ann", "cy"], ["@finance"]):
         execution = await h.start(asks(h, approvers=approvers, four_eyes=True).with_options(by="cy"))
         with refused(InvalidAnswerError) as caught:

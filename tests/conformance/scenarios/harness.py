@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from typing import Any, Generic, TypeVar
 from unittest import mock
 
-from osprotocol._services.services import Books
+from osprotocol._services.services import Services
 from osprotocol.client import Client
 from osprotocol.context import Context
 from osprotocol.execution import Execution
@@ -136,12 +136,12 @@ class Harness(ABC):
         """The engine's time."""
 
     @abstractmethod
-    def books(self) -> Books:
+    def services(self) -> Services:
         """The users of the engine."""
 
     async def add_user(self, name: str, *groups: str) -> None:
         """Make a person known, with every role and these groups."""
-        await self.books().add_user(name, ROLES, groups=groups, by="tests")
+        await self.services().users.add(name, ROLES, groups=groups, by="tests")
 
     async def __aenter__(self) -> Harness:
         await self.begin()

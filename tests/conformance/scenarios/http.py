@@ -9,7 +9,7 @@ from typing import Any, Self
 from osprotocol._http.address import Token
 from osprotocol._http.engine import HttpEngine
 from osprotocol._lifecycle.votes import check_person
-from osprotocol._services.services import Books
+from osprotocol._services.services import Services
 from osprotocol.client import Client
 from osprotocol.engine import Engine, operating_system_user
 from osprotocol.errors import EngineClosedError
@@ -125,11 +125,11 @@ class HttpHarness(ClockedHarness[ServedClient]):
         """One more server on the same database, and a client of it."""
         return await self._open(beside=self._clients[0].backend, **settings)
 
-    def books(self) -> Books:
+    def services(self) -> Services:
         """Those of the server."""
         assert isinstance(self.client, ServedClient)
         engine: Any = self.client.backend._engine
-        return Books(engine)
+        return Services(engine.database)
 
     async def crash(self, client: Client) -> None:
         """The process that serves the client dies."""

@@ -10,13 +10,13 @@ from tests.conformance.scenarios.scenario import scenario
 
 
 async def _reassign(h: Harness, old: str, to: str, request_id: str | None = None) -> list[str]:
-    return [one.outcome for one in await h.books().reassign(old, to, request_id, "left", by="admin")]
+    return [one.outcome for one in await h.services().reassignment.reassign(old, to, request_id, "left", by="admin")]
 
 
 async def _disable(h: Harness, name: str) -> list[str]:
     """The runs whose requests that strands."""
-    books = h.books()
-    user = await books.with_stranded(await books.change_user(name, disabled=True, by="tests"))
+    services = h.services()
+    user = await services.open_requests.with_stranded(await services.users.change(name, disabled=True, by="tests"))
     return [one.request_id.rpartition("-")[0] for one in user.stranded or ()]
 
 
@@ -27,7 +27,7 @@ async def a_reassigned_request_is_answered_by_the_new_person(h: Harness) -> None
     execution = await h.start(asks(h, approvers=["ann@example.org"]))
     assert await _disable(h, "ann") == [execution.id]
     assert await _reassign(h, "ann", "bo") == ["reassigned"]
-    (record,) = await h.books().audit(limit=1)
+    (record,) = await h.services().audit_log.entries(limit=1)
     assert (record.by, record.action, record.run_id) == ("admin", "request.reassign", execution.id)
     assert record.detail == {"from": "ann", "to": "bo", "reason": "left"}
     await h.restart()
@@ -89,10 +89,10 @@ async def the_second_name_of_a_person_can_be_reassigned(h: Harness) -> None:
     await add(h, "ann", "bo")
     execution = await h.start(asks(h, approvers=["ann", "ann@example.org"], required=2))
     await execution.approve(by="ann")
-    ((_, problem),) = await h.books().request_problems()
+    ((_, problem),) = await h.services().open_requests.problems()
     assert "ann and ann@example.org are one person" in problem.text
     assert await _reassign(h, "ann", "bo") == ["reassigned"]
-    assert await h.books().request_problems() == []
+    assert await h.services().open_requests.problems() == []
     assert (await execution.approve(by="bo")).status == "approved"
 
 
@@ -100,11 +100,11 @@ async def the_second_name_of_a_person_can_be_reassigned(h: Harness) -> None:
 async def nothing_is_handed_to_somebody_who_cannot_answer(h: Harness) -> None:
     """A delegate, deputy or successor who is disabled, no approver, or limited to other workflows is rejected."""
     await add(h, "ann", "off", "viewer", "elsewhere")
-    pay, books = asks(h, approvers=["ann"]), h.books()
-    await books.change_user("ann", workflows=[pay.name], by="tests")
-    await books.change_user("off", disabled=True, by="tests")
-    await books.change_user("viewer", roles=["viewer"], by="tests")
-    await books.change_user("elsewhere", workflows=["other"], by="tests")
+    pay, services = asks(h, approvers=["ann"]), h.services()
+    await services.users.change("ann", workflows=[pay.name], by="tests")
+    await services.users.change("off", disabled=True, by="tests")
+    await services.users.change("viewer", roles=["viewer"], by="tests")
+    await services.users.change("elsewhere", workflows=["other"], by="tests")
     execution = await h.start(pay)
     for name in ("off", "viewer", "elsewhere"):
         with refused(InvalidOptionError):
@@ -112,7 +112,7 @@ async def nothing_is_handed_to_somebody_who_cannot_answer(h: Harness) -> None:
         with refused(InvalidOptionError):
             await _reassign(h, "ann", name, execution.requests[0].id)
         with refused(InvalidOptionError):
-            await books.set_away("ann", h.now() + timedelta(days=1), name, by="tests")
+            await services.users.set_away("ann", h.now() + timedelta(days=1), name, by="tests")
     for old, to in (("ann", "nobody"), ("nobody", "ann")):
         with refused(UserNotFoundError):
             await _reassign(h, old, to)

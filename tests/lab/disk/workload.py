@@ -26,7 +26,7 @@ from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.positions import behind
-from osprotocol._services.services import Books
+from osprotocol._services.services import Services
 from osprotocol._sqlite import database
 from osprotocol._sqlite.store import Store
 from osprotocol._store.interface import Group
@@ -156,9 +156,9 @@ class RecordedEngine(EmbeddedEngine):
         self.recording.told(("deleted", run_id), human=True, since=since)
 
     async def enlist(self, name: str) -> None:
-        """Write a person down in the books of a server."""
+        """Write a person down in the users of a server."""
         since = len(self.recording.recorder.ops)
-        await Books(self).add_user(name, ["approver"], by="root")
+        await Services(self.database).users.add(name, ["approver"], by="root")
         self.recording.told(("user", name), human=True, since=since)
 
 

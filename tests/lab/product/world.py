@@ -14,7 +14,7 @@ from pathlib import Path
 import apsw
 
 from osprotocol import connect
-from osprotocol._services.services import Books
+from osprotocol._services.services import Services
 from tests.lab.product.workflows import VOTERS
 
 TARGET = Path(__file__).with_name("workflows.py").resolve()
@@ -52,10 +52,10 @@ class World:
     async def people(self) -> None:
         """Make the database, its users and their tokens. No server may live yet."""
         async with connect(self.database, worker=False) as client:
-            books = Books(client._engine)  # type: ignore[arg-type]
+            services = Services(client._engine.database)  # type: ignore[attr-defined]
             for name, roles in ROLES.items():
-                await books.add_user(name, roles, by="root")
-                _, self.tokens[name] = await books.add_token(name, "lab", roles, by="root")
+                await services.users.add(name, roles, by="root")
+                _, self.tokens[name] = await services.tokens.add(name, "lab", roles, by="root")
 
     def words(self, kind: str, place: int = 0) -> list[str]:
         """What `osp` gets to serve, or to work, on this database."""

@@ -15,7 +15,7 @@ from pydantic import BaseModel
 
 from osprotocol import Context, TerminalError, connect, step, workflow
 from osprotocol._client.current import current_client
-from osprotocol._services.services import Books
+from osprotocol._services.services import Services
 from osprotocol.server.agents import a2a
 from osprotocol.server.agents.a2a_tasks import MESSAGE
 from osprotocol.server.app import create_app
@@ -106,10 +106,10 @@ async def served() -> AsyncIterator[str]:
     a2a._digest = lambda person, message: uuid.uuid4().hex
     with tempfile.TemporaryDirectory() as folder:
         async with connect(Path(folder) / "runs.db") as client:
-            books = Books(client._engine)  # type: ignore[arg-type]
-            await books.add_user("ann", EVERY_ROLE, by="suite")
-            _, secret = await books.add_token("ann", "suite", EVERY_ROLE, by="suite")
-            app: Any = create_app(client, books, ServerSettings())
+            services = Services(client._engine.database)  # type: ignore[attr-defined]
+            await services.users.add("ann", EVERY_ROLE, by="suite")
+            _, secret = await services.tokens.add("ann", "suite", EVERY_ROLE, by="suite")
+            app: Any = create_app(client, services, ServerSettings())
             listening = listen(HOST, 0)
 
             async def signed_in(scope: Any, receive: Any, send: Any) -> None:

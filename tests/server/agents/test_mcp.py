@@ -150,7 +150,7 @@ async def test_a_vote_in_a_form_counts_where_the_approval_allows_it() -> None:
         vote = {"action": "accept", "content": {"decision": "approve", "reason": "old"}}
         result = await call(made, "clerk", "agents_delete", FORMS, brought_back(asked, vote), **given)
         assert text_of(result) == "approved by clerk: old"
-        entry = next(one for one in await made.books.audit(limit=9) if one.action == "request.vote")
+        entry = next(one for one in await made.services.audit_log.entries(limit=9) if one.action == "request.vote")
         assert (entry.by, entry.detail["channel"]) == ("clerk", "mcp")
 
 

@@ -13,7 +13,6 @@ import httpx2
 import pytest
 
 from osprotocol import connect
-from osprotocol._services.services import Books
 from osprotocol.server.agents import mcp_mount
 from osprotocol.server.app import create_app
 from osprotocol.server.serve import serving
@@ -22,6 +21,7 @@ from tests.patience import PATIENCE_S
 from tests.served import EVERY_ROLE
 from tests.server.agents.calls import Posted, agents, call, text_of
 from tests.server.security.world import World
+from tests.services.opening import services_of
 
 pytest.importorskip("mcp", reason="the extra [mcp] is not installed")
 
@@ -36,11 +36,11 @@ async def official(folder: Path, mode: Any, **given: Any) -> AsyncIterator[Any]:
     from mcp.client.streamable_http import streamable_http_client
 
     async with connect(folder / "runs.db", durability="off") as client:
-        books = Books(client._engine)  # type: ignore[arg-type]
-        await books.add_user("clerk", EVERY_ROLE, by="setup")
-        _, secret = await books.add_token("clerk", "test", EVERY_ROLE, by="setup")
+        services = services_of(client)
+        await services.users.add("clerk", EVERY_ROLE, by="setup")
+        _, secret = await services.tokens.add("clerk", "test", EVERY_ROLE, by="setup")
         async with (
-            serving(client, books, ServerSettings(port=0)) as taken,
+            serving(client, services, ServerSettings(port=0)) as taken,
             httpx2.AsyncClient(headers={"Authorization": f"Bearer {secret}"}, timeout=PATIENCE_S) as http,
             Client(
                 streamable_http_client(f"http://127.0.0.1:{taken.port}/mcp", http_client=http), mode=mode, **given
@@ -111,7 +111,9 @@ async def reply(made: World, person: str, calling: Posted, headers: Any, result:
 async def test_an_answer_counts_at_another_server() -> None:
     async with agents() as made:
         calling, headers = await asked(made)
-        other = World(made.client, made.books, create_app(made.client, made.books, ServerSettings()), made.secrets)
+        other = World(
+            made.client, made.services, create_app(made.client, made.services, ServerSettings()), made.secrets
+        )
         await reply(other, "clerk", calling, headers, SEATS)
         await calling.end()
         assert text_of(calling.events()[-1]["result"]) == "3 seats, any"

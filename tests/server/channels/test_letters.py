@@ -104,7 +104,7 @@ async def test_a_message_says_why_somebody_gets_it() -> None:
         await it.add("di", "finance")
         await it.ask("@finance")
         assert (await letter_of(it)).notes[-1] == "You get this because you are in the group finance."
-        await it.books.set_away("ann", it.client.clock.moment + timedelta(days=1), "bo", by="ann")
+        await it.services.users.set_away("ann", it.client.clock.moment + timedelta(days=1), "bo", by="ann")
         await it.ask("ann")
         assert (await letter_of(it)).notes[-1] == "You get this because you can answer for ann."
         await it.reach("*", Address(channel="chat"))

@@ -179,7 +179,7 @@ async def test_the_chain_is_checked_on_request() -> None:
     """And the newest number and hash are shown."""
     async with world() as made:
         _, page = await opened(made, "operator", "/audit?verify=1")
-        number, hashed = await made.books.audit_head()
+        number, hashed = await made.services.audit_log.head()
         assert "No record was changed" in page
         assert hashed in page
         assert number
@@ -203,7 +203,7 @@ async def test_a_token_is_shown_once() -> None:
         answer = await press(browser, page, "/settings/tokens", label="ci", days="30")
         found = re.search(r"osp_[0-9a-z]+_[0-9a-z]{40,}", answer.text)
         assert found is not None
-        token = await made.books.find_token(found[0])
+        token = await made.services.tokens.find(found[0])
         assert token is not None
         assert (token.user, token.roles) == ("operator", ("operator",))
         assert found[0] not in (await browser.get("/settings")).text
@@ -215,14 +215,14 @@ async def test_nobody_makes_a_token_with_more_rights() -> None:
         browser, page = await opened(made, "operator", "/settings")
         answer = await press(browser, page, "/settings/tokens", label="ci", role="admin")
         assert answer.status_code == 403
-        assert len(await made.books.tokens("operator")) == 1
+        assert len(await made.services.tokens.all("operator")) == 1
 
 
 async def test_a_revoked_token_is_refused() -> None:
     """From then on."""
     async with world() as made:
         browser, page = await opened(made, "operator", "/settings")
-        (token,) = await made.books.tokens("operator")
+        (token,) = await made.services.tokens.all("operator")
         assert (await press(browser, page, f"/settings/tokens/{token.id}/revoke")).status_code == 303
         async with made.http("operator") as http:
             assert (await http.get("/api/v1/me")).status_code == 401
@@ -283,7 +283,7 @@ async def test_others_do_not_manage_people(role: Role) -> None:
         csrf = await made.csrf(browser)
         answer = await browser.post("/settings/users", data={"csrf": csrf, "name": "x", "role": "admin"})
         assert answer.status_code == 403
-        assert await made.books.find_user("x") is None
+        assert await made.services.users.find("x") is None
 
 
 async def test_the_theme_needs_no_script() -> None:

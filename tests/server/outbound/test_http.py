@@ -8,7 +8,8 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from osprotocol._services.webhooks.outbox import AT_ONCE, Answer
+from osprotocol._services.background import SendResult
+from osprotocol._services.webhooks.outbox import BATCH_SIZE
 from osprotocol.server.outbound.http import Poster, may_call
 from tests.patience import PATIENCE_S
 from tests.receiving import Receiving
@@ -38,7 +39,7 @@ async def test_a_redirect_is_not_followed() -> None:
     async with Receiving() as inside, posting(private=True) as poster:
         async with Receiving(302, f"Location: {inside.url}\r\n") as outside:
             answer = await poster.post(outside.url, {}, b"{}")
-        assert answer == Answer("answered 302; redirects are not followed")
+        assert answer == SendResult("answered 302; redirects are not followed")
         assert inside.connections == 0
 
 
@@ -73,16 +74,16 @@ def test_which_addresses_are_called(address: str, public: bool, private: bool) -
 @pytest.mark.parametrize(
     ("status", "extra", "answer"),
     [
-        (200, "", Answer()),
-        (204, "", Answer()),
-        (400, "", Answer("answered 400")),
-        (410, "", Answer("answered 410", is_gone=True)),
-        (503, "Retry-After: 120\r\n", Answer("answered 503", wait_us=120_000_000)),
-        (503, "Retry-After: 99999999\r\n", Answer("answered 503", wait_us=86_400_000_000)),
-        (503, "Retry-After: soon\r\n", Answer("answered 503")),
+        (200, "", SendResult()),
+        (204, "", SendResult()),
+        (400, "", SendResult("answered 400")),
+        (410, "", SendResult("answered 410", is_gone=True)),
+        (503, "Retry-After: 120\r\n", SendResult("answered 503", wait_us=120_000_000)),
+        (503, "Retry-After: 99999999\r\n", SendResult("answered 503", wait_us=86_400_000_000)),
+        (503, "Retry-After: soon\r\n", SendResult("answered 503")),
     ],
 )
-async def test_what_an_answer_means(status: int, extra: str, answer: Answer) -> None:
+async def test_what_an_answer_means(status: int, extra: str, answer: SendResult) -> None:
     """Only its status and how long to wait."""
     async with Receiving(status, extra) as other, posting(private=True) as poster:
         assert await poster.post(other.url, {"X-One": "1"}, b"body") == answer
@@ -111,10 +112,10 @@ async def test_whoever_does_not_answer_keeps_nobody_else_waiting() -> None:
     silent = await asyncio.start_server(say_nothing, "127.0.0.1", 0)
     url = f"http://127.0.0.1:{silent.sockets[0].getsockname()[1]}/"
     async with Receiving() as other, posting(private=True) as poster:
-        waiting = [asyncio.create_task(poster.post(url, {}, b"{}")) for _ in range(2 * AT_ONCE)]
+        waiting = [asyncio.create_task(poster.post(url, {}, b"{}")) for _ in range(2 * BATCH_SIZE)]
         for _ in waiting:
             await asyncio.wait_for(connected.acquire(), PATIENCE_S)
-        assert await poster.post(other.url, {}, b"{}") == Answer()
+        assert await poster.post(other.url, {}, b"{}") == SendResult()
         for task in waiting:
             task.cancel()
         await asyncio.gather(*waiting, return_exceptions=True)

@@ -10,13 +10,13 @@ from typing import Any
 
 from osprotocol import Context, connect, workflow
 from osprotocol._clock import US_PER_S
-from osprotocol._services.services import Books
-from osprotocol._services.webhooks.dispatcher import delivering
+from osprotocol._services.services import Services
+from osprotocol._services.webhooks.dispatcher import WebhookSupervisor
 from osprotocol.client import Client
 from osprotocol.server.outbound.webhooks import Sending
 from tests.processes.waiting import until_it
 from tests.receiving import Receiving
-from tests.services.opening import engine_of
+from tests.services.opening import engine_of, services_of
 
 ADDRESS = "https://runs.example.org"
 
@@ -32,25 +32,25 @@ async def quick(ctx: Context) -> None: ...
 
 
 @asynccontextmanager
-async def serving(client: Client) -> AsyncIterator[Books]:
+async def serving(client: Client) -> AsyncIterator[Services]:
     """What `osp serve` does for webhooks."""
     engine = engine_of(client)
-    async with Sending(engine.clock) as sending, delivering(engine, sending.send, ADDRESS):
-        yield Books(engine)
+    async with Sending(engine.clock) as sending, WebhookSupervisor(engine.database, sending.send, ADDRESS):
+        yield services_of(client)
 
 
-async def told_all(books: Books) -> bool:
-    return (await books.webhook_info("ci")).oldest_at is None
+async def told_all(services: Services) -> bool:
+    return (await services.webhooks.info("ci")).oldest_at is None
 
 
-async def is_off(books: Books) -> bool:
-    return (await books.webhook_info("ci")).off_at is not None
+async def is_off(services: Services) -> bool:
+    return (await services.webhooks.info("ci")).off_at is not None
 
 
 async def test_a_run_is_told_in_order_signed_and_without_its_data(tmp_path: Path) -> None:
     """With a link to the request, or to the run; the id of a message is made of its run and event."""
-    async with connect(tmp_path / "runs.db") as client, Receiving() as ci, serving(client) as books:
-        secret = await books.set_webhook("ci", ci.url, (), private=True, by="ann")
+    async with connect(tmp_path / "runs.db") as client, Receiving() as ci, serving(client) as services:
+        secret = await services.webhooks.set("ci", ci.url, (), private=True, by="ann")
         assert secret is not None
         run = await told.start("Tokyo")
         received = [await ci.next() for _ in range(2)]
@@ -82,8 +82,8 @@ async def failing(ctx: Context) -> None:
 
 async def test_a_request_is_told_once_however_often_its_run_is_retried(tmp_path: Path) -> None:
     """The journal of the new run has it too, but nobody is asked again."""
-    async with connect(tmp_path / "runs.db") as client, Receiving() as ci, serving(client) as books:
-        await books.set_webhook("ci", ci.url, ["request.opened", "run.failed"], private=True, by="ann")
+    async with connect(tmp_path / "runs.db") as client, Receiving() as ci, serving(client) as services:
+        await services.webhooks.set("ci", ci.url, ["request.opened", "run.failed"], private=True, by="ann")
         first = await failing.start()
         received = [await ci.next()]
         await first.approve(by="ann")
@@ -96,29 +96,29 @@ async def test_a_request_is_told_once_however_often_its_run_is_retried(tmp_path:
 async def test_what_an_endpoint_missed_arrives_when_it_is_up_again(tmp_path: Path) -> None:
     """Also what happened while no server ran; the same message has the same id."""
     async with connect(tmp_path / "runs.db") as client, Receiving(500) as ci:
-        async with serving(client) as books:
-            await books.set_webhook("ci", ci.url, ["run.completed"], private=True, by="ann")
+        async with serving(client) as services:
+            await services.webhooks.set("ci", ci.url, ["run.completed"], private=True, by="ann")
             await (await quick.start()).result
             refused = await ci.next()
         await (await quick.start()).result
         ci.status = 200
-        async with serving(client) as books:
-            await books.switch_webhook_on("ci", by="ann")
+        async with serving(client) as services:
+            await services.webhooks.switch_on("ci", by="ann")
             received = [await ci.next() for _ in range(2)]
             assert refused.headers["webhook-id"] in {one.headers["webhook-id"] for one in received}
-            await until_it(lambda: told_all(books))
+            await until_it(lambda: told_all(services))
 
 
 async def test_after_a_rotation_both_secrets_sign_for_a_day(tmp_path: Path) -> None:
     """So that the receiver can change its own in peace."""
-    async with connect(tmp_path / "runs.db") as client, Receiving() as ci, serving(client) as books:
-        old = await books.set_webhook("ci", ci.url, ["run.completed"], private=True, by="ann")
-        new = await books.rotate_webhook("ci", by="ann")
+    async with connect(tmp_path / "runs.db") as client, Receiving() as ci, serving(client) as services:
+        old = await services.webhooks.set("ci", ci.url, ["run.completed"], private=True, by="ann")
+        new = await services.webhooks.rotate_secret("ci", by="ann")
         assert old is not None
         await (await quick.start()).result
         received = await ci.next()
         assert received.verified(old) == received.verified(new)
-        webhook = await books.find_webhook("ci")
+        webhook = await services.webhooks.find("ci")
         signatures = received.headers["webhook-signature"].split()
         async with Sending(_Later(engine_of(client).clock.now() + 86_401 * US_PER_S)) as sending:
             await sending.test(webhook)
@@ -140,12 +140,12 @@ class _Later:
 
 async def test_an_endpoint_that_is_gone_switches_its_webhook_off(tmp_path: Path) -> None:
     """It keeps its place, and the audit log has it."""
-    async with connect(tmp_path / "runs.db") as client, Receiving(410) as ci, serving(client) as books:
-        await books.set_webhook("ci", ci.url, ["run.completed"], private=True, by="ann")
+    async with connect(tmp_path / "runs.db") as client, Receiving(410) as ci, serving(client) as services:
+        await services.webhooks.set("ci", ci.url, ["run.completed"], private=True, by="ann")
         await (await quick.start()).result
         await ci.next()
-        await until_it(lambda: is_off(books))
-        info = await books.webhook_info("ci")
+        await until_it(lambda: is_off(services))
+        info = await services.webhooks.info("ci")
         assert (info.off_reason, info.waiting) == ("answered 410", 1)
-        [entry] = [one for one in await books.audit() if one.action == "webhook.off"]
+        [entry] = [one for one in await services.audit_log.entries() if one.action == "webhook.off"]
         assert entry.by == "osprotocol"

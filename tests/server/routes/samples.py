@@ -132,7 +132,7 @@ QUICK = Pace(batch_s=0.005, log_s=0.01, heartbeat_s=0.05, recheck_s=30.0)
 async def on_a_port(made: World, settings: ServerSettings | None = None) -> AsyncIterator[str]:
     """The world's runs on a real port; gives the address."""
     given = replace(settings or ServerSettings(), port=0)
-    async with serving(made.client, made.books, given) as taken:
+    async with serving(made.client, made.services, given) as taken:
         yield address_of(taken)
 
 

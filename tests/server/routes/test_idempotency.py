@@ -108,7 +108,7 @@ async def test_crash_between_commit_and_answer(verb: str, monkeypatch: pytest.Mo
             raise asyncio.CancelledError
 
         with monkeypatch.context() as patch:
-            patch.setattr(type(made.books), "keep_reply", lost)
+            patch.setattr(type(made.services.idempotency), "store_response", lost)
             given_up = await call(made, person, "POST", path, json=body, key="k")
         assert given_up.status_code == 503
         await made.client.clock.settle()
@@ -147,7 +147,7 @@ async def test_a_large_answer_is_not_kept() -> None:
         other = await call(made, "operator", "POST", f"/runs/{run}/requests", json=gate | {"payload": 1}, key="k")
         assert other.status_code == 409
         assert len((await made.client.requests(run_id=run)).items) == 2
-        kept: int | None = (await made.books._rows("SELECT sum(length(body)) FROM replies"))[0][0]
+        kept: int | None = (await made.services.database.rows("SELECT sum(length(body)) FROM replies"))[0][0]
         assert (kept or 0) < KEPT_BYTES
 
 

@@ -249,7 +249,7 @@ async def test_every_application_has_its_own_metrics() -> None:
     """A second server in the process counts for itself."""
     async with world() as made:
         await call(made, "viewer", "GET", "/me")
-        second = create_app(made.client, made.books, ServerSettings())
+        second = create_app(made.client, made.services, ServerSettings())
         made.app = second
         assert not [names for names in await metrics(made) if "/api/v1/me" in names[1]]
 

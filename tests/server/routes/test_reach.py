@@ -18,7 +18,7 @@ async def mailing(mail: MailServer) -> AsyncIterator[World]:
     """A server with one channel."""
     settings = ServerSettings(channels=(ChannelSettings("mail", mail.url, "OSP_CHANNEL_MAIL"),))
     async with world(settings) as it:
-        await it.books.set_channels(it.app.state.channels.kinds)
+        await it.services.addresses.set_channels(it.app.state.channels.kinds)
         yield it
 
 

@@ -80,7 +80,7 @@ async def deliver(made: World, headers: dict[str, str], body: bytes, name: str =
 
 
 def now_of(made: World) -> int:
-    return made.books._engine.clock.now() // US_PER_S
+    return made.services.clock.now() // US_PER_S
 
 
 @pytest.mark.parametrize("scheme", SIGN)
@@ -88,7 +88,7 @@ async def test_a_signed_delivery_continues_the_run_that_waits_for_it(scheme: str
     """By the key that stands in its body, and once however often it is delivered."""
     async with world() as made:
         path = "data.object.metadata.order"
-        await made.books.set_receiver(Receiver("shop", scheme, SECRET, path, None), by="root")
+        await made.services.receivers.set(Receiver("shop", scheme, SECRET, path, None), by="root")
         run = await made.client.create_run(waits, "7").start()
         await made.client.clock.settle()
         body = json.dumps(EVENT).encode()
@@ -101,20 +101,20 @@ async def test_a_signed_delivery_continues_the_run_that_waits_for_it(scheme: str
 async def test_a_delivery_that_is_not_signed_by_the_service_is_refused(scheme: str) -> None:
     """Without a signature, with another secret's, for another body, or an old one; nothing is stored."""
     async with world() as made:
-        await made.books.set_receiver(Receiver("shop", scheme, SECRET, "id", None), by="root")
+        await made.services.receivers.set(Receiver("shop", scheme, SECRET, "id", None), by="root")
         body, now = json.dumps(EVENT).encode(), now_of(made)
         other = base64.b64encode(b"o" * 24).decode()
         wrong = [{}, SIGN[scheme](body, now, other), SIGN[scheme](b"{}", now)]
         wrong += [] if scheme == "github" else [SIGN[scheme](body, now - 301), SIGN[scheme](body, now + 301)]
         answers = [await deliver(made, headers, body) for headers in wrong]
         assert {(one.status_code, one.json()["code"]) for one in answers} == {(401, "invalid-signature")}
-        assert made.books._engine.store.here.rows("SELECT count(*) FROM messages") == [(0,)]
+        assert made.services.engine.store.here.rows("SELECT count(*) FROM messages") == [(0,)]
 
 
 async def test_a_delivery_may_start_a_run() -> None:
     """Once, however often it is delivered."""
     async with world() as made:
-        await made.books.set_receiver(Receiver("shop", "github", SECRET, None, begun.name), by="root")
+        await made.services.receivers.set(Receiver("shop", "github", SECRET, None, begun.name), by="root")
         body = json.dumps(EVENT).encode()
         for _ in range(2):
             assert (await deliver(made, github(body, 0), body)).status_code == 200
@@ -139,7 +139,7 @@ async def call(made: World, url: str, body: bytes) -> Any:
 async def test_a_service_answers_at_the_url_that_a_step_gave_it() -> None:
     """Once for each body, whether the step runs on the event loop or in a thread."""
     async with world() as made:
-        await make_known(made.books, "http://127.0.0.1:8321")
+        await make_known(made.services, "http://127.0.0.1:8321")
         run = await made.client.create_run(calls, "Tides").start()
         for body in (b'{"pages": 30}', b'"in linen"'):
             await made.client.clock.settle()
@@ -153,14 +153,14 @@ async def test_nobody_else_finds_such_a_url() -> None:
     """With another token, for another run or message, or before there was a server, nothing is taken."""
     async with world() as made:
         assert (await call(made, "/webhooks/runs/x/printed?token=", b"{}")).status_code == 401
-        await make_known(made.books, "http://127.0.0.1:8321")
+        await make_known(made.services, "http://127.0.0.1:8321")
         run = await made.client.create_run(calls, "Tides").start()
         await made.client.clock.settle()
         url = (await run.read_logs())[-1].message
         for other in (url[:-1], url.replace("printed", "bound"), url.replace(run.id, "1" * 20), url.split("?")[0]):
             assert (await call(made, other, b"{}")).json()["code"] == "invalid-signature"
         assert (await call(made, url, b"{")).status_code == 422
-        assert made.books._engine.store.here.rows("SELECT count(*) FROM messages") == [(0,)]
+        assert made.services.engine.store.here.rows("SELECT count(*) FROM messages") == [(0,)]
 
 
 async def test_without_a_server_a_step_gets_no_callback_url() -> None:

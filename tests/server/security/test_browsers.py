@@ -21,8 +21,8 @@ async def state_of(it: World) -> Any:
     runs = await it.client.runs()
     return (
         [(run.id, run.status, run.event) for run in runs.items],
-        await it.books.tokens(),
-        await it.books.users(),
+        await it.services.tokens.all(),
+        await it.services.users.all(),
         len(await it.actions()),
     )
 
@@ -220,21 +220,21 @@ async def test_signing_in_gives_a_new_cookie() -> None:
         answer = await browser.post("/sign-in", data=form, headers=OURS)
         assert "osp_session_8321=" in answer.headers["set-cookie"]
         assert first not in answer.headers["set-cookie"]
-        assert await it.books.find_session(first) is None  # the session before has ended
+        assert await it.services.sessions.find(first) is None  # the session before has ended
         await browser.aclose()
 
 
 async def test_the_cookie_is_out_of_reach_of_scripts_and_other_sites() -> None:
     """S20: HttpOnly and SameSite=Strict; behind https also Secure with the prefix that ties it to the host."""
     async with world() as it, it.http() as http:
-        link = await it.books.open_link("viewer", it.now + timedelta(minutes=5))
+        link = await it.services.links.create_sign_in("viewer", it.now + timedelta(minutes=5))
         cookie = (await http.post("/sign-in", data={"code": link}, headers=OURS)).headers["set-cookie"]
         assert cookie.startswith("osp_session_8321=")
         assert "HttpOnly" in cookie
         assert "SameSite=strict" in cookie
         assert "Domain" not in cookie
     async with world(ServerSettings(public_url="https://runs.example.org")) as it, it.http() as http:
-        link = await it.books.open_link("viewer", it.now + timedelta(minutes=5))
+        link = await it.services.links.create_sign_in("viewer", it.now + timedelta(minutes=5))
         cookie = (await http.post("/sign-in", data={"code": link}, headers=OURS)).headers["set-cookie"]
         assert cookie.startswith("__Host-osp_session=")
         assert "Secure" in cookie
@@ -293,7 +293,7 @@ async def test_a_disabled_person_is_out_at_once() -> None:
     """S20: browser, token and sign-in link of a disabled person are refused."""
     async with world() as it:
         browser, admin = await it.browser("operator"), it.http("admin")
-        link = await it.books.open_link("operator", it.now + timedelta(minutes=5))
+        link = await it.services.links.create_sign_in("operator", it.now + timedelta(minutes=5))
         assert (await admin.patch("/api/v1/users/operator", json={"disabled": True})).status_code == 200
         assert (await browser.get("/api/v1/me")).status_code == 401
         async with it.http("operator") as program:
@@ -359,7 +359,7 @@ async def test_a_stream_ends_when_its_person_is_disabled() -> None:
 async def test_looking_at_a_sign_in_link_changes_nothing() -> None:
     """A thousand GETs and HEADs by mail scanners leave the link as good as it was; the button then signs in, once."""
     async with world() as it, it.http() as http:
-        link = await it.books.open_link("viewer", it.now + timedelta(minutes=5))
+        link = await it.services.links.create_sign_in("viewer", it.now + timedelta(minutes=5))
         for _ in range(500):
             await http.get(f"/sign-in?code={link}")
             await http.head(f"/sign-in?code={link}")
@@ -375,7 +375,7 @@ async def test_looking_at_a_sign_in_link_changes_nothing() -> None:
 async def test_a_link_signs_in_one_of_many() -> None:
     """Two browsers that use the same link at the same moment: one is signed in."""
     async with world() as it:
-        link = await it.books.open_link("viewer", it.now + timedelta(minutes=5))
+        link = await it.services.links.create_sign_in("viewer", it.now + timedelta(minutes=5))
         browsers = [it.http() for _ in range(5)]
         answers = await asyncio.gather(
             *(browser.post("/sign-in", data={"code": link}, headers=OURS) for browser in browsers)
@@ -386,7 +386,7 @@ async def test_a_link_signs_in_one_of_many() -> None:
 async def test_an_old_link_is_refused() -> None:
     """A link is good until its time is over."""
     async with world() as it, it.http() as http:
-        link = await it.books.open_link("viewer", it.now + timedelta(minutes=5))
+        link = await it.services.links.create_sign_in("viewer", it.now + timedelta(minutes=5))
         await it.client.clock.advance(timedelta(minutes=5))
         assert (await http.post("/sign-in", data={"code": link}, headers=OURS)).status_code == 401
 
@@ -410,7 +410,7 @@ async def test_an_old_link_is_refused() -> None:
 async def test_signing_in_leads_to_pages_of_ours_only(asked: str, given: str) -> None:
     """After signing in the browser goes to a path of this server, whatever the address said."""
     async with world() as it, it.http() as http:
-        link = await it.books.open_link("viewer", it.now + timedelta(minutes=5))
+        link = await it.services.links.create_sign_in("viewer", it.now + timedelta(minutes=5))
         answer = await http.post("/sign-in", data={"code": link, "next": asked}, headers=OURS)
         assert answer.headers["location"] == given
 

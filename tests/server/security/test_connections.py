@@ -16,12 +16,12 @@ from starlette.responses import Response
 
 from osprotocol import testing
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._services.services import Books
 from osprotocol.server.http import connections
 from osprotocol.server.http.connections import TOLD_EVERY_S, Room, Tally
 from osprotocol.server.http.middleware import GIVE_UP, REQUEST_S, Guard
 from osprotocol.server.serve import serving
 from osprotocol.server.settings import ServerSettings
+from tests.services.opening import services_of
 
 pytestmark = pytest.mark.slow
 
@@ -38,11 +38,11 @@ HALF_SENT = {
 async def served() -> AsyncIterator[tuple[int, httpx2.AsyncClient]]:
     """A server on a port, and a program of somebody whom it knows."""
     async with testing.connect() as client:
-        books = Books(client._engine)  # type: ignore[arg-type]
-        await books.add_user("ann", ["viewer"], by="setup")
-        _, token = await books.add_token("ann", "test", ["viewer"], by="setup")
+        services = services_of(client)
+        await services.users.add("ann", ["viewer"], by="setup")
+        _, token = await services.tokens.add("ann", "test", ["viewer"], by="setup")
         async with (
-            serving(client, books, ServerSettings(port=0)) as taken,
+            serving(client, services, ServerSettings(port=0)) as taken,
             httpx2.AsyncClient(
                 base_url=f"http://127.0.0.1:{taken.port}", headers={"Authorization": f"Bearer {token}"}, verify=False
             ) as http,

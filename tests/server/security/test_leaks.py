@@ -84,7 +84,7 @@ async def test_guessing_keeps_no_stream_open() -> None:
         stream = RawStream(made.app, "/api/v1/events", {"Authorization": f"Bearer {made.secrets['leaked']}"})
         await stream.until(b"retry:")
         await guess(made)
-        await made.books.revoke_token(token, by="admin")
+        await made.services.tokens.revoke(token, by="admin")
         gate_of(made).changed()
         await stream.ended.wait()
 
@@ -115,7 +115,7 @@ async def test_a_session_reads_while_nothing_can_be_written(monkeypatch: pytest.
         async def full(run: Any, **named: Any) -> None:
             raise StorageFullError("runs.db", "full")
 
-        monkeypatch.setattr(made.books._engine.writer, "execute", full)
+        monkeypatch.setattr(made.services.engine.writer, "execute", full)
         assert (await browser.get("/api/v1/runs")).status_code == 200
 
 

@@ -97,7 +97,7 @@ async def teams() -> AsyncIterator[Teams]:
         it.app.state.gate.throttle.check_request = lambda *_: None
         await it.add_person("ann", *ROLES)
         await it.add_person("boss", *ROLES)
-        await it.books.change_user("ann", workflows=OURS, by="setup")
+        await it.services.users.change("ann", workflows=OURS, by="setup")
         for what in ("done", "fail", "ask", "large", "delegate"):
             await it.start("boss", HIDDEN, what)
         for what in ("fail", "ask", "large"):
@@ -237,7 +237,7 @@ async def test_an_open_stream_ends_before_it_tells_of_a_workflow_that_was_taken_
     async with world() as it:
         stream = RawStream(it.app, "/api/v1/events", {"Authorization": f"Bearer {it.secrets['viewer']}"})
         await stream.until((await it.start("operator", "guarded", "x")).encode())
-        await it.books.change_user("viewer", workflows=["guarded"], by="root")
+        await it.services.users.change("viewer", workflows=["guarded"], by="root")
         await it.start("operator", HIDDEN, "done")
         await stream.ended.wait()
         assert MARKER.encode() not in stream.received
@@ -246,9 +246,9 @@ async def test_an_open_stream_ends_before_it_tells_of_a_workflow_that_was_taken_
 async def test_a_link_opens_no_request_of_a_workflow_that_was_taken_away() -> None:
     async with world() as it, it.http() as http:
         request = await it.question(await it.start("operator", "secluded", "x"))
-        address = f"/requests/{request.id}?code={await it.books.open_answer_link('approver', request.id)}"
+        address = f"/requests/{request.id}?code={await it.services.links.create_answer('approver', request.id)}"
         assert (await http.get(address)).status_code == 200
-        await it.books.change_user("approver", workflows=["guarded"], by="root")
+        await it.services.users.change("approver", workflows=["guarded"], by="root")
         assert (await http.get(address)).status_code == 404
 
 
@@ -258,10 +258,10 @@ async def test_a_token_has_the_workflows_that_both_it_and_its_user_have() -> Non
         await it.add_token("apart", "viewer", "viewer", workflows=["a"])
 
         async def workflows() -> list[Any]:
-            tokens = [await it.books.find_token(it.secrets[key]) for key in ("viewer", "both", "apart")]
+            tokens = [await it.services.tokens.find(it.secrets[key]) for key in ("viewer", "both", "apart")]
             return [token and token.workflows for token in tokens]
 
-        await it.books.change_user("viewer", workflows=["b", "c"], by="root")
+        await it.services.users.change("viewer", workflows=["b", "c"], by="root")
         assert await workflows() == [("b", "c"), ("b",), ()]
         with pytest.raises(InvalidOptionError, match="viewer cannot use the workflow a"):
             await it.add_token("new", "viewer", "viewer", workflows=["a", "b"])
@@ -269,13 +269,13 @@ async def test_a_token_has_the_workflows_that_both_it_and_its_user_have() -> Non
         async with it.http("apart") as http:
             for path in ("runs", "requests", "events", "statistics/failures"):
                 assert (await http.get(f"/api/v1/{path}")).json()["items"] == []
-        await it.books.change_user("viewer", all_workflows=True, by="root")
+        await it.services.users.change("viewer", all_workflows=True, by="root")
         assert await workflows() == [None, ("a", "b"), ("a",)]
 
 
 async def test_a_limited_admin_cannot_get_past_the_limit() -> None:
     async with world() as it:
-        await it.books.change_user("admin", workflows=["guarded"], by="root")
+        await it.services.users.change("admin", workflows=["guarded"], by="root")
         browser = await it.browser("admin")
         for method, path, body in (
             ("PATCH", "users/admin", {"allWorkflows": True}),
@@ -302,8 +302,8 @@ async def test_an_admin_limits_a_user_and_lifts_the_limit() -> None:
         assert (await browser.patch("/api/v1/users/bo", json={"allWorkflows": True})).json()["workflows"] is None
         for typed, stored in (("x, y", ("x", "y")), ("", None)):
             await browser.post("/settings/users/bo", data={"action": "roles", "role": "viewer", "workflows": typed})
-            assert [user.workflows for user in await it.books.users() if user.name == "bo"] == [stored]
-        assert (await it.books.audit(limit=1))[0].detail["workflowsBefore"] == ["x", "y"]
+            assert [user.workflows for user in await it.services.users.all() if user.name == "bo"] == [stored]
+        assert (await it.services.audit_log.entries(limit=1))[0].detail["workflowsBefore"] == ["x", "y"]
         assert (await browser.patch("/api/v1/users/admin", json={"workflows": ["a"]})).status_code == 400
 
 
@@ -314,7 +314,7 @@ async def test_nobody_is_notified_of_another_workflow() -> None:
         await made.reach("cy", Address(channel="mail", to="cy@example.org", outcomes=True))
         run = await made.ask("ann", "bo", "@finance", by="cy")
         for name in ("ann", "cy", "dee"):
-            await made.books.change_user(name, workflows=["other"], by="root")
+            await made.services.users.change(name, workflows=["other"], by="root")
         assert await made.look() == ["bo mail"]
         await run.approve(by="bo")
         await made.client.clock.settle()

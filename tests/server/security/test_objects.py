@@ -186,11 +186,11 @@ async def test_tokens_are_no_way_up() -> None:
             (it.http("admin"), {"user": "approver"}),
             (it.http("admin"), {"user": "approver", "roles": ["approver"]}),
         ]
-        before = len(await it.books.tokens())
+        before = len(await it.services.tokens.all())
         for http, body in refused:
             answer = await http.post("/api/v1/tokens", json=body)
             assert answer.status_code == 403, (body, answer.text)
-        assert len(await it.books.tokens()) == before
+        assert len(await it.services.tokens.all()) == before
         made = await browser.post("/api/v1/tokens", json={"label": "mine"})
         assert made.json()["roles"] == ["operator"]
         await browser.aclose()
@@ -201,7 +201,7 @@ async def test_a_limited_admin_makes_nobody_who_sees_more() -> None:
     async with world() as it:
         await it.add_token("narrow", "admin", "admin", workflows=["guarded"])
         everybody = ["viewer", "operator", "approver", "admin"]
-        before = await it.books.users()
+        before = await it.services.users.all()
         async with it.http("narrow") as http:
             for method, path, body in (
                 ("POST", "/api/v1/users", {"name": "new", "roles": everybody}),
@@ -217,20 +217,20 @@ async def test_a_limited_admin_makes_nobody_who_sees_more() -> None:
             ]
             for path, form in forms:
                 assert (await http.post(path, data=form)).status_code == 403
-        assert await it.books.users() == before
+        assert await it.services.users.all() == before
 
 
 async def test_a_settings_form_is_checked_like_the_api() -> None:
     """S3: the forms of the settings give no role that is none, no token beyond one's own rights, and keep an admin."""
     async with world() as it:
         admin, operator = await it.browser("admin"), await it.browser("operator")
-        before = await it.books.users(), len(await it.books.tokens())
+        before = await it.services.users.all(), len(await it.services.tokens.all())
         token = {"label": "x", "days": "30"}
         for browser, path, form in (
             (operator, "/settings/tokens", token | {"role": "admin"}),
             (operator, "/settings/tokens", token | {"role": ["operator", "approver"]}),
             (operator, "/settings/users", {"name": "new", "role": "viewer"}),
-            (operator, f"/settings/tokens/{(await it.books.tokens('viewer'))[0].id}/revoke", {}),
+            (operator, f"/settings/tokens/{(await it.services.tokens.all('viewer'))[0].id}/revoke", {}),
             (admin, "/settings/users/admin", {"role": "viewer"}),
             (admin, "/settings/users/admin", {"action": "disable"}),
             (admin, "/settings/users/viewer", {"role": "god"}),
@@ -239,7 +239,7 @@ async def test_a_settings_form_is_checked_like_the_api() -> None:
             csrf = browser.headers["X-CSRF-Token"]
             answer = await browser.post(path, data={**form, "csrf": csrf})
             assert answer.status_code in (400, 403), (path, form, answer.status_code)
-        assert (await it.books.users(), len(await it.books.tokens())) == before
+        assert (await it.services.users.all(), len(await it.services.tokens.all())) == before
         await admin.aclose()
         await operator.aclose()
 
@@ -247,12 +247,12 @@ async def test_a_settings_form_is_checked_like_the_api() -> None:
 async def test_tokens_of_others_are_not_there() -> None:
     """S3: a person sees and revokes their own tokens; those of others only as admin."""
     async with world() as it, it.http("operator") as operator, it.http("admin") as admin:
-        theirs = (await it.books.tokens("viewer"))[0].id
+        theirs = (await it.services.tokens.all("viewer"))[0].id
         assert {one["user"] for one in (await operator.get("/api/v1/tokens")).json()["items"]} == {"operator"}
         assert (await operator.get("/api/v1/tokens?user=viewer")).status_code == 403
         assert (await operator.get("/api/v1/tokens?everybody=true")).status_code == 403
         assert (await operator.delete(f"/api/v1/tokens/{theirs}")).status_code == 404
-        assert (await it.books.tokens("viewer"))[0].revoked_at is None
+        assert (await it.services.tokens.all("viewer"))[0].revoked_at is None
         assert (await admin.delete(f"/api/v1/tokens/{theirs}")).status_code == 204
         async with it.http("viewer") as viewer:
             assert (await viewer.get("/api/v1/me")).status_code == 401
@@ -288,7 +288,7 @@ async def test_two_admins_cannot_put_each_other_out(monkeypatch: pytest.MonkeyPa
             quick = await second.patch("/api/v1/users/admin", json={"roles": ["viewer"]})
             hurried.set()
             assert sorted((quick.status_code, (await slow).status_code)) == [200, 400]
-        assert [user.name for user in await it.books.users() if "admin" in user.roles] == ["second"]
+        assert [user.name for user in await it.services.users.all() if "admin" in user.roles] == ["second"]
 
 
 # ---------------------------------------------------------------------------- S9
@@ -318,7 +318,7 @@ async def test_the_audit_log_names_what_was_seen_and_what_it_was() -> None:
         async with it.http("approver") as http:
             await http.post(f"/api/v1/requests/{asked.id}/approve", json={"seen": asked.seen})
             await http.post(f"/api/v1/requests/{asked.id}/approve", json={"seen": "1:beef"})
-        votes = [entry for entry in await it.books.audit(run=run) if entry.action == "request.vote"]
+        votes = [entry for entry in await it.services.audit_log.entries(run=run) if entry.action == "request.vote"]
         assert [vote.detail["seen"] for vote in votes] == [asked.seen]
         assert votes[0].detail["digest"] == asked.digest
         assert (votes[0].by, votes[0].via[:6]) == ("approver", "token ")
@@ -439,7 +439,7 @@ async def test_two_spellings_are_one_person(twin: str) -> None:
         await it.add_person("ann", "approver")
         answer = await http.post("/api/v1/users", json={"name": twin, "roles": ["approver"]})
         assert answer.status_code == (400 if twin != twin.strip() else 409)
-        assert len([user for user in await it.books.users() if "approver" in user.roles]) == 2
+        assert len([user for user in await it.services.users.all() if "approver" in user.roles]) == 2
 
 
 async def test_the_body_does_not_say_who_votes() -> None:

@@ -201,7 +201,7 @@ async def test_a_principal_that_asks_too_often_is_told_when_to_ask_again() -> No
     async with world() as it, it.http("operator") as http, it.http("viewer") as other:
         clock = Seconds()
         gate(it).throttle = Throttle(clock)
-        token = next(token for token in await it.books.tokens("operator"))
+        token = next(token for token in await it.services.tokens.all("operator"))
         for _ in range(int(STARTS_AT_ONCE)):
             gate(it).throttle.check_request(f"token {token.id}", "POST", "/api/v1/runs")
         body = {"workflow": "guarded", "input": "x"}

@@ -17,11 +17,12 @@ import pytest
 from pydantic import BaseModel, Field
 
 from osprotocol import Context, TerminalError, connect, workflow
-from osprotocol._services.accounts import users
+from osprotocol._services.accounts.tokens import Tokens
 from osprotocol._values.redaction import MASK, RedactingFilter, redact, redact_json, redact_text
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.auth import csrf, passwords
 from tests.server.security.world import OURS, PASSWORD, RawStream, World, world
+from tests.services.opening import services_of
 
 pytestmark = pytest.mark.slow
 
@@ -108,7 +109,7 @@ async def test_the_database_holds_nothing_that_opens_a_door(tmp_path: Path) -> N
     path = tmp_path / "private" / "runs.db"
     async with world(path=path) as it:
         await it.add_person("ann", "viewer", "operator", password=True)
-        link = await it.books.open_link("ann", it.now + timedelta(minutes=5))
+        link = await it.services.links.create_sign_in("ann", it.now + timedelta(minutes=5))
         browser = it.http()
         await browser.post("/sign-in", data={"name": "ann", "password": PASSWORD}, headers=OURS)
         cookie = next(iter(browser.cookies.values()))
@@ -139,7 +140,7 @@ async def test_the_database_holds_nothing_that_opens_a_door(tmp_path: Path) -> N
 
 def test_secrets_are_compared_in_constant_time() -> None:
     """S4: tokens, passwords and the tokens of forms are compared by hmac.compare_digest."""
-    for function in (users.Accounts.find_token, passwords.verify_password, csrf.check_token):
+    for function in (Tokens.find, passwords.verify_password, csrf.check_token):
         assert "hmac.compare_digest" in inspect.getsource(function)
 
 
@@ -194,7 +195,7 @@ async def test_a_wrong_name_looks_like_a_wrong_password() -> None:
         ]
         assert [answer.status_code for answer in answers] == [401, 401]
         assert answers[0].text.replace('value="ann"', 'value="bob"') == answers[1].text
-        assert "bob" not in json.dumps([entry.to_wire() for entry in await it.books.audit()])
+        assert "bob" not in json.dumps([entry.to_wire() for entry in await it.services.audit_log.entries()])
 
 
 # --------------------------------------------------------------------------- S18
@@ -492,7 +493,11 @@ async def test_what_the_server_does_for_people_is_recorded_as_theirs() -> None:
             await asyncio.gather(
                 *((browser if n % 2 else http).post("/api/v1/users", json=body) for n, body in enumerate(bodies))
             )
-        made = {entry.detail["user"]: entry for entry in await it.books.audit(limit=200) if entry.action == "user.add"}
+        made = {
+            entry.detail["user"]: entry
+            for entry in await it.services.audit_log.entries(limit=200)
+            if entry.action == "user.add"
+        }
         for n in range(20):
             entry = made[f"new-{n}"]
             assert (entry.by, entry.via[:6]) == (("admin", "sessio") if n % 2 else ("second", "token "))
@@ -507,11 +512,9 @@ async def test_files_are_private_whatever_the_mask(tmp_path: Path) -> None:
     before = os.umask(0)
     try:
         async with connect(tmp_path / "data" / "runs.db") as client:
-            from osprotocol._services.services import Books
-
-            books = Books(client._engine)  # type: ignore[arg-type]
-            await books.add_user("ann", ["viewer"], by="x")
-            await books.add_token("ann", "x", ["viewer"], by="x")
+            services = services_of(client)
+            await services.users.add("ann", ["viewer"], by="x")
+            await services.tokens.add("ann", "x", ["viewer"], by="x")
             found = {
                 str(path.relative_to(tmp_path)): stat.S_IMODE(path.stat().st_mode)
                 for path in (tmp_path / "data", *(tmp_path / "data").rglob("*"))

@@ -9,12 +9,12 @@ import pytest
 
 from osprotocol import testing
 from osprotocol._http.address import is_loopback
-from osprotocol._services.services import Books
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.app import create_app
 from osprotocol.server.settings import ServerSettings
 from osprotocol.server.start_checks import check_starlette, check_start
 from tests.server.security.world import password_hash, world
+from tests.services.opening import services_of
 
 pytestmark = pytest.mark.slow
 
@@ -22,22 +22,22 @@ pytestmark = pytest.mark.slow
 async def check(settings: ServerSettings, *, people: str = "", path: Path | None = None) -> list[str]:
     """Check a start, with nobody, or with a person who has a password, a token or neither."""
     async with testing.connect(autojump=False) as client:
-        books = Books(client._engine)  # type: ignore[arg-type]
+        services = services_of(client)
         if people:
             hashed = password_hash() if "password" in people else None
-            await books.add_user("ann", ["admin"], password_hash=hashed, by="x")
+            await services.users.add("ann", ["admin"], password_hash=hashed, by="x")
         if "token" in people:
-            await books.add_token("ann", "x", ["admin"], by="x")
+            await services.tokens.add("ann", "x", ["admin"], by="x")
         if "old" in people:
             soon = client.clock.moment + timedelta(minutes=1)
-            await books.add_token("ann", "x", ["admin"], expires_at=soon, by="x")
+            await services.tokens.add("ann", "x", ["admin"], expires_at=soon, by="x")
             await client.clock.advance(timedelta(hours=1))
         if "revoked" in people:
-            token, _ = await books.add_token("ann", "x", ["admin"], by="x")
-            await books.revoke_token(token.id, by="x")
+            token, _ = await services.tokens.add("ann", "x", ["admin"], by="x")
+            await services.tokens.revoke(token.id, by="x")
         if "disabled" in people:
-            await books.change_user("ann", disabled=True, by="x")
-        return await check_start(settings, books, [path] if path else [])
+            await services.users.change("ann", disabled=True, by="x")
+        return await check_start(settings, services, [path] if path else [])
 
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "::", "192.0.2.1", "runs.example.org", "127.0.0.1.example", "[::]", ""])
@@ -123,8 +123,8 @@ async def test_the_key_of_forms_is_made_by_each_server() -> None:
     for _ in range(2):
         async with world() as it:
             await (await it.browser("viewer")).aclose()
-            first = await it.books.setting("server_key")
-            again = create_app(it.client, it.books, ServerSettings())
+            first = await it.services.settings.get("server_key")
+            again = create_app(it.client, it.services, ServerSettings())
             assert await again.state.gate.server_key() == str(first).encode()
             keys.add(first)
     assert len(keys) == 2

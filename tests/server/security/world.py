@@ -15,12 +15,13 @@ from fastapi import FastAPI
 
 from osprotocol import Context, TerminalError, testing, workflow
 from osprotocol._clock import to_datetime
-from osprotocol._services.services import Books
+from osprotocol._services.services import Services
 from osprotocol.protocol.request import Request
 from osprotocol.server.app import create_app
 from osprotocol.server.auth.passwords import hash_password
 from osprotocol.server.settings import ServerSettings
 from osprotocol.testing.client import VirtualClient
+from tests.services.opening import services_of
 
 BASE = "http://127.0.0.1:8321"
 PASSWORD = "correct horse battery staple"
@@ -73,7 +74,7 @@ class World:
     """
 
     client: VirtualClient
-    books: Books
+    services: Services
     app: FastAPI
     secrets: dict[str, str] = field(default_factory=dict)
 
@@ -86,7 +87,7 @@ class World:
     async def browser(self, person: str, address: str = "127.0.0.1") -> httpx2.AsyncClient:
         """A browser in which somebody is signed in; it sends the token of its pages with every call."""
         browser = self.http(address=address)
-        link = await self.books.open_link(person, self.now + timedelta(minutes=5))
+        link = await self.services.links.create_sign_in(person, self.now + timedelta(minutes=5))
         answer = await browser.post("/sign-in", data={"code": link}, headers=OURS)
         assert answer.status_code == 303, answer.text
         browser.headers.update(OURS | {"X-CSRF-Token": await self.csrf(browser)})
@@ -103,12 +104,12 @@ class World:
 
     async def add_person(self, name: str, *roles: str, password: bool = False) -> None:
         """A person with a token of all their roles."""
-        await self.books.add_user(name, roles, password_hash=password_hash() if password else None, by="setup")
-        _, self.secrets[name] = await self.books.add_token(name, "test", roles, by="setup")
+        await self.services.users.add(name, roles, password_hash=password_hash() if password else None, by="setup")
+        _, self.secrets[name] = await self.services.tokens.add(name, "test", roles, by="setup")
 
     async def add_token(self, key: str, user: str, *roles: str, workflows: list[str] | None = None) -> str:
         """A further token, used by `http(key)`; gives its id."""
-        token, self.secrets[key] = await self.books.add_token(user, key, roles, workflows=workflows, by="setup")
+        token, self.secrets[key] = await self.services.tokens.add(user, key, roles, workflows=workflows, by="setup")
         return token.id
 
     async def start(self, person: str, name: str, value: Any) -> str:
@@ -125,15 +126,15 @@ class World:
 
     async def actions(self) -> list[str]:
         """What the audit log holds, oldest first."""
-        return [entry.action for entry in reversed(await self.books.audit(limit=200))]
+        return [entry.action for entry in reversed(await self.services.audit_log.entries(limit=200))]
 
 
 @asynccontextmanager
 async def world(settings: ServerSettings | None = None, **named: Any) -> AsyncIterator[World]:
     """A server with one person for each role, named after it: ``viewer``, ``operator``, ``approver``, ``admin``."""
     async with testing.connect(autojump=False, **named) as client:
-        books = Books(client._engine)  # type: ignore[arg-type]
-        made = World(client, books, create_app(client, books, settings or ServerSettings()))
+        services = services_of(client)
+        made = World(client, services, create_app(client, services, settings or ServerSettings()))
         for role in ROLES:
             await made.add_person(role, role)
         yield made

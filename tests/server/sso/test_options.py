@@ -81,8 +81,8 @@ def test_settings_that_cannot_work_are_refused(settings: ServerSettings, told: s
 
 async def test_no_user_is_needed_where_a_company_has_them(tmp_path: Path) -> None:
     """A server that others reach starts with an empty database."""
-    async with opened(tmp_path) as books:
+    async with opened(tmp_path) as services:
         for settings in (GOOD, replace(GOOD, provider=None, proxy=PROXY)):
-            assert await check_start(replace(settings, host="0.0.0.0"), books) == []
+            assert await check_start(replace(settings, host="0.0.0.0"), services) == []
         with pytest.raises(InvalidOptionError, match="no user can sign in yet"):
-            await check_start(ServerSettings(host="0.0.0.0"), books)
+            await check_start(ServerSettings(host="0.0.0.0"), services)

@@ -30,7 +30,7 @@ async def test_a_new_person_is_added_with_the_roles_of_the_groups() -> None:
         assert (await it.browser.get(onward)).headers["location"] == "/runs?status=failed"
         me = await it.me()
         assert (me["name"], me["roles"], me["via"]) == ("ann@example.org", ["viewer", "approver"], "session")
-        user = await it.it.books.find_user("ann@example.org")
+        user = await it.it.services.users.find("ann@example.org")
         assert user is not None
         assert (user.groups, user.account, user.has_password) == (("dev", "finance"), "ann@example.org", False)
         assert (await it.it.actions())[-2:] == ["user.add", "session.open"]
@@ -105,7 +105,7 @@ async def test_an_id_token_that_proves_nothing_signs_nobody_in(forged: str) -> N
         assert answer.status_code == 503
         assert told in answer.text
         assert await it.me() is None
-        assert await it.it.books.find_user("ann@example.org") is None
+        assert await it.it.services.users.find("ann@example.org") is None
         it.issuer.lie = None
         assert (await it.sign_in()).status_code == 200
 
@@ -185,7 +185,7 @@ async def test_a_sign_in_never_becomes_an_existing_person_by_itself() -> None:
         assert answer.status_code == 403
         assert "osp user change Ann@Example.org --account ann@example.org" in answer.text
         assert await it.me() is None
-        await it.it.books.change_user("Ann@Example.org", account="ann@example.org", by="root")
+        await it.it.services.users.change("Ann@Example.org", account="ann@example.org", by="root")
         assert (await it.sign_in()).status_code == 200
         assert (await it.me())["name"] == "Ann@Example.org"
         # The account belongs to the id, so a new one with the same address is another person.
@@ -200,9 +200,9 @@ async def test_a_person_who_is_expected_gets_in_under_their_own_name() -> None:
         refused = await it.sign_in()
         assert refused.status_code == 403
         assert "osp user add NAME --account ann@example.org" in refused.text
-        await it.it.books.add_user("ann", ["operator"], groups=["ops"], account="Ann@example.org", by="root")
+        await it.it.services.users.add("ann", ["operator"], groups=["ops"], account="Ann@example.org", by="root")
         assert (await it.sign_in()).status_code == 200
-        user = await it.it.books.find_user("ann")
+        user = await it.it.services.users.find("ann")
         assert user is not None
         assert (user.roles, user.groups) == (("operator",), ("ops",))
 
@@ -211,10 +211,10 @@ async def test_roles_and_groups_are_those_of_the_last_sign_in() -> None:
     """For tokens and other browsers too. A role that no --sso-role names is the admin's to give."""
     async with sso(APPROVERS, ("operator", "ops")) as it:
         await it.sign_in()
-        await it.it.books.change_user("ann@example.org", roles=["approver", "admin"], by="root")
+        await it.it.services.users.change("ann@example.org", roles=["approver", "admin"], by="root")
         await it.sign_in(groups=["ops"])
         assert (await it.me())["roles"] == ["operator", "admin"]
-        await it.it.books.change_user("ann@example.org", roles=["operator"], by="root")
+        await it.it.services.users.change("ann@example.org", roles=["operator"], by="root")
         answer = await it.sign_in(groups=["nobody"])
         assert answer.status_code == 403
         assert "none of the groups of this account has a role here (its groups: nobody)" in answer.text
@@ -229,7 +229,7 @@ async def test_no_groups_claim_means_no_groups() -> None:
         answer = await it.sign_in()
         assert answer.status_code == 403
         assert "told no groups" in answer.text
-        user = await it.it.books.find_user("ann@example.org")
+        user = await it.it.services.users.find("ann@example.org")
         assert user is not None
         assert (user.roles, user.groups) == ((), ())
 
@@ -251,7 +251,7 @@ async def test_a_disabled_person_stays_out() -> None:
     """Whatever the provider says."""
     async with sso(APPROVERS) as it:
         await it.sign_in()
-        await it.it.books.change_user("ann@example.org", disabled=True, by="root")
+        await it.it.services.users.change("ann@example.org", disabled=True, by="root")
         assert "an admin disabled this user" in (await it.sign_in()).text
         assert await it.me() is None
 

@@ -40,7 +40,7 @@ async def test_the_proxy_signs_people_in() -> None:
         assert (await browser.post("/settings/theme", data={"theme": "dark"}, headers=OURS)).status_code == 403
         form = {"theme": "dark", "csrf": await it.csrf(browser)}
         assert (await browser.post("/settings/theme", data=form, headers=OURS)).status_code == 303
-        user = await it.books.find_user("ann")
+        user = await it.services.users.find("ann")
         assert user is not None
         assert user.groups == ("dev", "finance")
 
@@ -50,7 +50,7 @@ async def test_headers_from_elsewhere_are_ignored(address: str) -> None:
     """Everybody can write them."""
     async with world(behind()) as it:
         assert await name_of(it, address, ANN) is None
-        assert await it.books.find_user("ann") is None
+        assert await it.services.users.find("ann") is None
 
 
 @pytest.mark.parametrize("address", ["10.0.0.8", "::ffff:10.0.0.8", "fd00::1"])
@@ -68,7 +68,7 @@ async def test_another_name_ends_the_session() -> None:
         secret = browser.cookies["osp_session_8321"]
         browser.headers["Remote-User"] = "bob"
         assert (await browser.get("/api/v1/me")).status_code == 401
-        assert await it.books.find_session(secret) is None
+        assert await it.services.sessions.find(secret) is None
         await browser.get("/sign-in")
         assert (await browser.get("/api/v1/me")).json()["name"] == "bob"
 
@@ -87,7 +87,7 @@ async def test_a_header_that_comes_twice_counts_as_none(caplog: pytest.LogCaptur
         assert "ignored the header Remote-User, which came 2 times" in caplog.text
         twice = [("Remote-User", "ann"), ("Remote-Groups", "finance"), ("Remote-Groups", "dev")]
         assert await name_of(it, PROXY, twice) == "ann"
-        user = await it.books.find_user("ann")
+        user = await it.services.users.find("ann")
         assert user is not None
         assert (user.roles, user.groups) == (("viewer",), ())
 
@@ -98,7 +98,7 @@ async def test_a_name_does_not_become_an_existing_person() -> None:
         answer = await browser.get("/sign-in", headers={"Remote-User": "admin"})
         assert answer.status_code == 403
         assert "osp user change admin --account admin" in answer.text
-        await it.books.change_user("admin", account="admin", by="root")
+        await it.services.users.change("admin", account="admin", by="root")
         assert await name_of(it, PROXY, {"Remote-User": "admin"}) == "admin"
 
 
@@ -125,7 +125,7 @@ async def test_names_are_read_as_proxies_write_them() -> None:
     async with world(behind()) as it:
         headers = [(b"Remote-User", "jörg".encode()), (b"Remote-Groups", b"dev|finance")]
         assert await name_of(it, PROXY, headers) == "jörg"  # type: ignore[arg-type]
-        user = await it.books.find_user("jörg")
+        user = await it.services.users.find("jörg")
         assert user is not None
         assert user.roles == ("viewer", "approver")
 

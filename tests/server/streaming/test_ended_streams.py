@@ -81,7 +81,7 @@ async def test_a_key_that_was_cut_short_is_not_good_for_another_batch(monkeypatc
     async with world() as made:
         run = await started(made, "api-ask")
         with monkeypatch.context() as patched:
-            patched.setattr(made.books, "keep_reply", lost)
+            patched.setattr(made.services.idempotency, "store_response", lost)
             await call(made, "operator", "POST", "/runs/bulk", json={"action": "pause", "runIds": [run]}, key="k")
         body = {"action": "cancel", "runIds": [run]}
         (result,) = (await call(made, "operator", "POST", "/runs/bulk", json=body, key="k")).json()["items"]

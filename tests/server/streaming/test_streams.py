@@ -205,7 +205,7 @@ async def test_lost_role_closes_streams_at_the_next_look() -> None:
         hub.pace = Pace(recheck_s=0.01)
         live = RawStream(made.app, "/api/v1/events", {"authorization": f"Bearer {made.secrets['viewer']}"})
         await live.until(b"retry:")
-        await made.books.change_user("viewer", disabled=True, by="setup")
+        await made.services.users.change("viewer", disabled=True, by="setup")
         await live.ended.wait()
         await live.close()
 

@@ -32,21 +32,21 @@ async def test_what_cannot_be_an_address_is_refused(
     tmp_path: Path, owner: str, address: Address, error: type[Exception]
 ) -> None:
     """People fill in a part of what an admin configured, and lead no message elsewhere."""
-    async with opened(tmp_path) as books:
-        await books.set_channels(CHANNELS)
-        await books.add_user("ann", ["approver"], by="setup")
+    async with opened(tmp_path) as services:
+        await services.addresses.set_channels(CHANNELS)
+        await services.users.add("ann", ["approver"], by="setup")
         with pytest.raises(error):
-            await books.set_reach(owner, [address], by="setup")
-        assert await books.everybodys_reach() == []
+            await services.addresses.set(owner, [address], by="setup")
+        assert await services.addresses.all() == []
 
 
 async def test_the_audit_log_has_the_channels_of_an_address_alone(tmp_path: Path) -> None:
     """The name of a topic may be all that protects it."""
-    async with opened(tmp_path) as books:
-        await books.set_channels(CHANNELS)
-        await books.add_user("ann", ["approver"], by="setup")
-        await books.set_reach("ANN", [ANN, Address(channel="phone", to="ann-9f2k")], by="root")
-        entry = (await books.audit())[0]
+    async with opened(tmp_path) as services:
+        await services.addresses.set_channels(CHANNELS)
+        await services.users.add("ann", ["approver"], by="setup")
+        await services.addresses.set("ANN", [ANN, Address(channel="phone", to="ann-9f2k")], by="root")
+        entry = (await services.audit_log.entries())[0]
         assert (entry.action, entry.by, entry.detail) == (
             "reach.set", "root", {"owner": "ann", "channels": ["mail", "phone"]},
         )  # fmt: skip

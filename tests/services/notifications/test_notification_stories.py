@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from osprotocol._services.notifications.dispatcher import Notifier
-from osprotocol._services.notifications.outbox import LEAST_GAP_US, News
+from osprotocol._services.notifications.dispatcher import NotificationDispatcher
+from osprotocol._services.notifications.outbox import MIN_GAP_US, News
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.reach import Address
 from osprotocol.protocol.request import Request
@@ -46,11 +46,11 @@ class Story:
         self.last_at: dict[str, int] = {}
         self.servers = [self.new_server() for _ in range(2)]
 
-    def new_server(self) -> Notifier:
+    def new_server(self) -> NotificationDispatcher:
         """One that may die before and after each commit and message."""
         made = self.it.new_notifier()
-        made._commit = self.mortal(made._commit)
-        made._tell = self.mortal(self.tell)
+        made._database.commit = self.mortal(made._database.commit)  # type: ignore[method-assign,assignment]
+        made._send = self.mortal(self.tell)
         return made
 
     def mortal(self, do: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
@@ -69,17 +69,17 @@ class Story:
 
     async def tell(self, news: News) -> str | None:
         """What a channel does; everything in the message has to be true at this instant."""
-        owner, now = news.place.owner, self.it.client.clock.now()
+        owner, now = news.destination.owner, self.it.client.clock.now()
         for request, *_ in news.questions:
             found = await self.it.engine.find_request(request.id)
             assert found.status == "open"
             assert owner in found.approvers
             assert owner not in [one.by for one in found.responses]
             assert now - request.opened_at >= DELAYS_MS[owner] * 1_000
-        if news.place.channel in self.it.broken:
+        if news.destination.channel in self.it.broken:
             return "it is down"
         if owner in self.last_at and not self.deaths:
-            assert now - self.last_at[owner] >= LEAST_GAP_US
+            assert now - self.last_at[owner] >= MIN_GAP_US
         self.last_at[owner] = now
         self.told.update((owner, question.request.id) for question in news.questions)
         return None
@@ -89,7 +89,7 @@ class Story:
         server, deaths = self.servers[number], self.deaths
         with suppress(Died):
             await server.work()
-        await server.idle()
+        await server.drain()
         if self.deaths > deaths:
             self.servers[number] = self.new_server()
 

@@ -28,7 +28,7 @@ def later(minutes: int) -> Address:
 
 def outcomes_in(it: Office) -> list[tuple[str, str | None]]:
     """What was told of runs: the owner, and what became of the request or the run."""
-    told: list[tuple[str, Outcome]] = [(one.place.owner, outcome) for one in it.sent for outcome in one.outcomes]
+    told: list[tuple[str, Outcome]] = [(one.destination.owner, outcome) for one in it.sent for outcome in one.outcomes]
     return [(owner, one.status if one.request is None else one.request.status) for owner, one in told]
 
 
@@ -74,7 +74,7 @@ async def test_who_may_not_answer_is_not_told() -> None:
         await it.add("vi", "finance", roles=("viewer",))
         await it.ask("@finance", "bo", "vi", by="ed", four_eyes=True, not_by=["bo"])
         assert await it.look() == ["di mail"]
-        await it.books.change_user("ann", disabled=True, by="setup")
+        await it.services.users.change("ann", disabled=True, by="setup")
         await it.ask("ann")
         assert await it.look() == []
 
@@ -111,7 +111,7 @@ async def test_those_to_whom_it_escalates_are_told_when_it_does() -> None:
 async def test_the_deputy_of_an_absent_person_is_told_instead() -> None:
     """The person is told when they are back, if it is still open."""
     async with office() as it:
-        await it.books.set_away("ann", it.client.clock.moment + HOUR, "bo", by="ann")
+        await it.services.users.set_away("ann", it.client.clock.moment + HOUR, "bo", by="ann")
         await it.ask("ann")
         assert await it.look() == ["bo mail"]
         assert await it.wait(HOUR + MINUTE) == ["ann mail"]
@@ -119,7 +119,7 @@ async def test_the_deputy_of_an_absent_person_is_told_instead() -> None:
 
 async def test_an_absent_person_is_told_if_the_deputy_cannot_answer() -> None:
     async with office() as it:
-        await it.books.set_away("ann", it.client.clock.moment + HOUR, "bo", by="ann")
+        await it.services.users.set_away("ann", it.client.clock.moment + HOUR, "bo", by="ann")
         await it.ask("ann", not_by=["bo"])
         assert await it.look() == ["ann mail"]
 
@@ -128,18 +128,18 @@ async def test_absent_members_of_a_group_are_left_alone_as_long_as_enough_others
     async with office() as it:
         for name in ("di", "ed"):
             await it.add(name, "finance")
-        await it.books.set_away("di", it.client.clock.moment + HOUR, "bo", by="di")
+        await it.services.users.set_away("di", it.client.clock.moment + HOUR, "bo", by="di")
         await it.ask("@finance")
         assert await it.look() == ["ed mail"]
         await it.ask("@finance", required=2)
         await it.wait(MINUTE)
-        assert sorted(one.place.owner for one in it.sent[1:]) == ["di", "ed"]
+        assert sorted(one.destination.owner for one in it.sent[1:]) == ["di", "ed"]
 
 
 async def test_the_address_of_a_company_account_is_used_until_somebody_chooses() -> None:
     """Also if they choose none."""
     async with office() as it:
-        await it.books.add_user("di", ["approver"], account="di@example.org", by="setup")
+        await it.services.users.add("di", ["approver"], account="di@example.org", by="setup")
         await it.ask("di")
         assert await it.look() == ["di mail"]
         await it.reach("di")
@@ -301,7 +301,7 @@ async def test_a_failing_channel_is_tried_for_a_day_and_holds_up_nobody() -> Non
         await it.reach("ann", later(0))
         await it.ask("ann", "bo")
         assert await it.look() == ["ann phone", "bo mail"]
-        assert [one.problem for one in (await it.books.reach("ann")).failing] == ["it is down"]
+        assert [one.problem for one in (await it.services.addresses.get("ann")).failing] == ["it is down"]
         await it.wait(timedelta(hours=26))
         tries = len(it.sent)
         assert tries > 20
@@ -309,14 +309,14 @@ async def test_a_failing_channel_is_tried_for_a_day_and_holds_up_nobody() -> Non
         it.broken.clear()
         await it.ask("ann")
         assert await it.look() == ["ann phone"]
-        assert (await it.books.reach("ann")).failing == ()
+        assert (await it.services.addresses.get("ann")).failing == ()
 
 
 async def test_a_crash_before_the_commit_repeats_a_message_and_one_before_the_message_none() -> None:
     """After a minute, in which another server could still be sending it."""
     async with office() as it:
         await it.ask("ann")
-        commit, it.notifier._commit = it.notifier._commit, it.notifier._commit
+        commit, it.notifier._database.commit = it.notifier._database.commit, it.notifier._database.commit
         done = 0
 
         async def fail_after_sending(change: object) -> object:
@@ -326,9 +326,9 @@ async def test_a_crash_before_the_commit_repeats_a_message_and_one_before_the_me
             done += 1
             return await commit(change)  # type: ignore[arg-type]
 
-        it.notifier._commit = fail_after_sending
+        it.notifier._database.commit = fail_after_sending
         await it.notifier.work()
-        await it.notifier.idle()
+        await it.notifier.drain()
         assert (len(it.sent), done) == (1, 2)
         it.notifier = it.new_notifier()
         assert await it.look() == []
@@ -363,7 +363,7 @@ async def test_two_servers_send_one_message() -> None:
             await server.work()
         have_looked.set()
         for server in servers:
-            await server.idle()
+            await server.drain()
         assert len(it.sent) == 1
 
 
@@ -372,15 +372,15 @@ async def test_nothing_is_left_in_the_database_of_what_is_over() -> None:
     async with office() as it:
         run, second = await it.ask("ann"), await it.ask("bo")
         await it.look()
-        rows = await it.books._rows("all_notifications")
+        rows = await it.services.database.rows("all_notifications")
         assert len(rows) == 2
         await run.approve(by="ann")
         await it.look()
-        assert len(await it.books._rows("all_notifications")) == 1
+        assert len(await it.services.database.rows("all_notifications")) == 1
         await second.approve(by="bo")
         await it.client.clock.settle()
         await it.client.delete(second.id)
-        assert await it.books._rows("all_notifications") == []
+        assert await it.services.database.rows("all_notifications") == []
 
 
 async def test_a_request_is_told_on_the_devices_of_a_person() -> None:
@@ -388,11 +388,11 @@ async def test_a_request_is_told_on_the_devices_of_a_person() -> None:
     async with office() as it:
         await it.add("dee", mail=False)
         for name in ("ann", "dee"):
-            await it.books.add_device(name, "phone", f"https://push.example/{name}", "", "")
+            await it.services.devices.add(name, "phone", f"https://push.example/{name}", "", "")
         await it.ask("ann", "dee")
         assert await it.look() == ["ann mail", "ann push", "dee push"]
-        assert "dee" not in await it.books.unreached_approvers()
-        assert (await it.books.reach("dee")).addresses == ()
+        assert "dee" not in await it.services.addresses.unreached_approvers()
+        assert (await it.services.addresses.get("dee")).addresses == ()
 
 
 async def test_whom_requests_name_in_vain_is_known() -> None:
@@ -400,29 +400,29 @@ async def test_whom_requests_name_in_vain_is_known() -> None:
     async with office() as it:
         await it.add("di", "finance")
         await it.ask("Ann", "@finance", "dora", escalate=60, escalate_to=["@leads"])
-        assert await it.books.unknown_approvers() == ["dora", "@leads"]
+        assert await it.services.addresses.unknown_approvers() == ["dora", "@leads"]
 
 
 async def test_a_user_is_told_of_what_names_their_account() -> None:
     """An address for notifications names nobody."""
     async with office() as it:
-        await it.books.change_user("ann", account="a.lee@corp.example", by="tests")
+        await it.services.users.change("ann", account="a.lee@corp.example", by="tests")
         await it.ask("a.lee@corp.example", "bo@example.org")
         assert await it.look() == ["ann mail"]
 
 
 async def test_the_person_to_whom_a_request_is_reassigned_is_told() -> None:
     async with office() as it:
-        await it.books.change_user("ann", disabled=True, by="tests")
+        await it.services.users.change("ann", disabled=True, by="tests")
         await it.ask("ann")
         assert await it.look() == []
-        await it.books.reassign("ann", "bo", by="admin")
+        await it.services.reassignment.reassign("ann", "bo", by="admin")
         assert await it.look() == ["bo mail"]
 
 
 async def test_a_look_reads_only_the_requests_of_runs_that_changed(monkeypatch: pytest.MonkeyPatch) -> None:
     compared: list[str] = []
-    asked = Recipients.asked
+    asked = Recipients.owners_to_notify
 
     def noted(self: Recipients, approvers: str, rules: str) -> tuple[str, ...]:
         compared.append(approvers)
@@ -432,7 +432,7 @@ async def test_a_look_reads_only_the_requests_of_runs_that_changed(monkeypatch: 
         for _ in range(20):
             await it.ask("ann")
         await it.look()
-        monkeypatch.setattr(Recipients, "asked", noted)
+        monkeypatch.setattr(Recipients, "owners_to_notify", noted)
         await it.ask("bo")
         assert await it.look() == ["bo mail"]
         assert compared == ['["bo"]']

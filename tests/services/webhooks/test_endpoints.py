@@ -8,10 +8,9 @@ from pathlib import Path
 import pytest
 
 from osprotocol import Context, connect, testing, workflow
-from osprotocol._services.services import Books
 from osprotocol.errors import InvalidNameError, InvalidOptionError, LimitExceededError, WebhookNotFoundError
 from osprotocol.testing.client import VirtualClient
-from tests.services.opening import engine_of, opened
+from tests.services.opening import opened, services_of
 
 URL = "https://ci.example.org/hooks"
 
@@ -19,10 +18,6 @@ URL = "https://ci.example.org/hooks"
 @workflow(name="webhooks.quick")
 async def quick(ctx: Context) -> int:
     return 1
-
-
-def books_of(client: VirtualClient) -> Books:
-    return Books(engine_of(client))
 
 
 async def pruned(client: VirtualClient) -> int:
@@ -34,44 +29,44 @@ async def pruned(client: VirtualClient) -> int:
 async def test_a_webhook_begins_at_the_newest_event_and_keeps_its_place() -> None:
     """A change of its URL or events changes neither its secret nor its place."""
     async with testing.connect() as client:
-        books = books_of(client)
+        services = services_of(client)
         await (await quick.start()).result
-        secret = await books.set_webhook("ci", URL, (), by="ann")
-        assert (await books.webhook_info("ci")).oldest_at is None
-        before = await books.find_webhook("ci")
+        secret = await services.webhooks.set("ci", URL, (), by="ann")
+        assert (await services.webhooks.info("ci")).oldest_at is None
+        before = await services.webhooks.find("ci")
         await (await quick.start()).result
-        assert await books.set_webhook("ci", f"{URL}/2", (), by="ann") is None
-        after = await books.find_webhook("ci")
-        assert (after.secret, after.place) == (secret, before.place)
-        assert (await books.webhook_info("ci")).oldest_at is not None
+        assert await services.webhooks.set("ci", f"{URL}/2", (), by="ann") is None
+        after = await services.webhooks.find("ci")
+        assert (after.secret, after.cursor) == (secret, before.cursor)
+        assert (await services.webhooks.info("ci")).oldest_at is not None
 
 
 async def test_a_webhook_is_not_told_of_what_it_did_not_want_when_it_happened() -> None:
     """Other events are told from the change on."""
     async with testing.connect() as client:
-        books = books_of(client)
-        await books.set_webhook("ci", URL, ["run.failed"], by="ann")
+        services = services_of(client)
+        await services.webhooks.set("ci", URL, ["run.failed"], by="ann")
         await (await quick.start()).result
-        await books.set_webhook("ci", URL, ["run.*"], by="ann")
-        assert (await books.webhook_info("ci")).oldest_at is None
+        await services.webhooks.set("ci", URL, ["run.*"], by="ann")
+        assert (await services.webhooks.info("ci")).oldest_at is None
         await (await quick.start()).result
-        assert (await books.webhook_info("ci")).oldest_at is not None
+        assert (await services.webhooks.info("ci")).oldest_at is not None
 
 
 async def test_prune_leaves_what_a_webhook_has_yet_to_read() -> None:
     """Unless it has been off for 30 days, or skips it."""
     async with testing.connect() as client:
-        books = books_of(client)
-        await books.set_webhook("ci", URL, ["run.failed"], by="ann")
+        services = services_of(client)
+        await services.webhooks.set("ci", URL, ["run.failed"], by="ann")
         await (await quick.start()).result
         assert await pruned(client) == 1
-        await books.set_webhook("ci", URL, ["run.completed"], by="ann")
+        await services.webhooks.set("ci", URL, ["run.completed"], by="ann")
         await (await quick.start()).result
         assert await pruned(client) == 0
-        await books.switch_webhook_on("ci", skip=True, by="ann")
+        await services.webhooks.switch_on("ci", skip=True, by="ann")
         assert await pruned(client) == 1
         await (await quick.start()).result
-        await books.switch_webhook_off("ci", by="ann")
+        await services.webhooks.switch_off("ci", by="ann")
         await client.clock.advance(timedelta(days=29))
         assert await pruned(client) == 0
         await client.clock.advance(timedelta(days=2))
@@ -81,21 +76,21 @@ async def test_prune_leaves_what_a_webhook_has_yet_to_read() -> None:
 async def test_the_webhooks_of_a_restored_backup_are_off(tmp_path: Path) -> None:
     """Its original goes on telling them."""
     async with testing.connect() as client:
-        await books_of(client).set_webhook("ci", URL, (), by="ann")
+        await services_of(client).webhooks.set("ci", URL, (), by="ann")
         await client.backup(tmp_path / "copy.db")
-        assert (await books_of(client).webhook_info("ci")).off_at is None
+        assert (await services_of(client).webhooks.info("ci")).off_at is None
     async with connect(tmp_path / "copy.db", worker=False) as copy:
-        info = await Books(engine_of(copy)).webhook_info("ci")
+        info = await services_of(copy).webhooks.info("ci")
         assert info.off_reason == "this database is a restored backup"
 
 
 async def test_the_audit_log_names_the_host_alone(tmp_path: Path) -> None:
     """The path of a URL may be a secret."""
-    async with opened(tmp_path) as books:
-        secret = await books.set_webhook("ci", f"{URL}/T0PSECRET", (), by="ann")
-        await books.rotate_webhook("ci", by="ann")
-        await books.delete_webhook("ci", by="bo")
-        entries = await books.audit()
+    async with opened(tmp_path) as services:
+        secret = await services.webhooks.set("ci", f"{URL}/T0PSECRET", (), by="ann")
+        await services.webhooks.rotate_secret("ci", by="ann")
+        await services.webhooks.delete("ci", by="bo")
+        entries = await services.audit_log.entries()
         assert [(one.action, one.by) for one in entries] == [
             ("webhook.delete", "bo"), ("webhook.rotate", "ann"), ("webhook.set", "ann"),
         ]  # fmt: skip
@@ -105,7 +100,7 @@ async def test_the_audit_log_names_the_host_alone(tmp_path: Path) -> None:
         assert secret is not None
         assert secret not in told
         with pytest.raises(WebhookNotFoundError):
-            await books.switch_webhook_on("ci", by="ann")
+            await services.webhooks.switch_on("ci", by="ann")
 
 
 @pytest.mark.parametrize(
@@ -129,19 +124,19 @@ async def test_what_cannot_be_a_webhook_is_refused(
     tmp_path: Path, name: str, url: str, event: str, error: type[Exception]
 ) -> None:
     """Nothing is stored."""
-    async with opened(tmp_path) as books:
+    async with opened(tmp_path) as services:
         with pytest.raises(error):
-            await books.set_webhook(name, url, [event], by="ann")
-        assert await books.webhooks() == []
+            await services.webhooks.set(name, url, [event], by="ann")
+        assert await services.webhooks.all() == []
 
 
 async def test_who_may_aim_inside_is_asked_for_each_url(tmp_path: Path) -> None:
     """Allowed for one URL, it is not for the next one that somebody enters elsewhere."""
-    async with opened(tmp_path) as books:
-        await books.set_webhook("ci", "http://10.0.0.1/", (), private=True, by="ann")
-        await books.set_webhook("ci", "http://10.0.0.1/", ["run.failed"], by="bo")
-        assert (await books.webhook_info("ci")).private
+    async with opened(tmp_path) as services:
+        await services.webhooks.set("ci", "http://10.0.0.1/", (), private=True, by="ann")
+        await services.webhooks.set("ci", "http://10.0.0.1/", ["run.failed"], by="bo")
+        assert (await services.webhooks.info("ci")).private
         with pytest.raises(InvalidOptionError, match="--private"):
-            await books.set_webhook("ci", "http://10.0.0.2/", (), by="bo")
-        await books.set_webhook("ci", URL, (), by="bo")
-        assert not (await books.webhook_info("ci")).private
+            await services.webhooks.set("ci", "http://10.0.0.2/", (), by="bo")
+        await services.webhooks.set("ci", URL, (), by="bo")
+        assert not (await services.webhooks.info("ci")).private

@@ -1,1 +1,1 @@
-"""Users, tokens, sessions and single sign-on accounts."""
+"""Users and their credentials: tokens, sessions, links, and single sign-on and Slack accounts."""

@@ -1,32 +1,125 @@
-"""Which Slack accounts users have proved to own. The proof is a mark on the address, so it ends with the address."""
+"""`SlackAccounts`: which Slack accounts users have proved to own.
+
+The proof is a mark on the user's notification address, so removing the address also removes the proof.
+"""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
-from typing import Any, Final
+from typing import Final
 
+from osprotocol._clock import US_PER_S
+from osprotocol._ids import Ids
 from osprotocol._lifecycle.eligibility import identity
-from osprotocol._services.notifications.recipients import SLACK
+from osprotocol._services.accounts.credentials import hash_of
+from osprotocol._services.accounts.stored_addresses import addresses_by_owner, addresses_of, is_person
+from osprotocol._store.database import Database
 from osprotocol._store.directory import Ask, find
+from osprotocol._store.interface import Reading
 from osprotocol._store.transaction import Transaction
-from osprotocol._values.json import decode_or, encode
+from osprotocol._values.json import encode
 from osprotocol.engine import acting
+from osprotocol.protocol.http import UserInfo
 
+SLACK: Final = "slack"
+"""The name of the channel to Slack in which people can also vote. No other channel beside it can have this name."""
+SLACK_ID: Final = re.compile(r"[CGUW][A-Z0-9]{5,30}")
 CONFIRMED: Final = "confirmed"
 """The key of the mark in a stored address."""
+_CODE_SCOPE: Final = "slack/"
+"""With a member ID, what a code stores in place of a request id. No path names a request with a slash, so a code can
+never answer one."""
+_CODE_LIFETIME_US: Final = 600 * US_PER_S
 
 
-def confirmed_accounts(ask: Ask, name: str) -> tuple[str, ...]:
-    """The member IDs that a user has proved to own."""
-    return tuple(one["to"] for one in _stored(ask, name) if one.get(CONFIRMED))
+class SlackAccounts:
+    """Connects Slack member IDs with users."""
+
+    def __init__(self, database: Database, secret_ids: Ids) -> None:
+        self._database, self._secret_ids = database, secret_ids
+
+    async def find_user(self, member: str) -> UserInfo | None:
+        """Return the enabled user who has a member ID as an address, whether confirmed or not; else None."""
+
+        def read(reading: Reading) -> UserInfo | None:
+            owners = owners_of_member(reading.ask, member)
+            if len(owners) != 1:
+                return None
+            _, user = find(reading.ask, owners[0])
+            return None if user.disabled else user
+
+        return await self._database.read_small(read)
+
+    async def confirmed(self, name: str) -> tuple[str, ...]:
+        """Return the member IDs that a user has proved to own."""
+        return await self._database.read_small(lambda reading: confirmed_accounts(reading.ask, name))
+
+    async def create_code(self, name: str, member: str) -> str:
+        """Create the code with which a user proves to own a Slack account. Show it to that account only.
+
+        It works once, for that user, within ten minutes.
+
+        Raises:
+            UserNotFoundError: there is no such user.
+        """
+        code = self._secret_ids.secret()
+
+        def add(transaction: Transaction) -> None:
+            key, _ = find(transaction.rows, name)
+            expires_at = transaction.now + _CODE_LIFETIME_US
+            transaction.change("forget_links", transaction.now)
+            transaction.change("add_link", hash_of(code), key, expires_at, _CODE_SCOPE + member)
+
+        await self._database.write(add)
+        return code
+
+    async def is_valid_code(self, name: str, member: str, code: str) -> bool:
+        """Return whether `confirm` would accept a code."""
+        now = self._database.clock.now()
+        return await self._database.read_small(lambda reading: _is_valid_code(reading.ask, name, member, code, now))
+
+    async def confirm(self, name: str, member: str, code: str) -> bool:
+        """Let a Slack account vote for a user from now on. Return False if the code is not valid for both.
+
+        Survives a crash: the change with its audit record, or neither.
+        """
+
+        def confirm(transaction: Transaction) -> bool:
+            if not _is_valid_code(transaction.rows, name, member, code, transaction.now):
+                return False
+            transaction.change("use_link", hash_of(code), transaction.now)
+            set_confirmed(transaction, name, {*confirmed_accounts(transaction.rows, name), member}, by=name)
+            return True
+
+        return await self._database.write(confirm)
+
+
+def is_member(channel: str, to: str) -> bool:
+    """Return whether an address is one person's Slack account, as opposed to a Slack channel or another service."""
+    return channel == SLACK and to[:1] in ("U", "W")
+
+
+def owners_of_member(fetch: Ask, member: str) -> list[str]:
+    """Return the identities of the users who have a member ID as an address."""
+    return [
+        owner
+        for owner, addresses in addresses_by_owner(fetch).items()
+        if is_person(owner) and any((one["channel"], one["to"]) == (SLACK, member) for one in addresses)
+    ]
+
+
+def confirmed_accounts(fetch: Ask, name: str) -> tuple[str, ...]:
+    """Return the member IDs that a user has proved to own."""
+    return tuple(one["to"] for one in addresses_of(fetch, name) if one.get(CONFIRMED))
 
 
 def set_confirmed(transaction: Transaction, name: str, members: Collection[str], *, by: str) -> None:
-    """Let exactly these of a user's Slack addresses count as proved, and record what that changes."""
+    """Mark exactly these of a user's Slack addresses as confirmed, with an audit record for each change."""
     before = confirmed_accounts(transaction.rows, name)
     if set(before) == set(members):
         return
-    addresses = _stored(transaction.rows, name)
+    addresses = addresses_of(transaction.rows, name)
     for one in addresses:
         one.pop(CONFIRMED, None)
         if one["channel"] == SLACK and one["to"] in members:
@@ -37,9 +130,12 @@ def set_confirmed(transaction: Transaction, name: str, members: Collection[str],
         action = "slack.confirm" if member in members else "slack.end"
         transaction.note(action, acting.get(), None, {"user": user.name, "member": member}, by=by)
     if set(before) - set(members):
-        transaction.change("close_answer_links", key)  # the messages to that account have some
+        transaction.change("close_answer_links", key)  # messages to the removed account contain such links
 
 
-def _stored(ask: Ask, name: str) -> list[dict[str, Any]]:
-    rows = ask("find_reach", identity(name))
-    return decode_or(rows[0][0], list, []) if rows else []
+def _is_valid_code(fetch: Ask, name: str, member: str, code: str, now: int) -> bool:
+    # The account must already be an address of the user, so that nobody can be tricked into confirming another one.
+    if not SLACK_ID.fullmatch(member) or owners_of_member(fetch, member) != [identity(name)]:
+        return False
+    key, user = find(fetch, name)
+    return not user.disabled and fetch("find_link", hash_of(code), _CODE_SCOPE + member, now) == [(key,)]

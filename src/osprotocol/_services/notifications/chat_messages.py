@@ -1,4 +1,4 @@
-"""Posts: messages in a chat that show a request, and are changed when the request changes."""
+"""The list of chat messages that show a request, and are updated when the request changes."""
 
 from __future__ import annotations
 
@@ -6,25 +6,26 @@ from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from osprotocol._lifecycle.state import RequestState
+from osprotocol._services.settings import read_setting
 from osprotocol._store.directory import Ask
 from osprotocol._store.interface import Reading
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode_or, encode
 
 _SETTING: Final = "posts"
-_MOST: Final = 1_000
-"""So many are kept up to date, the newest. A vote from an older one is judged as any other."""
+_MAX_TRACKED: Final = 1_000
+"""Only the newest messages are updated. A vote from an older one is checked like any other."""
 GONE: Final = "gone"
-"""The state of a request that was deleted."""
+"""The state of a deleted request."""
 
 
-class Post(NamedTuple):
-    """A message.
+class ChatMessage(NamedTuple):
+    """A posted message.
 
     Attributes:
         request: the id of the request that it shows.
-        channel, id: where it is, as the chat names it.
-        person: who alone sees it; None if others do too.
+        channel, id: its location, in the chat's own ids.
+        person: the only user who sees it; None if others do too.
         shown: the state of the request that it shows; see `state_of`.
     """
 
@@ -36,46 +37,45 @@ class Post(NamedTuple):
 
 
 def state_of(request: RequestState) -> str:
-    """A text that is another one when people have to see something else."""
+    """Return a text that changes whenever the message about a request must change."""
     return f"{request.status} {request.revision} {len(request.responses)}"
 
 
-def outdated_posts(reading: Reading) -> list[Post]:
-    """Those whose request has changed."""
-    posts = _posts(reading.ask)
-    rows = reading.ask("requests_by_ids", encode([one.request for one in posts])) if posts else []
-    states = {request.id: state_of(request) for request in map(RequestState._make, rows)}
-    return [one for one in posts if one.shown != states.get(one.request, GONE)]
+def outdated_messages(reading: Reading) -> list[ChatMessage]:
+    """Return the tracked messages whose request has changed."""
+    messages = _tracked(reading.ask)
+    rows = reading.ask("requests_by_ids", encode([one.request for one in messages])) if messages else []
+    state_by_request = {request.id: state_of(request) for request in map(RequestState._make, rows)}
+    return [one for one in messages if one.shown != state_by_request.get(one.request, GONE)]
 
 
-def keep_post(transaction: Transaction, post: Post) -> None:
-    """Keep a message up to date from now on, or note what it shows."""
+def track(transaction: Transaction, message: ChatMessage) -> None:
+    """Keep a message up to date from now on, or record the state that it now shows."""
     transaction.lock(_SETTING)
-    _put(transaction, [*_others(transaction, post), post])
+    _store(transaction, [*_others(transaction, message), message])
 
 
-def find_post(transaction: Transaction, post: Post) -> None:
-    """Keep a message up to date that may have been forgotten."""
+def track_if_missing(transaction: Transaction, message: ChatMessage) -> None:
+    """Track a message again that may have dropped off the list."""
     transaction.lock(_SETTING)
-    known = _posts(transaction.rows)
-    if not any((one.channel, one.id) == (post.channel, post.id) for one in known):
-        _put(transaction, [*known, post])
+    tracked = _tracked(transaction.rows)
+    if not any((one.channel, one.id) == (message.channel, message.id) for one in tracked):
+        _store(transaction, [*tracked, message])
 
 
-def forget_post(transaction: Transaction, post: Post) -> None:
-    """Leave a message as it is."""
+def untrack(transaction: Transaction, message: ChatMessage) -> None:
+    """Stop updating a message."""
     transaction.lock(_SETTING)
-    _put(transaction, _others(transaction, post))
+    _store(transaction, _others(transaction, message))
 
 
-def _posts(ask: Ask) -> list[Post]:
-    rows = ask("find_setting", _SETTING)
-    return [Post._make(one) for one in decode_or(rows[0][0], list, [])] if rows else []
+def _tracked(fetch: Ask) -> list[ChatMessage]:
+    return [ChatMessage._make(one) for one in decode_or(read_setting(fetch, _SETTING) or "[]", list, [])]
 
 
-def _others(transaction: Transaction, post: Post) -> list[Post]:
-    return [one for one in _posts(transaction.rows) if (one.channel, one.id) != (post.channel, post.id)]
+def _others(transaction: Transaction, message: ChatMessage) -> list[ChatMessage]:
+    return [one for one in _tracked(transaction.rows) if (one.channel, one.id) != (message.channel, message.id)]
 
 
-def _put(transaction: Transaction, posts: Iterable[Post]) -> None:
-    transaction.change("put_setting", _SETTING, encode([list(one) for one in posts][-_MOST:]))
+def _store(transaction: Transaction, messages: Iterable[ChatMessage]) -> None:
+    transaction.change("put_setting", _SETTING, encode([list(one) for one in messages][-_MAX_TRACKED:]))

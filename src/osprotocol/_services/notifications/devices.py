@@ -1,4 +1,4 @@
-"""Devices: the browsers on which people see notifications, also while no page is open."""
+"""`Devices`: the browsers that receive a user's push notifications, also while no page is open."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 from osprotocol import _limits
 from osprotocol._lifecycle.eligibility import identity
-from osprotocol._services.accounts.users import hash_of
-from osprotocol._services.notifications.addresses import Addresses
+from osprotocol._services.accounts.credentials import hash_of
 from osprotocol._services.webhooks.endpoints import check_url
+from osprotocol._store.database import Database
 from osprotocol._store.directory import find
 from osprotocol._store.transaction import Transaction
 from osprotocol.engine import acting
@@ -18,15 +18,15 @@ _ID_CHARACTERS = 20
 
 
 class Device(NamedTuple):
-    """A browser with its address at the push service of its maker.
+    """A browser's Web Push subscription.
 
     Attributes:
-        id: made from the address.
-        owner: the identity of the person who sees the notifications.
-        name: for people.
-        endpoint: the URL that takes messages for it.
-        key: its public key, and `auth` a secret that goes with it, as browsers write them.
-        created_at: when the person added it.
+        id: derived from the endpoint.
+        owner: the identity of the user who is notified.
+        name: for display.
+        endpoint: the URL at the browser vendor's push service.
+        key: the public key, and `auth` its authentication secret, as browsers encode them.
+        created_at: when the user added it.
     """
 
     id: str
@@ -38,21 +38,24 @@ class Device(NamedTuple):
     created_at: int
 
 
-class Devices(Addresses):
-    """The devices of the users in the database of an engine."""
+class Devices:
+    """The ``devices`` table."""
 
-    async def devices(self, user: str) -> list[Device]:
-        """Those of a person, the oldest first."""
-        return [Device._make(row) for row in await self._rows("devices_of", identity(user))]
+    def __init__(self, database: Database) -> None:
+        self._database = database
 
-    async def add_device(self, user: str, name: str, endpoint: str, key: str, auth: str) -> None:
-        """Notify a person on a device from now on, and nobody else who used that browser before.
+    async def of_user(self, user: str) -> list[Device]:
+        """Return a user's devices, oldest first."""
+        return [Device._make(row) for row in await self._database.rows("devices_of", identity(user))]
+
+    async def add(self, user: str, name: str, endpoint: str, key: str, auth: str) -> None:
+        """Notify a user on a device from now on, in place of any user who had this browser before.
 
         Raises:
-            UserNotFoundError: there is no such person.
-            InvalidOptionError: the address is no URL with https, or the person has too many devices.
+            UserNotFoundError: there is no such user.
+            InvalidOptionError: the endpoint is not an https URL, or the user has too many devices.
 
-        Survives a crash: it is done, with its audit record, or not.
+        Survives a crash: the device with its audit record, or neither.
         """
         if not endpoint.startswith("https://"):
             raise InvalidOptionError("endpoint", "must be a URL with https")
@@ -60,24 +63,26 @@ class Devices(Addresses):
         id = hash_of(endpoint)[:_ID_CHARACTERS]
 
         def add(transaction: Transaction) -> None:
-            owner = identity(find(transaction.rows, user)[1].name)
-            others = [row for row in transaction.rows("devices_of", owner) if row[0] != id]
+            _, found = find(transaction.rows, user)
+            owner = identity(found.name)
+            others = [one for one in map(Device._make, transaction.rows("devices_of", owner)) if one.id != id]
             if len(others) >= _limits.DEVICES_PER_PERSON:
                 limit = f"at most DEVICES_PER_PERSON = {_limits.DEVICES_PER_PERSON} are allowed; remove one first"
                 raise InvalidOptionError("devices", limit)
             transaction.change("put_device", id, owner, name, endpoint, key, auth, transaction.now)
             transaction.note("device.add", acting.get(), None, {"device": name}, by=user)
 
-        await self._steer(add)  # what is open already is told there, too
+        await self._database.write(add)
+        self._database.wake_subscribers()  # the device is also notified of the requests that are already open
 
-    async def remove_device(self, user: str, id: str) -> None:
-        """Notify a person on one of their devices no longer. Does nothing if it is none of theirs.
+    async def remove(self, user: str, id: str) -> None:
+        """Remove one of a user's devices. Do nothing if the user has no device with this id.
 
-        Survives a crash: it is done, with its audit record, or not.
+        Survives a crash: the removal with its audit record, or neither.
         """
 
         def remove(transaction: Transaction) -> None:
             if transaction.change("delete_device", id, identity(user)):
                 transaction.note("device.remove", acting.get(), None, {"device": id}, by=user)
 
-        await self._write(remove)
+        await self._database.write(remove)

@@ -1,44 +1,45 @@
-"""Notifications: what each address has yet to be told, when, and what comes of each message.
+"""The notification outbox: what is due at each destination, the digest that it becomes, and the result of sending it.
 
-A request that asks somebody has a row for each of their addresses from the first look on. Whoever sends to an address
-has it to themselves for a minute, reads what is still open, and notes what was told in commits right after the message.
-So a crash between the two repeats a message, and nothing else does.
+An open request has a row for each destination of its approvers from the first scan on. A sender claims a destination
+for a minute, reads what is still open, and records what it sent in commits right after the message. A crash between
+the message and these commits repeats the message; nothing else does.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from osprotocol._clock import US_PER_MS, US_PER_S
 from osprotocol._error_log import ErrorLog, is_outage
 from osprotocol._lifecycle.eligibility import Seat
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import TITLE, RequestState
-from osprotocol._services.notifications.recipients import Place, Recipients
-from osprotocol._services.webhooks.outbox import pause_us
+from osprotocol._services.background import backoff_us
+from osprotocol._services.notifications.recipients import Destination, Recipients
+from osprotocol._store.directory import Ask
 from osprotocol._store.interface import Reading
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode_or
 
-CLAIMED_US: Final = 60 * US_PER_S
-"""Longer than any message takes."""
-LEAST_GAP_US: Final = 60 * US_PER_S
-MOST_GAP_US: Final = 3_600 * US_PER_S
-PATIENCE_US: Final = 86_400 * US_PER_S
-"""How long a message is tried."""
+CLAIM_US: Final = 60 * US_PER_S
+"""Longer than sending any message takes."""
+MIN_GAP_US: Final = 60 * US_PER_S
+MAX_GAP_US: Final = 3_600 * US_PER_S
+RETRY_WINDOW_US: Final = 86_400 * US_PER_S
 LISTED: Final = 10
-"""So many questions, and so many outcomes, are named in one message."""
+"""A message names at most this many requests, and this many results."""
 COUNTED: Final = 1_000
-"""So much is told together at most; the rest follows in the next message."""
+"""A digest has at most this many notifications; the rest follow in the next one."""
 
 
 class Notification(NamedTuple):
     """A row of ``notifications``.
 
     Attributes:
-        request: its row; 0 is the run itself.
-        revision: of the request; 0 is what came of it.
+        request: the key of the request; 0 means the run itself.
+        address: the id of the destination.
+        revision: of the request; 0 means its result.
     """
 
     run: int
@@ -49,7 +50,7 @@ class Notification(NamedTuple):
 
 
 class Pace(NamedTuple):
-    """How often something is sent to an address, and how that goes; see ``addresses`` in the schema."""
+    """The rate limit and failure state of a destination; see ``addresses`` in the schema."""
 
     next_at: int = 0
     gap: int = 0
@@ -59,21 +60,21 @@ class Pace(NamedTuple):
 
 
 class Claim(NamedTuple):
-    """An address that this process has to itself until an instant; `pace` is what was there before."""
+    """A destination that only this process may send to, until an instant. `pace` is its state before the claim."""
 
     address: str
     until: int
     pace: Pace
 
 
-class Question(NamedTuple):
-    """An open request that somebody can answer.
+class PendingRequest(NamedTuple):
+    """An open request that the recipient can answer.
 
     Attributes:
-        request: it, without what it is about.
+        request: without its payload, unless that may have been edited.
         workflow: of its run.
-        seat: from which they would answer.
-        is_reminder: they were told of it before.
+        seat: the voter slot from which the recipient would answer.
+        is_reminder: the recipient was notified of it before.
     """
 
     request: RequestState
@@ -83,13 +84,13 @@ class Question(NamedTuple):
 
 
 class Outcome(NamedTuple):
-    """What came of somebody's run, or of a request in it.
+    """The result of a run that the recipient started, or of a request in it.
 
     Attributes:
         run_id, workflow, status: of the run.
-        title: of the run, if it has one of its own.
-        request: if it is about one.
-        is_reply: they were told of that request before.
+        title: of the run, if it has its own.
+        request: None if this is the result of the run.
+        is_reply: the recipient was notified of this request before.
     """
 
     run_id: str
@@ -101,28 +102,27 @@ class Outcome(NamedTuple):
 
 
 class News(NamedTuple):
-    """What somebody is told in one message.
+    """A digest: the content of one message to one destination.
 
     Attributes:
-        place: where.
-        person: their name; None for a group.
-        at: the instant.
+        person: the name of the recipient; None for a group.
+        at: when it was compiled.
     """
 
-    place: Place
+    destination: Destination
     person: str | None
     at: int
-    questions: tuple[Question, ...] = ()
+    questions: tuple[PendingRequest, ...] = ()
     outcomes: tuple[Outcome, ...] = ()
 
 
-class Settled(NamedTuple):
-    """What becomes of a notification.
+class Settlement(NamedTuple):
+    """The update of a notification after a digest.
 
     Attributes:
-        since: when it was due.
+        since: when it became due.
         due_at: when it is due again if the message arrives.
-        is_told: whether it is in the message.
+        is_sent: whether it is in the digest.
     """
 
     run: int
@@ -130,96 +130,129 @@ class Settled(NamedTuple):
     revision: int
     since: int
     due_at: int | None
-    is_told: bool
+    is_sent: bool
+
+
+class _DueRow(NamedTuple):
+    """A due notification with its run, and with its request unless it is about the run itself."""
+
+    run: int
+    request_key: int
+    revision: int
+    due_at: int
+    sent_at: int | None
+    run_id: str
+    workflow: str
+    labels: str
+    status: str
+    request: RequestState | None
+
+
+def _due_row(row: tuple[Any, ...]) -> _DueRow:
+    own_columns = len(_DueRow._fields) - 1
+    request_key, *_ = request_columns = row[own_columns:]
+    return _DueRow._make((*row[:own_columns], None if request_key is None else RequestState._make(request_columns)))
+
+
+def read_pace(fetch: Ask, address: str) -> Pace:
+    """Return the pace of a destination."""
+    return next(map(Pace._make, fetch("find_address", address)), Pace())
+
+
+def pace_by_address(fetch: Ask) -> dict[str, Pace]:
+    """Return the pace of every destination that has a stored one."""
+    return {address: Pace._make(columns) for address, *columns in fetch("all_addresses")}
 
 
 def claim(transaction: Transaction, address: str) -> Claim | None:
-    """Have an address to oneself; None if nothing may be sent there yet, or somebody else has it."""
-    rows = transaction.rows("find_address", address)
-    pace, until = Pace._make(rows[0]) if rows else Pace(), transaction.now + CLAIMED_US
+    """Claim a destination. Return None if nothing may be sent there yet, or another process has claimed it."""
+    pace, until = read_pace(transaction.rows, address), transaction.now + CLAIM_US
     if pace.next_at > transaction.now or not transaction.change("claim_address", address, pace.next_at, until):
         return None
     return Claim(address, until, pace)
 
 
-def read_news(
-    reading: Reading, place: Place, now: int, *, strict: bool, errors: ErrorLog
-) -> tuple[News, list[Settled]]:
-    """What is due at an address, as far as its owner can do something about it now; and what becomes of each."""
-    rows = reading.rows("due_notifications", (place.id, now, COUNTED))
-    requests = {row[1]: RequestState._make(row[9:]) for row in rows if row[9] is not None}
-    recipients = Recipients(reading, now, strict=strict, about=tuple(requests.values()), errors=errors)
-    questions, outcomes, settled = list[Question](), list[Outcome](), list[Settled]()
-    for run, key, revision, since, told_at, run_id, workflow, labels, status, *_ in rows:
-        request, again_at, was_told = requests.get(key), None, told_at is not None
-        if revision == 0:
-            is_over = key == 0 or (request is not None and not request.is_open)  # it may have been opened again
-            is_told = is_over and recipients.sees(place.owner, workflow)
-            if is_told:
-                title = decode_or(labels, dict, {}).get(TITLE)
-                request = request and _with_edit(reading, request, len(outcomes))
-                outcomes.append(Outcome(run_id, workflow, title, status, request, was_told))
-            settled.append(Settled(run, key, revision, since, None, is_told))
-        elif request is not None and request.is_open and request.revision == revision:
-            turn: Seat | int | None = now + MOST_GAP_US
+def read_digest(
+    reading: Reading, destination: Destination, now: int, *, strict: bool, errors: ErrorLog
+) -> tuple[News, list[Settlement]]:
+    """Return the digest of what is due at a destination and still concerns its owner, with the settlements."""
+    rows = list(map(_due_row, reading.rows("due_notifications", (destination.id, now, COUNTED))))
+    requests = {row.request_key: row.request for row in rows if row.request is not None}
+    recipients = Recipients(reading, now, strict=strict, requests=tuple(requests.values()), errors=errors)
+    pending, results, settlements = list[PendingRequest](), list[Outcome](), list[Settlement]()
+    for row in rows:
+        request, due_at, was_sent = row.request, None, row.sent_at is not None
+        if row.revision == 0:
+            # A closed request may have been opened again.
+            has_ended = row.request_key == 0 or (request is not None and not request.is_open)
+            is_sent = has_ended and recipients.sees(destination.owner, row.workflow)
+            if is_sent:
+                title = decode_or(row.labels, dict, {}).get(TITLE)
+                request = request and _with_edit(reading, request, len(results))
+                results.append(Outcome(row.run_id, row.workflow, title, row.status, request, was_sent))
+        elif request is not None and request.is_open and request.revision == row.revision:
+            available: Seat | int | None = now + MAX_GAP_US
             with errors.guard(f"cannot find who may answer request {request.id}", unless=is_outage):
-                turn = recipients.turn_of(place.owner, request, workflow)
-            if isinstance(turn, Seat):
-                questions.append(Question(_with_edit(reading, request, len(questions)), workflow, turn, was_told))
+                available = recipients.availability(destination.owner, request, row.workflow)
+            is_sent = isinstance(available, Seat)
+            if isinstance(available, Seat):
+                shown = _with_edit(reading, request, len(pending))
+                pending.append(PendingRequest(shown, row.workflow, available, was_sent))
                 remind_ms = parse_rules(request.rules).remind_ms
-                again_at = None if remind_ms is None else now + remind_ms * US_PER_MS
-            elif turn is not None:
-                again_at = min(turn, now + MOST_GAP_US)  # people come back early, too
-            settled.append(Settled(run, key, revision, since, again_at, isinstance(turn, Seat)))
-        # Others are seen to with the next look at all requests.
-    return News(place, recipients.name_of(place.owner), now, tuple(questions), tuple(outcomes)), settled
+                due_at = None if remind_ms is None else now + remind_ms * US_PER_MS
+            elif available is not None:
+                due_at = min(available, now + MAX_GAP_US)  # an absence can also end early
+        else:
+            continue  # the next scan of the open requests updates or deletes this row
+        settlements.append(Settlement(row.run, row.request_key, row.revision, row.due_at, due_at, is_sent))
+    return News(destination, recipients.name_of(destination.owner), now, tuple(pending), tuple(results)), settlements
 
 
 def _with_edit(reading: Reading, request: RequestState, position: int) -> RequestState:
-    """The request with both versions of its payload, if it may have been edited and a message will name it."""
+    """Return the request with both versions of its payload, if it may have been edited and the message will name it."""
     if request.kind != "approval" or request.revision == 1 or position >= LISTED:
         return request
     rows = reading.ask("request_by_id", request.id)
     return RequestState._make(rows[0]) if rows else request
 
 
-def settle(transaction: Transaction, address: str, settled: Sequence[Settled]) -> None:
-    """Note what was told, and what need not be."""
-    for one in settled:
+def settle(transaction: Transaction, address: str, settlements: Sequence[Settlement]) -> None:
+    """Record which notifications were sent, and which are no longer needed."""
+    for one in settlements:
         row = one.run, one.request, address, one.revision
         if one.revision == 0:
             transaction.change("delete_notification", *row)
         else:
-            transaction.change("settle_notification", *row, one.due_at, transaction.now if one.is_told else None)
+            transaction.change("settle_notification", *row, one.due_at, transaction.now if one.is_sent else None)
 
 
 def release(
-    transaction: Transaction, claimed: Claim, problem: str | None, *, sent: bool, chance: Callable[[], float]
+    transaction: Transaction, claimed: Claim, problem: str | None, *, sent: bool, random: Callable[[], float]
 ) -> None:
-    """Let others have an address again, once something may be sent there.
+    """Release a destination, and set when the next message may be sent there.
 
     Args:
-        transaction: of it.
-        claimed: what this process had.
+        transaction: in which it is released.
+        claimed: this process's claim.
         problem: why the message did not arrive.
-        sent: whether there was one.
-        chance: gives random numbers from 0 to 1.
+        sent: whether there was a message.
+        random: returns numbers from 0 to 1.
     """
     before = after = claimed.pace
     now = transaction.now
     if problem is not None:
         failures, since = before.failures + 1, now if before.failing_since is None else before.failing_since
-        after = Pace(now + pause_us(failures, chance), before.gap, failures, since, problem)
+        after = Pace(now + backoff_us(failures, random), before.gap, failures, since, problem)
     elif sent:
-        # As long as more keeps coming, the gap doubles.
+        # The gap doubles for as long as notifications keep coming.
         is_busy = now <= before.next_at + before.gap
-        gap = min(max(2 * before.gap, LEAST_GAP_US), MOST_GAP_US) if is_busy else LEAST_GAP_US
+        gap = min(max(2 * before.gap, MIN_GAP_US), MAX_GAP_US) if is_busy else MIN_GAP_US
         after = Pace(now + gap, gap)
     transaction.change("release_address", claimed.address, claimed.until, *after)
 
 
-def given_up(settled: Sequence[Settled], before: Pace, now: int) -> list[Settled]:
-    """What is not tried any more after a message that did not arrive."""
-    if before.failing_since is None or now - before.failing_since < PATIENCE_US:
+def abandoned(settlements: Sequence[Settlement], before: Pace, now: int) -> list[Settlement]:
+    """Return the settlements of a failed message's notifications whose retry window has ended."""
+    if before.failing_since is None or now - before.failing_since < RETRY_WINDOW_US:
         return []
-    return [one._replace(is_told=False) for one in settled if one.is_told and now - one.since >= PATIENCE_US]
+    return [one._replace(is_sent=False) for one in settlements if one.is_sent and now - one.since >= RETRY_WINDOW_US]

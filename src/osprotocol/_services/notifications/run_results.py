@@ -1,89 +1,89 @@
-"""Outcomes: reads the journal for those who want to know what comes of the runs that they started."""
+"""Run results: reads the journal for the users who want to be notified of how the runs that they started end."""
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import Final
 
 from osprotocol._error_log import ErrorLog, is_outage
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.state import RequestState
+from osprotocol._services.accounts.stored_addresses import addresses_by_owner
+from osprotocol._services.journal_cursor import Batch, EventHeader, JournalCursor, end_of_journal, read_event
 from osprotocol._services.notifications.outbox import Notification
 from osprotocol._services.notifications.recipients import Recipients
-from osprotocol._services.webhooks.payloads import FAR, LOOKED_AT
+from osprotocol._services.settings import read_setting
 from osprotocol._store.interface import Reading
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode_or
 
-PLACE: Final = "outcomes"
-"""The setting that says up to which event the journal was read; there is none as long as nobody wants to know."""
-_ENDS: Final = ("run.completed", "run.failed", "run.cancelled")
-_BY_PEOPLE: Final = ("request.closed", "run.cancelled")
+_CURSOR_SETTING: Final = "outcomes"
+"""Has the journal cursor. It does not exist while no address subscribes to results."""
+_RUN_ENDS: Final = ("run.completed", "run.failed", "run.cancelled")
+_RESULT_EVENTS: Final = (*_RUN_ENDS, "request.closed")
+_CAUSED_BY_PEOPLE: Final = ("request.closed", "run.cancelled")
 _DECIDED: Final = ("approved", "rejected", "answered", "expired")
 
 
-class Found(NamedTuple):
-    """What was read of the journal: from a place on, and up to which event."""
-
-    place: int
-    upto: int
-    new: list[Notification]
-    has_more: bool
-
-    @property
-    def is_news(self) -> bool:
-        """Whether it has to be written: where nobody is told anything, a look at the journal writes nothing."""
-        return bool(self.new) or self.upto - self.place >= FAR
+def update_subscription(transaction: Transaction) -> None:
+    """Start reading the journal at its end if an address subscribes to results; stop reading if none does."""
+    is_wanted = any(one["outcomes"] for addresses in addresses_by_owner(transaction.rows).values() for one in addresses)
+    if not is_wanted:
+        transaction.change("forget_setting", _CURSOR_SETTING)
+    elif read_setting(transaction.rows, _CURSOR_SETTING) is None:
+        transaction.change("put_setting", _CURSOR_SETTING, str(end_of_journal(transaction)))
 
 
-def read_outcomes(reading: Reading, recipients: Recipients, seen: int, now: int, errors: ErrorLog) -> Found | None:
-    """What somebody wants to know of the next events; None if nobody wants to know anything.
+def read_batch(
+    reading: Reading, journal: JournalCursor, recipients: Recipients, now: int, errors: ErrorLog
+) -> tuple[Batch[Notification] | None, bool]:
+    """Read the next events. Return the batch to store, if any, and whether there may be more events to read.
 
     Args:
-        reading: answers in the order that is final.
-        recipients: who wants to know.
-        seen: an event up to which nothing is left to find.
-        now: when it is to be told.
-        errors: gets the error of an event that cannot be read, and is left out.
+        reading: the database.
+        journal: this process's position.
+        recipients: the subscribers.
+        now: when the notifications are due.
+        errors: gets the error of an event that cannot be read, which is then skipped.
     """
-    rows = reading.rows("find_setting", (PLACE,))
+    cursor = read_setting(reading.ask, _CURSOR_SETTING)
+    if cursor is None:
+        return None, False
+
+    def notifications_of(header: EventHeader) -> list[Notification]:
+        notifications = list[Notification]()
+        with errors.guard(f"notifications leave out event {header.id}", unless=is_outage):
+            notifications = _notifications_of(reading, recipients, header, now)
+        return notifications
+
+    return journal.read(reading, int(cursor), _RESULT_EVENTS, notifications_of), journal.has_more
+
+
+def _notifications_of(reading: Reading, recipients: Recipients, header: EventHeader, now: int) -> list[Notification]:
+    """Return the notifications of an event: for the starters of its run, except the person who caused it."""
+    rows = reading.rows("started_run", (header.run,))
     if not rows:
-        return None
-    place, new = int(rows[0][0]), list[Notification]()
-    after = max(place, seen)
-    heads = reading.rows("heads_since", (after, LOOKED_AT))
-    for event, run, number, _, kind in heads:
-        after = event
-        if kind in _ENDS or kind == "request.closed":
-            with errors.guard(f"notifications leave out event {event}", unless=is_outage):
-                new += _outcome(reading, recipients, run, number, kind, now)
-    return Found(place, after, new, len(heads) == LOOKED_AT)
-
-
-def _outcome(
-    reading: Reading, recipients: Recipients, run: int, number: int, kind: str, now: int
-) -> list[Notification]:
-    """Whom an event is told: those who started the run, but for the one who made it happen."""
-    rows = reading.rows("started_run", (run,))
-    starters = parse_policy(rows[0][1]).starters if rows else ()
-    owners = dict.fromkeys(map(recipients.owner_called, starters))
-    wanted = [place for owner in owners for place in recipients.places_of(owner) if place.outcomes]
-    if not wanted or (kind in _ENDS and rows[0][0] is not None):  # a child run is part of its parent
         return []
-    events = reading.shown("events_of_run", (run, number - 1, 1)) if kind in _BY_PEOPLE else []
-    told = decode_or(events[0][10], dict, {}) if events else {}
-    key = 0
-    if kind == "request.closed":
-        found = reading.rows("request_by_id", (told.get("requestId"),))
-        request = RequestState._make(found[0]) if found else None
-        if request is None or request.kind not in ("approval", "input") or told.get("outcome") not in _DECIDED:
+    [(parent, policy)] = rows
+    owners = dict.fromkeys(map(recipients.owner_of, parse_policy(policy).starters))
+    subscribed = [one for owner in owners for one in recipients.destinations_of(owner) if one.wants_results]
+    if not subscribed or (header.type in _RUN_ENDS and parent is not None):  # a child run is part of its parent
+        return []
+    event = read_event(reading, header) if header.type in _CAUSED_BY_PEOPLE else None
+    data = decode_or(event.value, dict, {}) if event else {}
+    request_key = 0
+    if header.type == "request.closed":
+        request = next(map(RequestState._make, reading.rows("request_by_id", (data.get("requestId"),))), None)
+        if request is None or request.kind not in ("approval", "input") or data.get("outcome") not in _DECIDED:
             return []
-        key = request.key
-    by = recipients.owner_called(told.get("by") or "")
-    return [Notification(run, key, place.id, 0, now) for place in dict.fromkeys(wanted) if place.owner != by]
+        request_key = request.key
+    actor = recipients.owner_of(data.get("by") or "")
+    return [
+        Notification(header.run, request_key, one.id, 0, now) for one in dict.fromkeys(subscribed) if one.owner != actor
+    ]
 
 
-def note_outcomes(transaction: Transaction, found: Found) -> None:
-    """Have told what was found, unless another server has read on meanwhile."""
-    if transaction.change("move_setting", PLACE, str(found.place), str(found.upto)):
-        for one in found.new:
-            transaction.change("add_notification", *one)
+def store_batch(transaction: Transaction, batch: Batch[Notification]) -> None:
+    """Move the cursor and add the notifications to the outbox, unless another server has moved it meanwhile."""
+    if transaction.change("move_setting", _CURSOR_SETTING, str(batch.cursor), str(batch.next_cursor)):
+        for notification in batch.items:
+            transaction.change("add_notification", *notification)

@@ -1,210 +1,144 @@
-"""`Courier`: reads the journal for one webhook, and has sent what the webhook has yet to be told."""
+"""The background services that deliver webhooks: one dispatcher for each webhook, and a supervisor that starts them."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
-from osprotocol._clock import US_PER_S
-from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._error_log import ErrorLog
-from osprotocol._services.webhooks import outbox
-from osprotocol._services.webhooks.outbox import READ_AHEAD, Answer, Delivery, Found, Webhook
-from osprotocol._services.webhooks.payloads import FAR, LOOKED_AT, read_on
+from osprotocol._error_log import ErrorLog, is_outage
+from osprotocol._services.background import BackgroundService, SendResult
+from osprotocol._services.journal_cursor import Batch, EventHeader, JournalCursor
+from osprotocol._services.webhooks import outbox, payloads
+from osprotocol._services.webhooks.outbox import BATCH_SIZE, MAX_PENDING, Delivery, Results
+from osprotocol._store.consumers import Webhook
+from osprotocol._store.database import Database
 from osprotocol._store.interface import Reading
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol.errors import EngineClosedError
 
-Send = Callable[[Webhook, list[Delivery]], Awaitable[list[Answer]]]
-"""Tries deliveries of different runs, all at the same time; gives what came of each."""
+Send = Callable[[Webhook, list[Delivery]], Awaitable[list[SendResult]]]
+"""Tries deliveries of different runs concurrently, and returns the result of each."""
 
-_AGAIN_US: Final = 5 * US_PER_S
 _PAUSE_S: Final = 0.05
-"""Between two looks at the journal: what happens meanwhile is read together."""
 
 _log = logging.getLogger("osprotocol.server")
 
 
-class Work(NamedTuple):
+class _Work(NamedTuple):
     """What there is to do for a webhook.
 
     Attributes:
-        found: what it has to read on.
-        due_at: when its next try is due.
-        has_more: there may be more in the journal.
+        batch: new deliveries to store.
+        due_at: when the next try is due.
+        has_more: the journal may have more events to read now.
     """
 
-    found: Found | None = None
+    batch: Batch[Delivery] | None = None
     due_at: int | None = None
     has_more: bool = False
 
 
-class Courier:
-    """Works for one webhook. Several processes may have one each; together they lose nothing.
+class WebhookDispatcher(BackgroundService):
+    """Reads the journal for one webhook and sends its deliveries. Several processes may run one each without loss.
 
     Args:
+        database: has the journal and the outbox.
         name: of the webhook.
-        ask: answers questions to the store.
-        commit: does something in a transaction of its own, which is synced when this returns.
-        now: gives the time.
-        chance: gives random numbers from 0 to 1.
         send: tries deliveries.
-        address: of the server, for links.
+        server_url: for the links in payloads.
     """
 
-    def __init__(
-        self,
-        name: str,
-        *,
-        ask: Callable[[Callable[[Reading], Work]], Awaitable[Work]],
-        commit: Callable[[Callable[..., Any]], Awaitable[Any]],
-        now: Callable[[], int],
-        chance: Callable[[], float],
-        send: Send,
-        address: str,
-    ) -> None:
-        self.name = name
-        self._ask, self._commit, self._now, self._chance = ask, commit, now, chance
-        self._send = send
-        self._address = address
-        self._seen_from: tuple[int, str] | None = None
-        self._seen = 0
-        self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
+    def __init__(self, database: Database, name: str, send: Send, server_url: str) -> None:
+        super().__init__(database, f"webhook {name}", min_pause_s=_PAUSE_S)
+        self._name, self._send, self._server_url = name, send, server_url
+        self._journal = JournalCursor()
 
     async def work(self) -> int | None:
-        """Do what can be done now; gives when there is more to do if nothing happens before."""
-        tried: list[tuple[Delivery, Answer]] = []
+        """Send everything that is due, and return when the next try is."""
+        database = self._database
+        results: Results = []
         while True:
-            work = await self._ask(self._look)
-            is_due = work.due_at is not None and work.due_at <= self._now()
-            if not (tried or work.found or is_due):
+            await asyncio.sleep(0)  # SQLite reads on the event loop, which a long backlog must not block
+            work = await database.read_small(self._find_work)
+            is_due = work.due_at is not None and work.due_at <= database.clock.now()
+            if not (results or work.batch or is_due):
                 if work.has_more:
                     continue
                 return work.due_at
-            done = partial(outbox.turn, name=self.name, tried=tried, found=work.found, chance=self._chance)
-            webhook, claimed = await self._commit(done)
-            if webhook is not None and webhook.off_at is not None and tried:
-                _log.warning("webhook %s is off: %s; 'osp webhook on %s'", self.name, webhook.off_reason, self.name)
-            tried = await self._try(webhook, claimed) if claimed else []
+            webhook, claimed = await database.commit(
+                partial(
+                    outbox.advance, name=self._name, results=results, batch=work.batch, random=database.ids.fraction
+                )
+            )
+            if webhook is not None and webhook.off_at is not None and results:
+                _log.warning("webhook %s is off: %s; 'osp webhook on %s'", self._name, webhook.off_reason, self._name)
+            results = await self._deliver(webhook, claimed) if webhook is not None and claimed else []
 
-    async def _try(self, webhook: Webhook, claimed: list[Delivery]) -> list[tuple[Delivery, Answer]]:
+    async def _deliver(self, webhook: Webhook, claimed: list[Delivery]) -> Results:
         try:
-            answers = await self._send(webhook, claimed)
+            results = await self._send(webhook, claimed)
         except asyncio.CancelledError:
-            await self._commit(partial(outbox.release, name=self.name, claimed=claimed))
+            await self._database.commit(partial(outbox.release, name=self._name, claimed=claimed))
             raise
-        problem = next((answer.problem for answer in answers if answer.problem is not None), None)
+        problem = next((result.problem for result in results if result.problem is not None), None)
         if problem is not None and not webhook.failures:
-            _log.warning("webhook %s: %s; it is tried again", self.name, problem)
-        return list(zip(claimed, answers, strict=True))
+            _log.warning("webhook %s: %s; it is tried again", self._name, problem)
+        return list(zip(claimed, results, strict=True))
 
-    def _look(self, reading: Reading) -> Work:
-        """What the webhook has yet to read, unless much waits already, and what is due next."""
-        rows = reading.rows("find_webhook", (self.name,))
-        webhook = Webhook._make(rows[0]) if rows else None
+    def _find_work(self, reading: Reading) -> _Work:
+        """Read the next events unless the outbox is full, and find when the next try is due."""
+        webhook = outbox.find_webhook(reading.ask, self._name)
         if webhook is None or webhook.off_at is not None:
-            return Work()
-        found, has_more = None, False
-        if reading.rows("count_deliveries", (self.name,))[0][0] < READ_AHEAD:
-            start = self._seen if self._seen_from == (webhook.place, webhook.events) else webhook.place
-            found = read_on(reading, webhook, start, self._address, self._errors)
-            has_more = found.upto - start >= LOOKED_AT
-            if not found.new and found.upto - webhook.place < FAR:
-                self._seen_from, self._seen = (webhook.place, webhook.events), found.upto
-                found = None
-        first = [Delivery._make(row) for row in reading.rows("due_deliveries", (self.name, ALL_ROWS, 1))]
-        due_at = max(first[0].next_at or 0, webhook.next_at) if first else None
-        return Work(found, due_at, has_more)
+            return _Work()
+        batch, has_more = None, False
+        [(pending, _oldest_at)] = reading.rows("count_deliveries", (self._name,))
+        if pending < MAX_PENDING:
+            deliveries_of = partial(self._deliveries_of, reading)
+            batch = self._journal.read(
+                reading, webhook.cursor, webhook.event_types, deliveries_of, max_items=BATCH_SIZE
+            )
+            has_more = self._journal.has_more
+        first = next(map(Delivery._make, reading.rows("due_deliveries", (self._name, ALL_ROWS, 1))), None)
+        due_at = None if first is None else max(first.next_at or 0, webhook.next_at)
+        return _Work(batch, due_at, has_more)
+
+    def _deliveries_of(self, reading: Reading, header: EventHeader) -> list[Delivery]:
+        delivery = None
+        with self._errors.guard(f"webhook {self._name} leaves out event {header.id}", unless=is_outage):
+            delivery = payloads.delivery_of(reading, header, self._server_url)
+        return [] if delivery is None else [delivery]
 
 
-# ------------------------------------------------------------------- all of them
+class WebhookSupervisor(BackgroundService):
+    """Runs a `WebhookDispatcher` for each webhook, including those that are added later."""
 
+    def __init__(self, database: Database, send: Send, server_url: str) -> None:
+        super().__init__(database, "webhooks", min_pause_s=_PAUSE_S)
+        self._send, self._server_url = send, server_url
+        self._dispatchers_by_name: dict[str, WebhookDispatcher] = {}
+        self._read_errors = ErrorLog("osprotocol.server")
 
-@asynccontextmanager
-async def delivering(engine: EmbeddedEngine, send: Send, address: str) -> AsyncIterator[None]:
-    """Deliver to all webhooks of an engine while the block lasts, those included that are added meanwhile."""
-    working = asyncio.create_task(_employ(engine, send, address))
-    try:
-        yield
-    finally:
-        working.cancel()
-        await asyncio.gather(working, return_exceptions=True)
+    async def work(self) -> None:
+        """Start the dispatchers of new webhooks."""
+        try:
+            rows = await self._database.rows("all_webhooks")
+        except EngineClosedError:
+            raise
+        except Exception as error:  # noqa: BLE001 - they are read again after the next commit
+            self._read_errors.report("cannot read the webhooks", error)
+            return
+        for webhook in map(Webhook._make, rows):
+            if webhook.name not in self._dispatchers_by_name:
+                dispatcher = WebhookDispatcher(self._database, webhook.name, self._send, self._server_url)
+                self._dispatchers_by_name[webhook.name] = dispatcher
+                dispatcher.start()
 
-
-async def _employ(engine: EmbeddedEngine, send: Send, address: str) -> None:
-    async def ask(question: Callable[[Reading], Any]) -> Any:
-        await asyncio.sleep(0)  # where an answer takes no time, a long journal would hold up everybody
-        return await engine.readers.look(question)
-
-    employed, errors = set[str](), ErrorLog("osprotocol.server")
-    async with asyncio.TaskGroup() as couriers:
-        with _bell(engine) as bell:
-            while True:
-                bell.clear()
-                try:
-                    rows = await ask(lambda reading: reading.rows("all_webhooks"))
-                except EngineClosedError:
-                    return
-                except Exception as error:  # noqa: BLE001 - asked again with the next event
-                    errors.report("cannot read the webhooks", error)
-                    rows = []
-                for name in [row[0] for row in rows if row[0] not in employed]:
-                    employed.add(name)
-                    courier = Courier(
-                        name,
-                        ask=ask,
-                        commit=partial(engine.writer.execute, human=True),
-                        now=engine.clock.now,
-                        chance=engine.ids.fraction,
-                        send=send,
-                        address=address,
-                    )
-                    couriers.create_task(keep_at_it(engine, courier.work, f"webhook {name}", lambda: _PAUSE_S))
-                await bell.wait()
-                await asyncio.sleep(_PAUSE_S)
-
-
-async def keep_at_it(
-    engine: EmbeddedEngine, work: Callable[[], Awaitable[int | None]], what: str, pause_s: Callable[[], float]
-) -> None:
-    """Work whenever something happened or is due.
-
-    Args:
-        engine: where it happens.
-        work: does what can be done now; gives when there is more to do if nothing happens before.
-        what: it is, for the log.
-        pause_s: how long to wait after each time, so that what happens meanwhile is seen to together.
-    """
-    errors = ErrorLog("osprotocol.server", handles_credentials=True)
-    with _bell(engine) as bell:
-        while True:
-            bell.clear()
-            try:
-                due_at = await work()
-            except EngineClosedError:
-                return
-            except Exception as error:  # noqa: BLE001 - nothing must end it for good
-                errors.report(f"{what}: failed, trying again", error)
-                due_at = engine.clock.now() + _AGAIN_US
-            timer = None if due_at is None else engine.clock.call_at(due_at, bell.set)
-            try:
-                await bell.wait()
-            finally:
-                if timer is not None:
-                    timer.cancel()
-            await asyncio.sleep(pause_s())
-
-
-@contextmanager
-def _bell(engine: EmbeddedEngine) -> Iterator[asyncio.Event]:
-    """An event that is set whenever something was committed."""
-    bell = asyncio.Event()
-    stop = engine.ring(bell)
-    try:
-        yield bell
-    finally:
-        stop()
+    async def stop(self) -> None:
+        """Stop all dispatchers, which release their claims."""
+        try:
+            await super().stop()  # first, so that it starts no further one
+        finally:
+            await asyncio.gather(*(dispatcher.stop() for dispatcher in self._dispatchers_by_name.values()))

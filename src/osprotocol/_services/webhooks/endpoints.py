@@ -1,4 +1,4 @@
-"""Webhooks: which other systems are told what happens, and what they have yet to be told."""
+"""`WebhookEndpoints`: configures outgoing webhooks and reports their state."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ from urllib.parse import urlsplit
 from osprotocol import _limits
 from osprotocol._clock import US_PER_S, from_datetime, to_datetime
 from osprotocol._ids import Ids, check_name
-from osprotocol._services.accounts.sso import SignOns
+from osprotocol._services.journal_cursor import end_of_journal, peek
 from osprotocol._services.webhooks import outbox
-from osprotocol._services.webhooks.outbox import Delivery, Webhook
-from osprotocol._services.webhooks.payloads import check_events, next_wanted
+from osprotocol._services.webhooks.outbox import Delivery
+from osprotocol._store.consumers import Webhook, types_matching
+from osprotocol._store.database import Database
 from osprotocol._store.interface import Reading
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
@@ -22,102 +23,110 @@ from osprotocol.engine import acting
 from osprotocol.errors import InvalidOptionError, LimitExceededError, WebhookNotFoundError
 from osprotocol.protocol.webhook import FailedDelivery, WebhookInfo
 
+DEFAULT_EVENTS: Final = (
+    "run.started", "run.completed", "run.failed", "run.cancelled", "request.opened", "request.closed",
+)  # fmt: skip
 SECRET_PREFIX: Final = "whsec_"
 _SECRET_BITS: Final = 256
-_OLD_SECRET_US: Final = 24 * 3_600 * US_PER_S
-_SHOWN: Final = 20
+_OLD_SECRET_LIFETIME_US: Final = 24 * 3_600 * US_PER_S
+_SHOWN_FAILURES: Final = 20
 
 
-class Webhooks(SignOns):
-    """The webhooks in the database of an engine. What changes them is durable with its audit record."""
+class WebhookEndpoints:
+    """The ``webhooks`` table. Each change is committed with its audit record, and wakes this process's dispatchers."""
 
-    async def webhooks(self) -> list[WebhookInfo]:
-        """All of them, by name."""
-        return await self._engine.readers.ask(_every_webhook)
+    def __init__(self, database: Database, secret_ids: Ids) -> None:
+        self._database, self._secret_ids = database, secret_ids
 
-    async def find_webhook(self, name: str) -> Webhook:
-        """The webhook of that name, with its secrets.
+    async def all(self) -> list[WebhookInfo]:
+        """Return all webhooks without their secrets, sorted by name."""
+        return await self._database.read(_all_info)
+
+    async def find(self, name: str) -> Webhook:
+        """Return a webhook with its secrets.
 
         Raises:
-            WebhookNotFoundError: there is none.
+            WebhookNotFoundError: there is none with this name.
         """
-        rows = await self._rows("find_webhook", name)
-        if not rows:
+        webhook = await self._find_or_none(name)
+        if webhook is None:
             raise WebhookNotFoundError(name)
-        return Webhook._make(rows[0])
+        return webhook
 
-    async def webhook_info(self, name: str) -> WebhookInfo:
-        """The webhook of that name, without its secrets.
+    async def info(self, name: str) -> WebhookInfo:
+        """Return a webhook without its secrets.
 
         Raises:
-            WebhookNotFoundError: there is none.
+            WebhookNotFoundError: there is none with this name.
         """
-        webhook = await self.find_webhook(name)
-        return await self._engine.readers.ask(lambda reading: _shown(reading, webhook))
+        webhook = await self.find(name)
+        return await self._database.read(lambda reading: _info(reading, webhook))
 
-    async def set_webhook(
+    async def set(
         self, name: str, url: str, events: Sequence[str], *, private: bool | None = None, by: str
     ) -> str | None:
-        """Add a webhook, which is told of what happens from now on; gives its secret.
+        """Add a webhook for the events from now on, and return its secret.
 
-        If there is one of that name, change its URL and events, and give None: it keeps its secret and its place.
+        If the name exists, change the URL and events and return None: the webhook keeps its secret and its cursor.
 
         Args:
-            name: of it.
-            url: where messages go.
-            events: their types; none means the usual ones.
-            private: whether the URL may lead into the server's network; None leaves that as it is for this URL.
-            by: who does it.
+            name: of the webhook.
+            url: where deliveries are posted.
+            events: event types, or patterns such as ``run.*``; empty means `DEFAULT_EVENTS`.
+            private: whether the URL may lead into the server's network. None keeps the value if the URL is the same.
+            by: who makes the change.
 
         Raises:
-            InvalidNameError, InvalidOptionError: the name, the URL or an event cannot be one.
+            InvalidNameError, InvalidOptionError: the name, the URL or an event is invalid.
         """
         check_name(name, "webhook name")
-        wanted, secret = encode(check_events(events)), new_secret(self._ids)
-        before = [Webhook._make(row) for row in await self._rows("find_webhook", name)]
-        upto = await self._engine.readers.ask(lambda reading: next_wanted(reading, before[0])[0]) if before else 0
+        patterns, secret = encode(_check_events(events)), new_secret(self._secret_ids)
+        before, skipped_to = await self._find_or_none(name), 0
+        if before is not None:
+            skipped_to, _ = await self._database.read(lambda reading: peek(reading, before.cursor, before.event_types))
 
         def put(transaction: Transaction) -> str | None:
-            known = outbox.find_webhook(transaction, name)
+            known = outbox.find_webhook(transaction.rows, name)
             is_private = private if private is not None else known is not None and known.url == url and known.private
             check_url(url, is_private=bool(is_private))
             if known is None:
-                place, now = outbox.newest_event(transaction), transaction.now
-                made = Webhook(
-                    name, url, wanted, int(is_private), secret, None, None, place, 0, None, 0, None, None, now
+                cursor, now = end_of_journal(transaction), transaction.now
+                new = Webhook(
+                    name, url, patterns, int(is_private), secret, None, None, cursor, 0, None, 0, None, None, now
                 )
-                transaction.change("add_webhook", *made)
+                transaction.change("add_webhook", *new)
             else:
-                if before and wanted != known.events:
-                    # What it did not want so far, it does not want later either.
-                    transaction.change("move_webhook", name, before[0].place, upto)
-                transaction.change("change_webhook", name, url, wanted, int(is_private))
-            detail = {"webhook": name, "host": urlsplit(url).hostname, "events": decode(wanted)}
+                if before is not None and patterns != known.events:
+                    # The new patterns must not select past events that the old ones skipped.
+                    transaction.change("move_webhook", name, before.cursor, skipped_to)
+                transaction.change("change_webhook", name, url, patterns, int(is_private))
+            detail = {"webhook": name, "host": urlsplit(url).hostname, "events": decode(patterns)}
             transaction.note("webhook.set", acting.get(), None, detail | {"private": bool(is_private)}, by=by)
             return secret if known is None else None
 
-        made: str | None = await self._steer(put)
-        return made
+        added_secret = await self._database.write(put)
+        self._database.wake_subscribers()
+        return added_secret
 
-    async def rotate_webhook(self, name: str, *, by: str) -> str:
-        """Sign with a new secret, which this gives, and for a day also with the one before.
+    async def rotate_secret(self, name: str, *, by: str) -> str:
+        """Sign with a new secret and return it. The previous secret also signs for one more day.
 
         Raises:
-            WebhookNotFoundError: there is none.
+            WebhookNotFoundError: there is none with this name.
         """
-        secret = new_secret(self._ids)
+        secret = new_secret(self._secret_ids)
 
         def rotate(transaction: Transaction, webhook: Webhook) -> None:
-            transaction.change("rotate_webhook", name, secret, transaction.now + _OLD_SECRET_US)
+            transaction.change("rotate_webhook", name, secret, transaction.now + _OLD_SECRET_LIFETIME_US)
 
         await self._change(name, "webhook.rotate", rotate, by)
         return secret
 
-    async def switch_webhook_off(self, name: str, *, by: str) -> None:
-        """Tell it nothing until it is on again. It keeps its place.
+    async def switch_off(self, name: str, *, by: str) -> None:
+        """Stop delivering to a webhook until it is switched on. It keeps its cursor.
 
         Raises:
-            WebhookNotFoundError: there is none.
+            WebhookNotFoundError: there is none with this name.
         """
 
         def stop(transaction: Transaction, webhook: Webhook) -> None:
@@ -125,46 +134,41 @@ class Webhooks(SignOns):
 
         await self._change(name, "webhook.off", stop, by)
 
-    async def switch_webhook_on(self, name: str, *, skip: bool = False, by: str) -> None:
-        """Tell it what waits, and what happens from now on.
-
-        Args:
-            name: of it.
-            skip: leave out what it was not told yet.
-            by: who does it.
+    async def switch_on(self, name: str, *, skip: bool = False, by: str) -> None:
+        """Resume delivering to a webhook, starting with its backlog. With `skip`, the backlog is dropped.
 
         Raises:
-            WebhookNotFoundError: there is none.
+            WebhookNotFoundError: there is none with this name.
         """
 
         def resume(transaction: Transaction, webhook: Webhook) -> None:
             if skip:
-                outbox.move_to_end(transaction, webhook)
+                outbox.skip_to_end(transaction, webhook)
             outbox.switch_on(transaction, name)
 
         await self._change(name, "webhook.on", resume, by, skip=skip)
 
-    async def replay_webhook(self, name: str, since: datetime, *, by: str) -> None:
-        """Tell it once more what has happened since, also what was given up.
+    async def replay(self, name: str, since: datetime, *, by: str) -> None:
+        """Deliver the events since an instant again, including abandoned ones.
 
         Raises:
-            WebhookNotFoundError: there is none.
+            WebhookNotFoundError: there is none with this name.
         """
-        await self.find_webhook(name)
+        await self.find(name)
         at = from_datetime(since)
-        [(first,)] = await self._engine.readers.ask(lambda reading: reading.rows("first_event_at", (at,)))
+        [(first_event,)] = await self._database.read(lambda reading: reading.rows("first_event_at", (at,)))
 
         def rewind(transaction: Transaction, webhook: Webhook) -> None:
-            if first is not None:
-                outbox.move_back(transaction, webhook, first - 1)
+            if first_event is not None:
+                outbox.rewind(transaction, webhook, first_event - 1)
 
         await self._change(name, "webhook.replay", rewind, by, since=since.isoformat())
 
-    async def delete_webhook(self, name: str, *, by: str) -> None:
-        """Tell it nothing any more, and forget what waits.
+    async def delete(self, name: str, *, by: str) -> None:
+        """Delete a webhook with its pending deliveries.
 
         Raises:
-            WebhookNotFoundError: there is none.
+            WebhookNotFoundError: there is none with this name.
         """
 
         def delete(transaction: Transaction, webhook: Webhook) -> None:
@@ -173,31 +177,30 @@ class Webhooks(SignOns):
 
         await self._change(name, "webhook.delete", delete, by)
 
+    async def _find_or_none(self, name: str) -> Webhook | None:
+        return await self._database.read_small(lambda reading: outbox.find_webhook(reading.ask, name))
+
     async def _change(
         self, name: str, action: str, change: Callable[[Transaction, Webhook], None], by: str, **detail: Any
     ) -> None:
-        def do(transaction: Transaction) -> None:
-            webhook = outbox.find_webhook(transaction, name)
+        def change_and_audit(transaction: Transaction) -> None:
+            webhook = outbox.find_webhook(transaction.rows, name)
             if webhook is None:
                 raise WebhookNotFoundError(name)
             change(transaction, webhook)
             transaction.note(action, acting.get(), None, {"webhook": name, **detail}, by=by)
 
-        await self._steer(do)
-
-    async def _steer(self, change: Callable[[Transaction], Any]) -> Any:
-        done = await self._write(change)
-        self._engine.wake_readers()  # a courier of this process goes by it at once
-        return done
+        await self._database.write(change_and_audit)
+        self._database.wake_subscribers()
 
 
 def new_secret(ids: Ids) -> str:
-    """A secret as Standard Webhooks have it."""
+    """Return a new secret in the format of Standard Webhooks."""
     return SECRET_PREFIX + base64.b64encode(ids.bits(_SECRET_BITS).to_bytes(_SECRET_BITS // 8, "big")).decode()
 
 
 def check_url(url: str, *, is_private: bool) -> None:
-    """Refuse what is no URL for webhooks.
+    """Reject a URL that a webhook cannot have.
 
     Raises:
         InvalidOptionError: with what is wrong.
@@ -219,18 +222,28 @@ def check_url(url: str, *, is_private: bool) -> None:
         raise InvalidOptionError("url", f"must start with https://; {advice}")
 
 
-def _every_webhook(reading: Reading) -> list[WebhookInfo]:
-    return [_shown(reading, Webhook._make(row)) for row in reading.rows("all_webhooks")]
+def _check_events(patterns: Sequence[str]) -> tuple[str, ...]:
+    """Return event patterns without duplicates; `DEFAULT_EVENTS` if there are none.
+
+    Raises:
+        InvalidOptionError: a pattern matches no event type.
+    """
+    for one in patterns:
+        if not types_matching(one):
+            raise InvalidOptionError("event", f"{one[:60]!r} does not exist; use names such as run.failed or request.*")
+    return tuple(dict.fromkeys(patterns)) or DEFAULT_EVENTS
 
 
-def _shown(reading: Reading, webhook: Webhook) -> WebhookInfo:
-    [(waiting, oldest_at)] = reading.rows("count_deliveries", (webhook.name,))
-    failed = [Delivery._make(row) for row in reading.rows("failed_deliveries", (webhook.name, _SHOWN))]
-    instants = {
-        "off_at": webhook.off_at,
-        "failing_since": webhook.failing_since,
-        "oldest_at": next_wanted(reading, webhook)[1] if oldest_at is None else oldest_at,
-    }
+def _all_info(reading: Reading) -> list[WebhookInfo]:
+    return [_info(reading, Webhook._make(row)) for row in reading.rows("all_webhooks")]
+
+
+def _info(reading: Reading, webhook: Webhook) -> WebhookInfo:
+    [(pending, oldest_at)] = reading.rows("count_deliveries", (webhook.name,))
+    failed = [Delivery._make(row) for row in reading.rows("failed_deliveries", (webhook.name, _SHOWN_FAILURES))]
+    if oldest_at is None:
+        _, oldest_at = peek(reading, webhook.cursor, webhook.event_types)
+    instants = {"off_at": webhook.off_at, "failing_since": webhook.failing_since, "oldest_at": oldest_at}
     return WebhookInfo(
         name=webhook.name,
         url=webhook.url,
@@ -238,13 +251,13 @@ def _shown(reading: Reading, webhook: Webhook) -> WebhookInfo:
         private=bool(webhook.private),
         created_at=to_datetime(webhook.created_at),
         off_reason=webhook.off_reason,
-        waiting=waiting,
-        failed=tuple(map(_failed, failed)),
+        waiting=pending,
+        failed=tuple(map(_failed_delivery, failed)),
         **{name: to_datetime(at) for name, at in instants.items() if at is not None},
     )
 
 
-def _failed(delivery: Delivery) -> FailedDelivery:
+def _failed_delivery(delivery: Delivery) -> FailedDelivery:
     return FailedDelivery(
         id=delivery.id,
         at=to_datetime(delivery.at),

@@ -1,24 +1,24 @@
-"""Receivers: where webhooks of other services come in, and what becomes of them."""
+"""`Receivers`: the endpoints that accept webhooks from other services."""
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
 from osprotocol._ids import check_name
-from osprotocol._services.accounts.users import Accounts
+from osprotocol._store.database import Database
 from osprotocol._store.transaction import Transaction
 from osprotocol.engine import acting
 from osprotocol.errors import ReceiverNotFoundError
 
 
 class Receiver(NamedTuple):
-    """One address for webhooks.
+    """One endpoint for incoming webhooks.
 
     Attributes:
         scheme: how deliveries are signed.
-        secret: with which they are.
-        key_path: where in the body the key of the message stands, such as ``data.object.metadata.order``.
-        workflow: a run of which each delivery starts; None sends a message instead.
+        secret: the signing secret.
+        key_path: the path of the message key in the body, such as ``data.object.metadata.order``.
+        workflow: each delivery starts a run of this workflow; with None, it sends a message instead.
     """
 
     name: str
@@ -29,45 +29,48 @@ class Receiver(NamedTuple):
     created_at: int = 0
 
 
-class Receivers(Accounts):
-    """The receivers in the database of an engine."""
+class Receivers:
+    """The ``receivers`` table. Each change is committed with its audit record."""
 
-    async def receivers(self) -> list[Receiver]:
-        """All of them, by name."""
-        return [Receiver._make(row) for row in await self._rows("all_receivers")]
+    def __init__(self, database: Database) -> None:
+        self._database = database
 
-    async def find_receiver(self, name: str) -> Receiver:
-        """The receiver of that name.
+    async def all(self) -> list[Receiver]:
+        """Return all receivers, sorted by name."""
+        return [Receiver._make(row) for row in await self._database.rows("all_receivers")]
+
+    async def find(self, name: str) -> Receiver:
+        """Return the receiver with this name.
 
         Raises:
             ReceiverNotFoundError: there is none.
         """
-        rows = await self._rows("find_receiver", name)
+        rows = await self._database.rows("find_receiver", name)
         if not rows:
             raise ReceiverNotFoundError(name)
         return Receiver._make(rows[0])
 
-    async def set_receiver(self, receiver: Receiver, *, by: str) -> None:
-        """Make a receiver, or replace the one of that name. Survives a crash, with its audit record."""
+    async def set(self, receiver: Receiver, *, by: str) -> None:
+        """Add a receiver, or replace the one with its name."""
         check_name(receiver.name, "receiver name")
 
         def put(transaction: Transaction) -> None:
             transaction.change("put_receiver", *receiver._replace(created_at=transaction.now))
-            told = {"receiver": receiver.name, "scheme": receiver.scheme, "workflow": receiver.workflow}
-            transaction.note("receiver.set", acting.get(), None, told, by=by)
+            detail = {"receiver": receiver.name, "scheme": receiver.scheme, "workflow": receiver.workflow}
+            transaction.note("receiver.set", acting.get(), None, detail, by=by)
 
-        await self._write(put)
+        await self._database.write(put)
 
-    async def delete_receiver(self, name: str, *, by: str) -> None:
-        """Take nothing there any more.
+    async def delete(self, name: str, *, by: str) -> None:
+        """Delete a receiver.
 
         Raises:
-            ReceiverNotFoundError: there is none of that name.
+            ReceiverNotFoundError: there is none with this name.
         """
-        await self.find_receiver(name)
+        await self.find(name)
 
         def delete(transaction: Transaction) -> None:
             transaction.change("delete_receiver", name)
             transaction.note("receiver.delete", acting.get(), None, {"receiver": name}, by=by)
 
-        await self._write(delete)
+        await self._database.write(delete)

@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 import shlex
 import sys
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from datetime import timedelta
 from typing import TYPE_CHECKING, Annotated
 
@@ -26,8 +24,7 @@ from osprotocol.errors import UserNotFoundError
 from osprotocol.protocol.http import AuditEntry, TokenInfo, UserInfo
 
 if TYPE_CHECKING:
-    from osprotocol._services.services import Books
-    from osprotocol.client import Client
+    pass
 
 _LINE_CHARACTERS = 1_024
 _LINK = timedelta(days=1)
@@ -54,15 +51,6 @@ PasswordStdin = Annotated[
 ]
 
 
-def books_of(client: Client) -> Books:
-    """The books in the database of a client's runs."""
-    from osprotocol._engine.engine import EmbeddedEngine
-    from osprotocol._services.services import Books
-
-    assert isinstance(client._engine, EmbeddedEngine), "of a server the books are its own"
-    return Books(client._engine)
-
-
 Account = Annotated[
     str | None,
     typer.Option(
@@ -72,18 +60,6 @@ Account = Annotated[
         "'' removes it.",
     ),
 ]
-
-
-@asynccontextmanager
-async def _books(session: Session, *, create: bool = False) -> AsyncIterator[Books]:
-    """The books of the session's database."""
-    if session.is_remote:
-        raise CommandError(
-            f"{session.address!r} is a server, but this command needs its database; "
-            "use --db on the server's machine, or the server's settings page"
-        )
-    async with session.connect(create=create) as client:
-        yield books_of(client)
 
 
 def _password_hash() -> str:
@@ -121,9 +97,9 @@ async def user_add(
     'osp user link'.
     """
     hashed = _password_hash() if password_stdin else None
-    async with _books(session, create=True) as books:
-        addresses = await read_addresses(books, reach or ())
-        added = await books.add_user(
+    async with session.services(create=True) as services:
+        addresses = await read_addresses(services, reach or ())
+        added = await services.users.add(
             name,
             role or ["viewer"],
             groups=group or (),
@@ -133,7 +109,7 @@ async def user_add(
             by=operating_system_user(),
         )
         if addresses:
-            await books.set_reach(added.name, addresses, by=operating_system_user())
+            await services.addresses.set(added.name, addresses, by=operating_system_user())
     session.write(added, _roles_text(added))
 
 
@@ -165,12 +141,12 @@ async def user_link(
     from osprotocol._store.callback_urls import ADDRESS
 
     expires = to_datetime(SystemClock().now()) + _LINK
-    async with _books(session) as books:
-        user = await books.find_user(name)
+    async with session.services() as services:
+        user = await services.users.find(name)
         if user is None:
             raise UserNotFoundError(name)
-        secret = await books.open_link(user.name, expires, by=operating_system_user())
-        address = address or await books.setting(ADDRESS) or "http://127.0.0.1:8321"
+        secret = await services.links.create_sign_in(user.name, expires, by=operating_system_user())
+        address = address or await services.settings.get(ADDRESS) or "http://127.0.0.1:8321"
     link = f"{address.rstrip('/')}/sign-in?code={secret}"
     session.write({"user": user.name, "link": link, "expiresAt": to_iso(from_datetime(expires))}, link)
 
@@ -178,8 +154,8 @@ async def user_link(
 @command("list", users)
 async def user_list(session: Session) -> None:
     """List all users."""
-    async with _books(session) as books:
-        found = await books.users()
+    async with session.services() as services:
+        found = await services.users.all()
     session.write_list(
         found,
         ("NAME", "ROLES", "GROUPS", "DISABLED", "SIGN-IN", "ADDED", "WORKFLOWS"),
@@ -222,8 +198,8 @@ async def user_change(
     if group and no_groups:
         raise CommandError("--group and --no-groups contradict each other; use one of them")
     hashed = _password_hash() if password_stdin else None
-    async with _books(session) as books:
-        changed = await books.change_user(
+    async with session.services() as services:
+        changed = await services.users.change(
             name,
             roles=role or None,
             account=account,
@@ -234,7 +210,7 @@ async def user_change(
             disabled=False if enable else None,
             by=operating_system_user(),
         )
-        after = await books.with_stranded(changed)
+        after = await services.open_requests.with_stranded(changed)
     _write_changed(session, after, _roles_text(changed))
 
 
@@ -254,9 +230,9 @@ async def user_disable(session: Session, name: Name) -> None:
     Sessions, sign-in links and tokens stop working immediately. Votes that the user has given still count. Lists the
     open requests that nobody can decide now; 'osp reassign' gives them to another person.
     """
-    async with _books(session) as books:
-        disabled = await books.change_user(name, disabled=True, by=operating_system_user())
-        after = await books.with_stranded(disabled)
+    async with session.services() as services:
+        disabled = await services.users.change(name, disabled=True, by=operating_system_user())
+        after = await services.open_requests.with_stranded(disabled)
     _write_changed(session, after, f"{disabled.name} is disabled")
 
 
@@ -282,12 +258,12 @@ async def away(
     if back != (deputy is None and until is None) or (deputy is None) != (until is None):
         raise CommandError("use --deputy NAME and --until TIME, or --back")
     ends = None if until is None else ending(until, "--until")
-    async with _books(session) as books:
+    async with session.services() as services:
         person = by or operating_system_user()
-        if by is None and await books.find_user(person) is None:
+        if by is None and await services.users.find(person) is None:
             raise CommandError(f"{person!r}, your name on this machine, is not a user; add --by NAME")
-        user = await books.set_away(person, ends, deputy, by=person)
-        other = None if user.away is None else await books.find_user(user.away.deputy)
+        user = await services.users.set_away(person, ends, deputy, by=person)
+        other = None if user.away is None else await services.users.find(user.away.deputy)
     told = f"{user.name} is back"
     if user.away is not None:
         told = f"{user.away.deputy} answers for {user.name} until {instant(user.away.until)}"
@@ -318,8 +294,8 @@ async def token_create(
     Without --role, the token has the roles that its user has now. Save it now: it cannot be shown again.
     """
     ends = None if expires is None else to_datetime(SystemClock().now()) + duration(expires, "--expires")
-    async with _books(session) as books:
-        token, secret = await books.add_token(
+    async with session.services() as services:
+        token, secret = await services.tokens.add(
             user,
             label,
             role or None,
@@ -327,7 +303,7 @@ async def token_create(
             expires_at=ends,
             by=operating_system_user(),
         )
-        owner = await books.find_user(token.user)
+        owner = await services.users.find(token.user)
     session.write({**token.to_wire(), "token": secret}, secret)
     if owner is not None and owner.disabled:
         enable = f"osp user change {shlex.quote(owner.name)} --enable"
@@ -342,8 +318,8 @@ async def token_list(
     user: Annotated[str | None, typer.Option("--user", metavar="NAME", help="Only tokens of this user.")] = None,
 ) -> None:
     """List tokens, without their secrets."""
-    async with _books(session) as books:
-        found = await books.tokens(user)
+    async with session.services() as services:
+        found = await services.tokens.all(user)
     titles = ("TOKEN", "FOR", "LABEL", "ROLES", "WORKFLOWS", "USED", "EXPIRES")
     session.write_list(found, titles, _token_row, "no tokens yet")
 
@@ -361,8 +337,8 @@ async def token_revoke(
     session: Session, token: Annotated[str, typer.Argument(metavar="ID", help="Token id from 'osp token list'.")]
 ) -> None:
     """Revoke a token."""
-    async with _books(session) as books:
-        revoked = await books.revoke_token(token, by=operating_system_user())
+    async with session.services() as services:
+        revoked = await services.tokens.revoke(token, by=operating_system_user())
     session.write(revoked, f"{revoked.id} is revoked")
 
 
@@ -382,8 +358,8 @@ async def audit_list(
     ] = _limits.PAGE_SIZE_DEFAULT,
 ) -> None:
     """List the actions of users, oldest first."""
-    async with _books(session) as books:
-        found = (await books.audit(by=by, run=run, limit=limit))[::-1]
+    async with session.services() as services:
+        found = (await services.audit_log.entries(by=by, run=run, limit=limit))[::-1]
     session.write_list(
         found,
         ("NUMBER", "AT", "BY", "VIA", "DID", "TO", "DETAIL"),
@@ -411,9 +387,9 @@ async def audit_verify(
     'osp audit head' elsewhere and pass it as --head.
     """
     noted = None if head is None else _head_of(head)
-    async with _books(session) as books:
-        broken = await books.verify_audit(noted)
-        number, newest = await books.audit_head()
+    async with session.services() as services:
+        broken = await services.audit_log.verify(noted)
+        number, newest = await services.audit_log.head()
     told = f"{number} records, none changed; head {number}:{newest}"
     if broken is not None:
         told = f"record {broken} was changed or removed"
@@ -437,6 +413,6 @@ async def audit_head(session: Session) -> None:
 
     Save them elsewhere. 'osp audit verify --head' then detects whether the log was cut off.
     """
-    async with _books(session) as books:
-        number, newest = await books.audit_head()
+    async with session.services() as services:
+        number, newest = await services.audit_log.head()
     session.write({"number": number, "hash": newest}, f"{number}:{newest}")

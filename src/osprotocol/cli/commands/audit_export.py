@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
+from osprotocol._client.engine_access import engine_of
 from osprotocol.cli.commands.accounts import audit
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import say
@@ -90,12 +91,12 @@ async def _decisions(client: Client, since: datetime | None, until: datetime | N
     from osprotocol._engine.engine import EmbeddedEngine
     from osprotocol._http.engine import HttpEngine
     from osprotocol._http.updates import load
-    from osprotocol._services.audit_export import decisions
+    from osprotocol._services.audit_export import read_decisions
     from osprotocol.protocol.audit import Decision
 
-    engine = client._engine
+    engine = engine_of(client)
     if isinstance(engine, EmbeddedEngine):
-        return decisions(engine.readers, since, until)
+        return read_decisions(engine.database, since, until)
     assert isinstance(engine, HttpEngine), "there are no other engines"
     period = {"since": since and since.isoformat(), "until": until and until.isoformat()}
     page = await engine.calls.get("/audit/decisions", period)

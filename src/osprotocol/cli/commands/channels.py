@@ -15,7 +15,7 @@ from osprotocol.cli.values import duration as read_duration
 from osprotocol.protocol.reach import Address
 
 if TYPE_CHECKING:
-    from osprotocol._services.services import Books
+    from osprotocol._services.services import Services
     from osprotocol.server.settings import ChannelSettings, SlackSettings
 
 _VARIABLE = re.compile(r"OSP_CHANNEL_([A-Za-z0-9_]+?)(_FILE)?")
@@ -76,7 +76,7 @@ def _read(variable: str, file: str) -> str:
         raise CommandError(f"{variable}: cannot read {file}: {reason}") from None
 
 
-async def read_addresses(books: Books, words: Iterable[str], *, outcomes: bool = False) -> list[Address]:
+async def read_addresses(services: Services, words: Iterable[str], *, outcomes: bool = False) -> list[Address]:
     """The addresses that words such as ``mail=ann@example.org:10m`` name.
 
     Raises:
@@ -91,8 +91,8 @@ async def read_addresses(books: Books, words: Iterable[str], *, outcomes: bool =
         addresses.append(Address(channel=channel, to=to, after_ms=after_ms, outcomes=outcomes))
     if addresses:
         # The server may be yet to start with the same environment.
-        await books.set_channels({one.name: one.kind for one in channel_settings()})
-        await books.check_addresses(addresses)
+        await services.addresses.set_channels({one.name: one.kind for one in channel_settings()})
+        await services.addresses.check(addresses)
     return addresses
 
 

@@ -8,6 +8,7 @@ from typing import Annotated, Any
 import typer
 
 from osprotocol._client.bulk import named_oldest_first, oldest_first
+from osprotocol._client.engine_access import engine_of
 from osprotocol.cli.commands.requests import By, Reason
 from osprotocol.cli.commands.runs import EndedSince, FailureId, RunId, all_requests, ended
 from osprotocol.cli.exits import CommandError, ExitCode, exit_code_of
@@ -107,7 +108,7 @@ async def delete(
     """Delete ended runs and their children."""
 
     async def act(execution: Execution[Any]) -> str:
-        await execution._engine.delete(execution.id)
+        await engine_of(execution).delete(execution.id)
         return "deleted"
 
     return await _each(session, runs, Chosen(), act)
@@ -140,7 +141,7 @@ async def retry(
         return f"retried as run {(await execution.retry(again=again, by=by)).id}"
 
     def find(client: Client, chosen: Chosen) -> AsyncIterator[RunSnapshot]:
-        return runs_of(client._engine, to_retry(filter_of(**chosen), again))
+        return runs_of(engine_of(client), to_retry(filter_of(**chosen), again))
 
     return await _each(session, runs, chosen, act, find, in_order=True)
 
@@ -195,7 +196,7 @@ async def _each(
             ids = await oldest_first(found) if in_order else [run.id async for run in found]
             return await _each_of(session, client, ids, act)
         if len(runs) > 1:
-            named = await named_oldest_first(client._engine, runs) if in_order else runs
+            named = await named_oldest_first(engine_of(client), runs) if in_order else runs
             return await _each_of(session, client, named, act)
         execution = await client.get(runs[0])
         told = await act(execution)

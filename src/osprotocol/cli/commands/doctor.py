@@ -9,11 +9,10 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, get_args
 
 from osprotocol._extras import require_extra
-from osprotocol._services.notifications.recipients import EVERYBODY
+from osprotocol._services.accounts.stored_addresses import EVERYBODY
 from osprotocol._store.doctor import Finding, Level
-from osprotocol.cli.commands.accounts import books_of
 from osprotocol.cli.output import clean, duration, so_far
-from osprotocol.cli.session import Session
+from osprotocol.cli.session import Session, services_of
 from osprotocol.client import Client
 from osprotocol.errors import NotSupportedError, OSProtocolError
 from osprotocol.protocol.request import RequestKind
@@ -23,7 +22,7 @@ from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.protocol.webhook import WebhookInfo
 
 if TYPE_CHECKING:
-    from osprotocol._services.services import Books
+    from osprotocol._services.services import Services
     from osprotocol._store.quorum import Problem
 
 _NAMED = 5
@@ -40,14 +39,15 @@ async def check_everything(session: Session) -> list[Finding]:
         return findings  # opening a database of an older version would bring it up to date
     try:
         async with session.connect() as client:
+            services = services_of(client)
             if session.is_shared:  # where it is a file, that was looked at in it
-                findings.append(await _audit(books_of(client)))
+                findings.append(await _audit(services))
             findings += [one async for one in _inhabitants(client)]
             findings += _schedules([one.info for one in await client.schedules()])
-            findings += [_webhook(one) for one in await books_of(client).webhooks()]
-            findings += [one async for one in _notifications(books_of(client))]
-            findings += await _approvers(books_of(client))
-            findings += _request_problems(await books_of(client).request_problems())
+            findings += [_webhook(one) for one in await services.webhooks.all()]
+            findings += [one async for one in _notifications(services)]
+            findings += await _approvers(services)
+            findings += _request_problems(await services.open_requests.problems())
     except OSProtocolError as error:
         findings.append(Finding("opening", "bad", str(error)))
     return findings
@@ -68,11 +68,11 @@ def _examined(session: Session) -> Iterator[Finding]:
     return examine(path)
 
 
-async def _audit(books: Books) -> Finding:
-    broken = await books.verify_audit()
+async def _audit(services: Services) -> Finding:
+    broken = await services.audit_log.verify()
     if broken is not None:
         return Finding("audit", "bad", f"record {broken} of the audit log was changed or removed")
-    number, _ = await books.audit_head()
+    number, _ = await services.audit_log.head()
     return Finding("audit", "good", f"{number} records, none changed")
 
 
@@ -102,22 +102,22 @@ def _webhook(info: WebhookInfo) -> Finding:
     return Finding("webhook", "good", f"{name}: everything is delivered")
 
 
-async def _notifications(books: Books) -> AsyncIterator[Finding]:
+async def _notifications(services: Services) -> AsyncIterator[Finding]:
     """Who gets none, and where none arrive."""
-    for reach in await books.everybodys_reach():
+    for reach in await services.addresses.all():
         for one in reach.failing:
             who, since = clean(reach.owner), duration(so_far(one.since))
             problem = f"{who} by {one.channel}: {clean(one.problem)}, for {since}"
             yield Finding("addresses", "bad", f"{problem}; 'osp reach {who} --test' tries again")
-    missing = await books.unreached_approvers()
+    missing = await services.addresses.unreached_approvers()
     if missing:
         names = _few(["requests without approvers (*)" if one == EVERYBODY else one for one in missing])
         yield Finding("addresses", "note", f"no address for {names}; 'osp reach WHO mail=ADDRESS' adds one")
 
 
-async def _approvers(books: Books) -> list[Finding]:
+async def _approvers(services: Services) -> list[Finding]:
     """Whom requests ask in vain, for example because a name is misspelled."""
-    unknown = await books.unknown_approvers()
+    unknown = await services.addresses.unknown_approvers()
     advice = "check the names, or add users with 'osp user add'"
     problem = f"open requests name {_few(unknown)}, but no user can answer for them; {advice}"
     return [Finding("approvers", "note", problem)] if unknown else []

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from osprotocol.cli.commands.accounts import books_of
 from osprotocol.cli.commands.channels import channel_settings, read_addresses, word_of
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import say
@@ -18,18 +15,7 @@ from osprotocol.engine import operating_system_user
 from osprotocol.protocol.reach import Reach, ReachTest
 
 if TYPE_CHECKING:
-    from osprotocol._services.services import Books
-
-
-@asynccontextmanager
-async def _books(session: Session) -> AsyncIterator[Books]:
-    if session.is_remote:
-        raise CommandError(
-            f"{session.address!r} is a server, but this command needs its database; "
-            "use --db on the server's machine, or the server's settings page"
-        )
-    async with session.connect() as client:
-        yield books_of(client)
+    from osprotocol._services.services import Services
 
 
 @command("reach")
@@ -65,17 +51,17 @@ async def reach(
         raise CommandError("name a user, a group or '*', such as 'osp reach ann --test'")
     if (remove and addresses) or (outcomes and not addresses):
         raise CommandError("--remove takes no addresses, and --outcomes needs one")
-    async with _books(session) as books:
+    async with session.services() as services:
         if who is None:
-            found = await books.everybodys_reach()
+            found = await services.addresses.all()
             session.write_list(found, ("WHO", "ADDRESSES", "STATE"), _row, "no addresses; 'osp reach WHO mail=ADDRESS'")
             return ExitCode.SUCCESS
         if addresses or remove:
-            chosen = await read_addresses(books, addresses or (), outcomes=outcomes)
-            await books.set_reach(who, chosen, by=operating_system_user())
-        now = await books.reach(who)
+            chosen = await read_addresses(services, addresses or (), outcomes=outcomes)
+            await services.addresses.set(who, chosen, by=operating_system_user())
+        now = await services.addresses.get(who)
         if test:
-            return await _test(session, books, now)
+            return await _test(session, services, now)
     where = ", ".join(map(word_of, now.addresses))
     what = "notifications and results of runs" if any(one.outcomes for one in now.addresses) else "notifications"
     session.write(now, f"{now.owner} gets {what} at {where}" if where else f"{now.owner} gets no notifications")
@@ -90,12 +76,12 @@ def _row(found: Reach) -> tuple[object, ...]:
     return found.owner, ", ".join(map(word_of, found.addresses)), "; ".join(problems)
 
 
-async def _test(session: Session, books: Books, found: Reach) -> ExitCode:
+async def _test(session: Session, services: Services, found: Reach) -> ExitCode:
     from osprotocol._store.callback_urls import ADDRESS
     from osprotocol.server.channels.channels import Channels
 
-    channels = Channels(channel_settings(), books)
-    channels.address = await books.setting(ADDRESS) or "http://127.0.0.1:8321"
+    channels = Channels(channel_settings(), services)
+    channels.address = await services.settings.get(ADDRESS) or "http://127.0.0.1:8321"
     results = await channels.test(found.addresses)
     session.write_list(results, ("CHANNEL", "ADDRESS", "RESULT"), _result, f"{found.owner} has no addresses")
     return ExitCode.SUCCESS if results and all(one.ok for one in results) else ExitCode.FAILED

@@ -6,16 +6,16 @@ from typing import Annotated
 
 import typer
 
+from osprotocol._client.engine_access import engine_of
 from osprotocol._http.bodies import body_of
 from osprotocol._http.engine import HttpEngine
 from osprotocol._http.updates import as_promised, load
-from osprotocol.cli.commands.accounts import books_of
 from osprotocol.cli.commands.requests import Reason, only_open
 from osprotocol.cli.commands.runs import find
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import say
 from osprotocol.cli.registry import command
-from osprotocol.cli.session import Session
+from osprotocol.cli.session import Session, services_of
 from osprotocol.client import Client
 from osprotocol.protocol.http import ReassignBody, Reassignment
 
@@ -52,9 +52,9 @@ async def reassign(
 
 
 async def _reassign(client: Client, old: str, new: str, request: str | None, reason: str | None) -> list[Reassignment]:
-    engine = client._engine
+    engine = engine_of(client)
     if not isinstance(engine, HttpEngine):
-        return await books_of(client).reassign(old, new, request, reason, by=client.person)
+        return await services_of(client).reassignment.reassign(old, new, request, reason, by=client.person)
     body = ReassignBody.model_validate({"from": old, "to": new, "requestId": request, "reason": reason})
     answer = await engine.calls.post("/requests/reassign", body_of(body))
     with as_promised():

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from osprotocol.cli.commands.accounts import books_of
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import say
 from osprotocol.cli.registry import command, group
@@ -18,7 +15,6 @@ from osprotocol.cli.target import load_workflow
 from osprotocol.engine import operating_system_user
 
 if TYPE_CHECKING:
-    from osprotocol._services.services import Books
     from osprotocol._services.webhooks.receivers import Receiver
 
 receivers = group("receiver", "Manage receivers, which accept webhooks from other services.")
@@ -26,16 +22,6 @@ receivers = group("receiver", "Manage receivers, which accept webhooks from othe
 Name = Annotated[
     str, typer.Argument(metavar="NAME", help="Name of the receiver. Its address ends with /webhooks/NAME.")
 ]
-
-
-@asynccontextmanager
-async def _books(session: Session, *, create: bool = False) -> AsyncIterator[Books]:
-    if session.is_remote:
-        raise CommandError(
-            f"{session.address!r} is a server, but this command needs its database; use --db on the server's machine"
-        )
-    async with session.connect(create=create) as client:
-        yield books_of(client)
 
 
 @command("add", receivers)
@@ -80,8 +66,8 @@ async def receiver_add(
     if scheme == "standard":
         key_of(secret)
     added = Receiver(name, scheme, secret, key, workflow)
-    async with _books(session, create=True) as books:
-        await books.set_receiver(added, by=operating_system_user())
+    async with session.services(create=True, alternative=None) as services:
+        await services.receivers.set(added, by=operating_system_user())
     session.write(_told(added), f"/webhooks/{name} {_does(added)}")
 
 
@@ -100,8 +86,8 @@ def _does(receiver: Receiver) -> str:
 @command("list", receivers)
 async def receiver_list(session: Session) -> None:
     """List receivers, without their secrets."""
-    async with _books(session) as books:
-        found = await books.receivers()
+    async with session.services(alternative=None) as services:
+        found = await services.receivers.all()
     if session.json:
         session.write_list([_told(one) for one in found], (), lambda one: (), "")
         return
@@ -116,8 +102,8 @@ async def receiver_list(session: Session) -> None:
 @command("remove", receivers)
 async def receiver_remove(session: Session, name: Name) -> None:
     """Remove a receiver."""
-    async with _books(session) as books:
-        await books.delete_receiver(name, by=operating_system_user())
+    async with session.services(alternative=None) as services:
+        await services.receivers.delete(name, by=operating_system_user())
     if session.json:
         session.write({"name": name}, "")
     else:

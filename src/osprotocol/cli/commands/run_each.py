@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from osprotocol import _limits
+from osprotocol._client.engine_access import engine_of
 from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, say, to_json, write
@@ -25,7 +26,7 @@ async def start_each(
         raise CommandError(f"--each reads the inputs from {file}; remove {words[0]!r}", "input")
     inputs = _inputs(workflow, file)
     async with session.connect(create=True) as client:
-        ids = await client._engine.start_many(workflow, inputs, workflow.run_options)
+        ids = await engine_of(client).start_many(workflow, inputs, workflow.run_options)
     if session.json:
         write(to_json(RunIds(run_ids=tuple(ids))))
         return ExitCode.SUCCESS

@@ -10,6 +10,7 @@ from typing import Annotated, Any
 import typer
 
 from osprotocol import _limits
+from osprotocol._client.engine_access import engine_of
 from osprotocol._tasks import cancel_all
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._values.attachments import attachments_in
@@ -36,6 +37,7 @@ from osprotocol.cli.registry import Chosen, command
 from osprotocol.cli.session import Session
 from osprotocol.cli.values import moment
 from osprotocol.client import Client
+from osprotocol.engine import Engine
 from osprotocol.errors import RequestNotFoundError, RunNotFoundError
 from osprotocol.execution import Execution
 from osprotocol.protocol._wire import Wire
@@ -162,15 +164,14 @@ async def show(
             else:
                 write(to_json(request)) if session.json else _write_request(request)
             return
+        engine = engine_of(client)
         if value is not None:
-            found = await _whole(client, execution, value)
+            found = await _whole(engine, execution, value)
             write(to_json(found) if session.json else pretty(found))
             return
-        run, steps = (
-            execution.snapshot,
-            await (execution.steps() if session.json else client._engine.steps(execution.id)),
-        )
-        given, large_input, chapter = await _input(client, run)
+        run = execution.snapshot
+        steps = await (execution.steps() if session.json else engine.steps(execution.id))
+        given, large_input, chapter = await _input(engine, run)
         result, large = None, None
         if run.status is RunStatus.COMPLETED:
             if execution._value is None:
@@ -224,17 +225,17 @@ async def _answer(execution: Execution[Any], request: Request, name: str) -> Any
     return request.answer if request.large is None else await execution.read_value(request.large)
 
 
-async def _input(client: Client, run: RunSnapshot) -> tuple[Any, LargeValue | None, str | None]:
+async def _input(engine: Engine, run: RunSnapshot) -> tuple[Any, LargeValue | None, str | None]:
     """What the chapter of a run began with, and which chapter that is, if it is not the first."""
-    found = await client._engine.read_events(run.id, run.chapter_event - 1, 1)
+    found = await engine.read_events(run.id, run.chapter_event - 1, 1)
     if not found:
         return None, None, None
-    first = await client._engine.whole(found[0])
+    first = await engine.whole(found[0])
     chapter = f"{first.name}, began {instant(first.at)}" if run.chapter_event > 1 else None
     return (first.data or {}).get("input"), first.large, chapter
 
 
-async def _whole(client: Client, execution: Execution[Any], name: str) -> Any:
+async def _whole(engine: Engine, execution: Execution[Any], name: str) -> Any:
     """The input or result of a run, or what a step gave, however large it is.
 
     Raises:
@@ -244,9 +245,9 @@ async def _whole(client: Client, execution: Execution[Any], name: str) -> Any:
         if not execution.status.is_final:
             raise CommandError(f"--value: run {execution.id} has no result yet; it is {execution.status.value}")
         return await execution.result
-    value, large, _ = await _input(client, execution.snapshot)
+    value, large, _ = await _input(engine, execution.snapshot)
     if name != "input":
-        step = next((one for one in await client._engine.steps(execution.id) if one.key == name), None)
+        step = next((one for one in await engine.steps(execution.id) if one.key == name), None)
         if step is None:
             advice = f"use input, result, or a key from 'osp show {execution.id}'"
             raise CommandError(f"--value: run {execution.id} has no value {name!r}; {advice}")
@@ -419,19 +420,19 @@ async def events(
 ) -> None:
     """Print the events of a run, or of all runs."""
     async with session.connect() as client:
-        run_id = None if run is None else (await client.get(run)).id
+        engine, run_id = engine_of(client), None if run is None else (await client.get(run)).id
         if follow:
-            async for event in client._engine.events(run_id, after):
-                await _write_event(session, client, event, with_run=run is None)
-        while not follow and (found := await client._engine.read_events(run_id, after, _limits.PAGE_SIZE)):
+            async for event in engine.events(run_id, after):
+                await _write_event(session, engine, event, with_run=run is None)
+        while not follow and (found := await engine.read_events(run_id, after, _limits.PAGE_SIZE)):
             for event in found:
-                await _write_event(session, client, event, with_run=run is None)
+                await _write_event(session, engine, event, with_run=run is None)
             after = found[-1].cursor if run is None else found[-1].number
 
 
-async def _write_event(session: Session, client: Client, event: Event, *, with_run: bool) -> None:
+async def _write_event(session: Session, engine: Engine, event: Event, *, with_run: bool) -> None:
     if session.json:
-        write(to_json(await client._engine.whole(event)))
+        write(to_json(await engine.whole(event)))
         return
     data = "" if event.data is None else short(to_json(event.data), 100)
     parts = [event.run_id] if with_run else []

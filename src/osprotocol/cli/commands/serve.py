@@ -11,7 +11,6 @@ from urllib.parse import quote
 import typer
 
 from osprotocol._clock import SystemClock, to_datetime
-from osprotocol.cli.commands.accounts import books_of
 from osprotocol.cli.commands.channels import channel_settings
 from osprotocol.cli.commands.sso import (
     ProxyFrom,
@@ -30,7 +29,7 @@ from osprotocol.cli.log_output import show_warnings
 from osprotocol.cli.memory import share_memory
 from osprotocol.cli.output import say, to_json, write
 from osprotocol.cli.registry import command
-from osprotocol.cli.session import Session
+from osprotocol.cli.session import Session, embedded_engine_of, services_of
 from osprotocol.cli.target import load_selection
 from osprotocol.cli.values import duration
 from osprotocol.engine import operating_system_user
@@ -38,7 +37,7 @@ from osprotocol.protocol.http import ROLES
 from osprotocol.workflow import known_workflows
 
 if TYPE_CHECKING:
-    from osprotocol._services.services import Books
+    from osprotocol._services.services import Services
     from osprotocol.client import Client
     from osprotocol.server.settings import ServerSettings
 
@@ -121,14 +120,14 @@ async def serve(
     with Interrupts(grace_s) as interrupts:
         async with session.connect(worker=bool(targets), create=True, **work) as client:
             known = sorted(selected or known_workflows()) if targets else []
-            await _serve(session, client, books_of(client), settings, known, interrupts)
+            await _serve(session, client, services_of(client), settings, known, interrupts)
     return 0
 
 
 async def _serve(
     session: Session,
     client: Client,
-    books: Books,
+    services: Services,
     settings: ServerSettings,
     known: list[str],
     interrupts: Interrupts,
@@ -138,9 +137,9 @@ async def _serve(
     from osprotocol.server.serve import address_of, serving
 
     raise_descriptor_limit()
-    async with serving(client, books, settings) as taken:
+    async with serving(client, services, settings) as taken:
         address = address_of(taken)
-        link = await _link(books, address) if is_loopback(taken.host) else None
+        link = await _link(services, address) if is_loopback(taken.host) else None
         if session.json:
             write(to_json({"address": address, "signIn": link, "workflows": known}))
         else:
@@ -152,21 +151,21 @@ async def _serve(
             say("press Ctrl-C to stop")
         sys.stdout.flush()
         await interrupts.wait_for_stop(quiet=session.json)
-        books._engine.shutdown.begin()  # steps and HTTP requests finish side by side
+        embedded_engine_of(client).shutdown.begin()  # steps and HTTP requests finish side by side
 
 
-async def _link(books: Books, address: str) -> str | None:
+async def _link(services: Services, address: str) -> str | None:
     """A link that signs the person in who started the server; on a new database that person gets every role."""
     me = operating_system_user()
-    if not await books.users():
-        await books.add_user(me, ROLES, by=me)
+    if not await services.users.all():
+        await services.users.add(me, ROLES, by=me)
         say(f"added the first user, {me}, with the roles {', '.join(ROLES)}")
-    user = await books.find_user(me)
+    user = await services.users.find(me)
     if user is None or user.disabled:
         say(f"sign in with a password, or with a link from 'osp user link NAME --address {address}'")
         return None
     until = to_datetime(SystemClock().now()) + _LINK
-    return f"{address}/sign-in?code={quote(await books.open_link(user.name, until, by=me))}"
+    return f"{address}/sign-in?code={quote(await services.links.create_sign_in(user.name, until, by=me))}"
 
 
 def _log_to_stderr(*, requests: bool) -> None:

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from osprotocol._clock import SystemClock, from_datetime, to_iso
-from osprotocol.cli.commands.accounts import books_of
-from osprotocol.cli.exits import CommandError, ExitCode
+from osprotocol.cli.exits import ExitCode
 from osprotocol.cli.output import clean, say, when
 from osprotocol.cli.registry import command, group
 from osprotocol.cli.session import Session
@@ -19,22 +16,13 @@ from osprotocol.engine import operating_system_user
 from osprotocol.protocol.webhook import NewWebhook, WebhookInfo, WebhookTest
 
 if TYPE_CHECKING:
-    from osprotocol._services.services import Books
+    pass
+
+_API = "/api/v1/webhooks"
 
 webhooks = group("webhook", "Manage webhooks, which tell other systems what happens to runs.")
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the webhook.")]
-
-
-@asynccontextmanager
-async def _books(session: Session, *, create: bool = False) -> AsyncIterator[Books]:
-    if session.is_remote:
-        raise CommandError(
-            f"{session.address!r} is a server, but this command needs its database; use --db on the server's machine, "
-            "or /api/v1/webhooks"
-        )
-    async with session.connect(create=create) as client:
-        yield books_of(client)
 
 
 @command("add", webhooks)
@@ -59,9 +47,11 @@ async def webhook_add(
 
     If there is a webhook of that name, its URL and events change, and it keeps its secret.
     """
-    async with _books(session, create=True) as books:
-        secret = await books.set_webhook(name, url, event or (), private=private or None, by=operating_system_user())
-        info = await books.webhook_info(name)
+    async with session.services(create=True, alternative=_API) as services:
+        secret = await services.webhooks.set(
+            name, url, event or (), private=private or None, by=operating_system_user()
+        )
+        info = await services.webhooks.info(name)
     _write_new(session, info, secret)
 
 
@@ -76,8 +66,8 @@ def _write_new(session: Session, info: WebhookInfo, secret: str | None) -> None:
 @command("list", webhooks)
 async def webhook_list(session: Session) -> None:
     """List webhooks, with their undelivered messages."""
-    async with _books(session) as books:
-        found = await books.webhooks()
+    async with session.services(alternative=_API) as services:
+        found = await services.webhooks.all()
     titles = ("WEBHOOK", "URL", "EVENTS", "STATE", "WAITING", "SINCE")
     session.write_list(found, titles, _row, "no webhooks; 'osp webhook add' adds one")
 
@@ -103,8 +93,8 @@ async def webhook_test(session: Session, name: Name) -> ExitCode:
     """
     from osprotocol.server.outbound.webhooks import Sending
 
-    async with _books(session) as books, Sending(SystemClock()) as sending:
-        answer = await sending.test(await books.find_webhook(name))
+    async with session.services(alternative=_API) as services, Sending(SystemClock()) as sending:
+        answer = await sending.test(await services.webhooks.find(name))
     result = WebhookTest(ok=answer.problem is None, problem=answer.problem)
     session.write(result, f"{name} accepted the message" if result.ok else f"{name}: {result.problem}")
     return ExitCode.SUCCESS if result.ok else ExitCode.FAILED
@@ -113,9 +103,9 @@ async def webhook_test(session: Session, name: Name) -> ExitCode:
 @command("rotate", webhooks)
 async def webhook_rotate(session: Session, name: Name) -> None:
     """Print a new secret. For 24 hours, messages are also signed with the old one."""
-    async with _books(session) as books:
-        secret = await books.rotate_webhook(name, by=operating_system_user())
-        info = await books.webhook_info(name)
+    async with session.services(alternative=_API) as services:
+        secret = await services.webhooks.rotate_secret(name, by=operating_system_user())
+        info = await services.webhooks.info(name)
     _write_new(session, info, secret)
 
 
@@ -129,18 +119,18 @@ async def webhook_replay(
 ) -> None:
     """Send all messages since a time again, including those that were given up."""
     start = moment(since, "--since")
-    async with _books(session) as books:
-        await books.replay_webhook(name, start, by=operating_system_user())
-        info = await books.webhook_info(name)
+    async with session.services(alternative=_API) as services:
+        await services.webhooks.replay(name, start, by=operating_system_user())
+        info = await services.webhooks.info(name)
     session.write(info, f"{name} gets the events since {to_iso(from_datetime(start))} again")
 
 
 @command("off", webhooks)
 async def webhook_off(session: Session, name: Name) -> None:
     """Switch a webhook off. Events are kept until it is on again."""
-    async with _books(session) as books:
-        await books.switch_webhook_off(name, by=operating_system_user())
-        info = await books.webhook_info(name)
+    async with session.services(alternative=_API) as services:
+        await services.webhooks.switch_off(name, by=operating_system_user())
+        info = await services.webhooks.info(name)
     session.write(info, f"{name} is off")
 
 
@@ -151,17 +141,17 @@ async def webhook_on(
     skip: Annotated[bool, typer.Option("--skip", help="Drop the undelivered messages.")] = False,
 ) -> None:
     """Switch a webhook on, and send all undelivered messages."""
-    async with _books(session) as books:
-        await books.switch_webhook_on(name, skip=skip, by=operating_system_user())
-        info = await books.webhook_info(name)
+    async with session.services(alternative=_API) as services:
+        await services.webhooks.switch_on(name, skip=skip, by=operating_system_user())
+        info = await services.webhooks.info(name)
     session.write(info, f"{name} is on")
 
 
 @command("remove", webhooks)
 async def webhook_remove(session: Session, name: Name) -> None:
     """Remove a webhook and its undelivered messages."""
-    async with _books(session) as books:
-        await books.delete_webhook(name, by=operating_system_user())
+    async with session.services(alternative=_API) as services:
+        await services.webhooks.delete(name, by=operating_system_user())
     if session.json:
         session.write({"name": name}, "")
     else:

@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import Any
 from urllib.parse import quote
 
+from osprotocol._client.engine_access import engine_of
 from osprotocol._client.responder import Responder
 from osprotocol.client import Client
 from osprotocol.engine import Engine, Update, is_for
@@ -39,18 +40,15 @@ class Desk:
         address: of the console, if there is one.
 
     Attributes:
+        engine: the runs, as this person may see them.
         person: who acts.
     """
 
     def __init__(self, client: Client, channel: Channel, address: str | None = None) -> None:
         self._client = client
+        self.engine = engine_of(client)
         self._address = address
         self.channel: Channel = channel
-
-    @property
-    def engine(self) -> Engine:
-        """The runs, as this person may see them."""
-        return self._client._engine
 
     @property
     def person(self) -> str:

@@ -13,7 +13,6 @@ from osprotocol.protocol import request as protocol
 from osprotocol.server.auth import csrf, permissions
 from osprotocol.server.auth.authenticator import gate_of
 from osprotocol.server.auth.permissions import Permission, Principal
-from osprotocol.server.state import Serving
 
 FIELD = "code"
 """Of the address and of the form."""
@@ -65,9 +64,8 @@ async def _visitor(request: Request) -> Principal | None:
     signed_in = await gate.still(request)
     if signed_in is not None and form is None:
         return None
-    serving: Serving = request.app.state.serving
     request_id: str = request.path_params["request_id"]
-    link = await serving.books.find_answer_link(code, request_id)
+    link = await gate.services.links.find_answer(code, request_id)
     if link is None:
         gate.throttle.spend("unknown links", gate.address(request))
         return None
@@ -76,7 +74,7 @@ async def _visitor(request: Request) -> Principal | None:
         raise NotPermittedError(signed_in.name, f"answer as {link.user.name}", advice)
     via = f"link {link.id}"
     gate.throttle.check_request(via, request.method, request.url.path)
-    return Principal.of(link.user, via, serving.settings, request=request_id)
+    return Principal.of(link.user, via, gate.settings, request=request_id)
 
 
 def _check_pressed(request: Request, form: FormData) -> None:

@@ -22,8 +22,9 @@ from osprotocol.server.auth.sessions import Sessions
 from osprotocol.server.sso.company import Company
 
 if TYPE_CHECKING:
+    from osprotocol._services.services import Services
     from osprotocol.protocol.http import TokenInfo
-    from osprotocol.server.state import Serving
+    from osprotocol.server.settings import ServerSettings
 
 _KEY = "server_key"
 _TOKEN_CHARACTERS = 200
@@ -33,6 +34,7 @@ class Gate:
     """Knows everybody who asks. One for a server; a route reaches it with `gate_of`.
 
     Attributes:
+        settings, services: of the server.
         clock: the time by which sessions end.
         sessions: the signed-in browsers.
         throttle: who asked how often.
@@ -40,16 +42,16 @@ class Gate:
         company: how its people sign in.
     """
 
-    def __init__(self, serving: Serving, throttle: Throttle | None = None) -> None:
-        self._serving = serving
+    def __init__(self, settings: ServerSettings, services: Services, throttle: Throttle | None = None) -> None:
+        self.settings, self.services = settings, services
         self._key: bytes | None = None
-        self.clock: Clock = serving.books._engine.clock
+        self.clock: Clock = services.clock
         self.throttle = throttle or Throttle()
         self.passwords = Passwords()
-        self.company = Company(serving.settings, serving.books, self.clock)
+        self.company = Company(settings, services, self.clock)
         self._change = asyncio.Event()
         self._next_version: asyncio.Task[str | None] | None = None
-        self.sessions = Sessions(serving.books, serving.settings, self.clock, self.changed)
+        self.sessions = Sessions(services, settings, self.clock, self.changed)
 
     async def identify(self, request: Request) -> Principal | None:
         """Who asks; None when neither a token nor a session was sent.
@@ -124,7 +126,7 @@ class Gate:
     async def _read_version(self) -> str | None:
         self._next_version = None  # whoever asks from now on may know of a later commit
         try:
-            return await self._serving.books.setting(RIGHTS_VERSION)
+            return await self.services.settings.get(RIGHTS_VERSION)
         except OSProtocolError:
             return None
 
@@ -135,7 +137,7 @@ class Gate:
 
     def address(self, request: Request) -> str:
         """Where a request came from, as limits count it."""
-        return address_of(request.scope, self._serving.settings.public_url is not None)
+        return address_of(request.scope, self.settings.public_url is not None)
 
     async def _find(self, request: Request) -> Principal | None:
         proxied = self.company.named_by_proxy(request)
@@ -146,21 +148,21 @@ class Gate:
         ]
         if authorizations:
             token = await self._token_of(authorizations)
-            return Principal.of(token, f"token {token.id}", self._serving.settings)
+            return Principal.of(token, f"token {token.id}", self.settings)
         found = await self.sessions.find(request)
         if found is None:
             return None
         if proxied is not None and not await self.company.is_account_of(proxied, found.user.name):
             await self.sessions.end(found)
             return None
-        return Principal.of(found.user, "session", self._serving.settings, session=found.hash)
+        return Principal.of(found.user, "session", self.settings, session=found.hash)
 
     async def _token_of(self, authorizations: list[str]) -> TokenInfo:
         scheme, _, secret = authorizations[0].partition(" ")
         secret = secret.strip()
         token: TokenInfo | None = None
         if len(authorizations) == 1 and scheme.lower() == "bearer" and len(secret) <= _TOKEN_CHARACTERS:
-            token = await self._serving.books.find_token(secret)
+            token = await self.services.tokens.find(secret)
         if token is None:
             raise NotSignedInError("the token is unknown, expired or revoked")
         return token
@@ -168,7 +170,7 @@ class Gate:
     async def server_key(self) -> bytes:
         """What the server proves by that it made something. All servers of the same runs have the same."""
         if self._key is None:
-            text = await self._serving.books.set_setting(_KEY, Ids().secret(), only_new=True)
+            text = await self.services.settings.set(_KEY, Ids().secret(), only_new=True)
             self._key = text.encode()
         return self._key
 

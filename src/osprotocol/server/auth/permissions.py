@@ -10,7 +10,7 @@ from fastapi import Depends, Request
 
 from osprotocol.errors import NotPermittedError, NotSignedInError
 from osprotocol.protocol.http import TokenInfo, UserInfo
-from osprotocol.server.http.parameters import check_query
+from osprotocol.server.query_parameters import check_query
 from osprotocol.server.settings import ServerSettings
 
 

@@ -15,7 +15,8 @@ from osprotocol.errors import StoreError
 from osprotocol.server.settings import ServerSettings
 
 if TYPE_CHECKING:
-    from osprotocol._services.services import Books, SignedIn
+    from osprotocol._services.accounts.sessions import BrowserSession
+    from osprotocol._services.services import Services
 
 ABSOLUTE = timedelta(days=7)
 IDLE = timedelta(hours=12)
@@ -27,14 +28,16 @@ class Sessions:
     """Opens, finds and closes sessions.
 
     Args:
-        books: where they are.
+        services: where they are.
         settings: of the server.
         clock: the time by which they end.
         on_close: called when one was closed.
     """
 
-    def __init__(self, books: Books, settings: ServerSettings, clock: Clock, on_close: Callable[[], None]) -> None:
-        self._books = books
+    def __init__(
+        self, services: Services, settings: ServerSettings, clock: Clock, on_close: Callable[[], None]
+    ) -> None:
+        self._services = services
         self._clock = clock
         self._on_close = on_close
         self._port = settings.port
@@ -48,15 +51,15 @@ class Sessions:
         server = connection.scope.get("server")
         return f"osp_session_{(server[1] if server else None) or self._port}"
 
-    async def find(self, connection: HTTPConnection) -> SignedIn | None:
+    async def find(self, connection: HTTPConnection) -> BrowserSession | None:
         """The session of a request's cookie; None when it has none that counts."""
         secret = connection.cookies.get(self.cookie_name(connection))
-        found = await self._books.find_session(secret) if secret and len(secret) <= 200 else None
+        found = await self._services.sessions.find(secret) if secret and len(secret) <= 200 else None
         if found is None:
             return None
         is_idle = to_datetime(self._clock.now()) - found.seen_at >= IDLE
         with suppress(StoreError):  # what can be read is shown while nothing can be written
-            await (self._books.close_session if is_idle else self._books.touch_session)(found.hash)
+            await (self._services.sessions.close if is_idle else self._services.sessions.touch)(found.hash)
         return None if is_idle else found
 
     async def open(self, connection: HTTPConnection, response: Response, name: str) -> None:
@@ -65,7 +68,7 @@ class Sessions:
         Survives a crash: the session is stored before the cookie is sent.
         """
         await self._end_of(connection)
-        secret = await self._books.open_session(name, to_datetime(self._clock.now()) + ABSOLUTE)
+        secret = await self._services.sessions.open(name, to_datetime(self._clock.now()) + ABSOLUTE)
         max_age = ABSOLUTE // timedelta(seconds=1)
         response.set_cookie(self.cookie_name(connection), secret, max_age=max_age, **self._cookie)
 
@@ -74,9 +77,9 @@ class Sessions:
         await self._end_of(connection)
         response.delete_cookie(self.cookie_name(connection), **self._cookie)
 
-    async def end(self, session: SignedIn) -> None:
+    async def end(self, session: BrowserSession) -> None:
         """End a session, and its streams."""
-        await self._books.close_session(session.hash)
+        await self._services.sessions.close(session.hash)
         self._on_close()
 
     async def _end_of(self, connection: HTTPConnection) -> None:

@@ -15,8 +15,8 @@ from osprotocol._lifecycle.edits import is_changed
 from osprotocol._lifecycle.eligibility import Seat, required_of
 from osprotocol._lifecycle.rules import escalates_at, parse_rules
 from osprotocol._lifecycle.state import RequestState
+from osprotocol._services.accounts.stored_addresses import EVERYBODY
 from osprotocol._services.notifications.outbox import COUNTED, LISTED, News, Outcome
-from osprotocol._services.notifications.recipients import EVERYBODY
 from osprotocol._text.changes import changes_between, changes_of, summary
 from osprotocol._text.format import count, listed
 from osprotocol._values.json import decode
@@ -190,7 +190,7 @@ def _escalation(request: RequestState, now: int) -> tuple[str, ...]:
 
 def _reason(news: News, seat: Seat) -> str:
     """Why somebody is told."""
-    if news.place.owner == EVERYBODY:
+    if news.destination.owner == EVERYBODY:
         return "You get this because the request names no approvers."
     if news.person is None or seat.group is not None:
         return f"You get this because you are in the group {clean(seat.group or seat.name).removeprefix('@')}."

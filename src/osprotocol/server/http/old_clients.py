@@ -184,11 +184,11 @@ class _Exchange:
         here = ServingFor(self._request)
         name = f"client of {here.who.via}"
         try:
-            remembered = await here.books.setting(name)
+            remembered = await here.services.settings.get(name)
             if self._revealed is None:
                 self._release = FIRST if remembered == FIRST else self._own
             elif self._revealed != (remembered or SECOND):
-                await here.books.set_setting(name, self._revealed)
+                await here.services.settings.set(name, self._revealed)
         except OSProtocolError as error:  # the request itself has been carried out, so it gets its reply
             _log.warning("cannot look up or store which release uses %s: %s", here.who.via, error)
 

@@ -30,6 +30,7 @@ from osprotocol.errors import (
     StoreError,
 )
 from osprotocol.protocol._previews import Holder, whole_bytes
+from osprotocol.protocol._wire import json_of
 from osprotocol.protocol.large import preview
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.http.middleware import LARGE_BODY_BYTES
@@ -53,11 +54,6 @@ _log = logging.getLogger("osprotocol.server")
 
 
 # ----------------------------------------------------------------------- answers
-
-
-def json_of(model: BaseModel) -> bytes:
-    """The wire form of a shape."""
-    return model.__pydantic_serializer__.to_json(model, by_alias=True)
 
 
 def reply(shape: BaseModel | bytes, status: int = 200, location: str | None = None) -> Response:
@@ -202,15 +198,15 @@ async def once(
     scope = "\n".join((here.who.name, call.target, call.key))
     limit = "" if here.who.workflows is None else ",".join(sorted(here.who.workflows))
     digest = hashlib.sha256(f"{call.digest}\n{limit}".encode()).hexdigest()
-    lock = _under_way.setdefault((id(here.books), scope), asyncio.Lock())
+    lock = _under_way.setdefault((id(here.services), scope), asyncio.Lock())
     async with lock:
-        kept = await here.books.find_reply(scope)
+        kept = await here.services.idempotency.find_response(scope)
         if kept is None:
             try:
                 with acting_as(here.who, scope, digest):
                     answer = await act()
             except DuplicateRequestError:  # through another server of the same runs
-                kept = await here.books.find_reply(scope)
+                kept = await here.services.idempotency.find_response(scope)
                 if kept is None:
                     raise DuplicateRequestError(call.key) from None
             else:
@@ -230,7 +226,7 @@ async def once(
 async def _keep(here: ServingFor, scope: str, digest: str, answer: Response) -> None:
     try:
         body = bytes(answer.body).decode() if len(answer.body) <= KEPT_BYTES else None
-        await here.books.keep_reply(scope, digest, answer.status_code, body)
+        await here.services.idempotency.store_response(scope, digest, answer.status_code, body)
     except StoreError as error:
         _log.warning("could not store a response for its Idempotency-Key: %s", error)  # the change itself is
 

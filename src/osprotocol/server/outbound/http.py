@@ -14,7 +14,7 @@ import httpcore2
 import httpx2
 
 from osprotocol._clock import US_PER_S
-from osprotocol._services.webhooks.outbox import Answer
+from osprotocol._services.background import SendResult
 
 _ANSWER_S: Final = 15.0
 _CONNECT_S: Final = 5.0
@@ -57,7 +57,7 @@ class Poster:
             network_backend=_Guarded(private),
         )
 
-    async def post(self, url: str, headers: Mapping[str, str], body: bytes) -> Answer:
+    async def post(self, url: str, headers: Mapping[str, str], body: bytes) -> SendResult:
         """Post once; gives what came of it, and keeps nothing of the answer but its status."""
         try:
             where = httpx2.URL(url)
@@ -76,11 +76,11 @@ class Poster:
             told = next((value for name, value in answer.headers if name.lower() == b"retry-after"), b"")
             return _judged(answer.status, min(int(told), _LONGEST_WAIT_S) if told.isdigit() and len(told) < 9 else 0)
         except (TimeoutError, httpcore2.TimeoutException):
-            return Answer(f"no answer within {_ANSWER_S:g} s")
+            return SendResult(f"no answer within {_ANSWER_S:g} s")
         except ForbiddenAddressError as error:
-            return Answer(str(error))
+            return SendResult(str(error))
         except _FAILURES as error:
-            return Answer(f"no answer ({str(error) or type(error).__name__})")
+            return SendResult(f"no answer ({str(error) or type(error).__name__})")
 
     async def close(self) -> None:
         """Close all connections."""
@@ -119,11 +119,11 @@ class _Guarded(httpcore2.AsyncNetworkBackend):
         await self._inner.sleep(seconds)
 
 
-def _judged(status: int, wait_s: int) -> Answer:
+def _judged(status: int, wait_s: int) -> SendResult:
     if 200 <= status < 300:
-        return Answer()
+        return SendResult()
     more = "; redirects are not followed" if 300 <= status < 400 else ""
-    return Answer(f"answered {status}{more}", is_gone=status == _GONE, wait_us=wait_s * US_PER_S)
+    return SendResult(f"answered {status}{more}", is_gone=status == _GONE, wait_us=wait_s * US_PER_S)
 
 
 def may_call(address: str, *, private: bool) -> bool:

@@ -21,8 +21,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from osprotocol._clock import US_PER_S
 from osprotocol._ids import Ids
+from osprotocol._services.background import SendResult
 from osprotocol._services.notifications.devices import Device
-from osprotocol._services.webhooks.outbox import Answer
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.outbound.http import Poster
 
@@ -60,7 +60,7 @@ def check_keys(key: str, auth: str) -> None:
 
 async def push(
     device: Device, text: str, link: str, *, secret: str, address: str, now: int, private: bool = False
-) -> Answer:
+) -> SendResult:
     """Show a line on a device; it leads to a page when it is tapped.
 
     Args:

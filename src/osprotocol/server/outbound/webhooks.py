@@ -11,8 +11,10 @@ from osprotocol import __version__
 from osprotocol._clock import US_PER_S, Clock
 from osprotocol._error_log import ErrorLog
 from osprotocol._ids import Ids
-from osprotocol._services.webhooks.outbox import Answer, Delivery, Webhook
-from osprotocol._services.webhooks.payloads import message
+from osprotocol._services.background import SendResult
+from osprotocol._services.webhooks.outbox import Delivery
+from osprotocol._services.webhooks.payloads import encode_payload
+from osprotocol._store.consumers import Webhook
 from osprotocol.server.signatures import sign
 
 if TYPE_CHECKING:
@@ -42,24 +44,24 @@ class Sending:
         for poster in self._posters.values():
             await poster.close()
 
-    async def send(self, webhook: Webhook, deliveries: list[Delivery]) -> list[Answer]:
+    async def send(self, webhook: Webhook, deliveries: list[Delivery]) -> list[SendResult]:
         """Try some deliveries at the same time; gives what came of each."""
         return list(await asyncio.gather(*(self._deliver(webhook, one) for one in deliveries)))
 
-    async def _deliver(self, webhook: Webhook, delivery: Delivery) -> Answer:
+    async def _deliver(self, webhook: Webhook, delivery: Delivery) -> SendResult:
         try:
             return await self._post(webhook, delivery.id, delivery.body)
         except Exception as error:  # noqa: BLE001 - the answers of the other deliveries must count
             self._errors.report(f"cannot send to webhook {webhook.name}", error)
             self._count(webhook.name, False)
-            return Answer(f"unexpected {type(error).__name__}; see the server's log")
+            return SendResult(f"unexpected {type(error).__name__}; see the server's log")
 
-    async def test(self, webhook: Webhook) -> Answer:
+    async def test(self, webhook: Webhook) -> SendResult:
         """Send a message that tells of nothing."""
-        body = message("webhook.test", self._clock.now(), {"webhook": webhook.name})
+        body = encode_payload("webhook.test", self._clock.now(), {"webhook": webhook.name})
         return await self._post(webhook, f"test-{Ids().token_id()}", body)
 
-    async def _post(self, webhook: Webhook, id: str, body: str) -> Answer:
+    async def _post(self, webhook: Webhook, id: str, body: str) -> SendResult:
         now, data = self._clock.now(), body.encode()
         secrets, at = [webhook.secret], str(now // US_PER_S)
         if webhook.old_secret is not None and now < (webhook.old_until or 0):

@@ -54,7 +54,7 @@ class Readiness:
         self._asked_at = now
         try:
             async with asyncio.timeout(PATIENCE_S):
-                found = await serving.client._engine.problems()
+                found = await serving.engine.problems()
         except TimeoutError:
             found = [f"the database did not store a change within {PATIENCE_S:g} s"]
         except e.OSProtocolError as error:
@@ -89,8 +89,8 @@ async def get_metrics(request: Request, here: Here, who: Annotated[Principal, al
     who.check_unlimited("see metrics")
     readiness: Readiness = request.app.state.readiness
     problems = await readiness.problems(here.whole)
-    statistics, webhooks = await here.engine.statistics(), await here.books.webhooks()
-    decisions, schedules = await here.books.decisions(), await here.engine.schedules()
+    statistics, webhooks = await here.engine.statistics(), await here.services.webhooks.all()
+    decisions, schedules = await here.services.diagnostics.decision_statistics(), await here.engine.schedules()
     workers = await here.engine.workers()
     text = request.app.state.metrics.text(statistics, len(problems), webhooks, decisions, schedules, workers)
     return Response(text, headers={"Content-Type": CONTENT_TYPE})

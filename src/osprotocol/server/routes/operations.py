@@ -138,7 +138,7 @@ async def _check_same(here: ServingFor) -> None:
     now = acting.get()
     assert now is not None
     assert now.reply_key is not None
-    kept = await here.books.find_reply(now.reply_key)
+    kept = await here.services.idempotency.find_response(now.reply_key)
     if kept is None or kept.digest != now.reply_digest:
         key = now.reply_key.split("\n")[2]
         raise e.DuplicateRequestError(key, "was already used for another request")

@@ -13,17 +13,16 @@ from starlette.responses import Response, StreamingResponse
 from osprotocol import _limits
 from osprotocol import errors as e
 from osprotocol._lifecycle.votes import identity
-from osprotocol._services.audit_export import decisions
 from osprotocol._values.json import digest
 from osprotocol._values.redaction import redact
-from osprotocol.protocol._wire import GivenInstant, Wire
+from osprotocol.protocol._wire import GivenInstant, Wire, json_of
 from osprotocol.protocol.audit import Decision
 from osprotocol.protocol.events import Page
 from osprotocol.protocol.http import AuditEntry, Me, TokenInfo, UserInfo
 from osprotocol.server.auth.authenticator import acting_as, gate_of
 from osprotocol.server.auth.permissions import Permission, Principal, Role, allow
 from osprotocol.server.http.openapi import POSTING, READING, answers
-from osprotocol.server.http.responses import JSON, Call, json_of, once, reply, reply_items, takes
+from osprotocol.server.http.responses import JSON, Call, once, reply, reply_items, takes
 from osprotocol.server.routes import api_router
 from osprotocol.server.state import Here, ServingFor
 
@@ -137,7 +136,7 @@ async def show_me(here: Here, who: Anybody) -> Response:
 
 
 async def _me(here: ServingFor) -> Me:
-    who, user = here.who, await here.books.find_user(here.who.name)
+    who, user = here.who, await here.services.users.find(here.who.name)
     return Me(
         name=who.name,
         roles=tuple(role.value for role in Role if role in who.roles),
@@ -157,7 +156,7 @@ async def go_away(here: Here, who: Anybody, call: Annotated[Call[AwayBody], take
     check_away(who)
 
     async def act() -> Response:
-        await here.books.set_away(who.name, call.body.until, call.body.deputy, by=who.name)
+        await here.services.users.set_away(who.name, call.body.until, call.body.deputy, by=who.name)
         return reply(await _me(here))
 
     async def again(_: str | None) -> Response:
@@ -170,7 +169,7 @@ async def go_away(here: Here, who: Anybody, call: Annotated[Call[AwayBody], take
 async def come_back(here: Here, who: Anybody) -> Response:
     """End your absence."""
     with acting_as(who):
-        await here.books.set_away(who.name, None, None, by=who.name)
+        await here.services.users.set_away(who.name, None, None, by=who.name)
     return Response(status_code=204)
 
 
@@ -190,7 +189,7 @@ def check_away(who: Principal) -> None:
 @router.get("/users", responses=answers(Page[UserInfo], *READING))
 async def list_users(here: Here, who: Keeper) -> Response:
     """List all users by name."""
-    return reply_items(await here.books.users())
+    return reply_items(await here.services.users.all())
 
 
 @router.post(
@@ -206,7 +205,7 @@ async def add_user(
 
     async def act() -> Response:
         hashed = None if body.password is None else await gate_of(request).passwords.hash(body.password)
-        user = await here.books.add_user(
+        user = await here.services.users.add(
             body.name,
             body.roles,
             groups=body.groups,
@@ -236,7 +235,7 @@ async def change_user(
 
     async def act() -> Response:
         hashed = None if body.password is None else await gate_of(request).passwords.hash(body.password)
-        user = await here.books.change_user(
+        user = await here.services.users.change(
             name,
             roles=body.roles,
             account=body.account,
@@ -249,16 +248,16 @@ async def change_user(
             keep_an_admin=True,
         )
         gate_of(request).changed()
-        return reply(await here.books.with_stranded(user))
+        return reply(await here.services.open_requests.with_stranded(user))
 
     async def again(_: str | None) -> Response:
-        return reply(await here.books.with_stranded(await _user(here, name)))
+        return reply(await here.services.open_requests.with_stranded(await _user(here, name)))
 
     return await once(here, _without_password(call), act, again)
 
 
 async def _user(here: ServingFor, name: str) -> UserInfo:
-    user = await here.books.find_user(name)
+    user = await here.services.users.find(name)
     if user is None:
         raise e.UserNotFoundError(name[:40])
     return user
@@ -282,7 +281,7 @@ async def list_tokens(
     """List your tokens, oldest first. Admins can list the tokens of all users."""
     if everybody or (user is not None and identity(user) != identity(who.name)):
         who.check(Permission.PEOPLE)
-        found = await here.books.tokens(None if everybody else user)
+        found = await here.services.tokens.all(None if everybody else user)
     else:
         found = await own_tokens(here)
     return reply_items(found)
@@ -290,7 +289,7 @@ async def list_tokens(
 
 async def own_tokens(here: ServingFor) -> list[TokenInfo]:
     """The tokens of a principal's person; of a token that is limited to some workflows, that token alone."""
-    who, found = here.who, await here.books.tokens(here.who.name)
+    who, found = here.who, await here.services.tokens.all(here.who.name)
     if who.workflows is None or who.session is not None:
         return found
     return [token for token in found if who.via == f"token {token.id}"]
@@ -312,7 +311,7 @@ async def add_token(here: Here, who: Anybody, call: Annotated[Call[NewTokenBody]
     secrets: list[str] = []
 
     async def act() -> Response:
-        token, secret = await here.books.add_token(
+        token, secret = await here.services.tokens.add(
             body.user or who.name,
             body.label,
             body.roles or tuple(who.roles),
@@ -370,7 +369,7 @@ async def revoke_token(token_id: str, request: Request, here: Here, who: Anybody
     if not is_own and not who.may(Permission.PEOPLE):
         raise e.TokenNotFoundError(token_id[:40])
     with acting_as(who):
-        await here.books.revoke_token(token_id, by=who.name)
+        await here.services.tokens.revoke(token_id, by=who.name)
     gate_of(request).changed()
     return Response(status_code=204)
 
@@ -410,7 +409,7 @@ async def read_audit(
     """
     workflows = here.who.workflows
     try:
-        entries = await here.books.audit(
+        entries = await here.services.audit_log.entries(
             by=by, run=run, request=request, workflows=workflows, before=before, limit=limit
         )
     except e.AmbiguousRunIdError:
@@ -433,7 +432,7 @@ async def list_decisions(
     until: Annotated[GivenInstant | None, Query(description="Only before this time.")] = None,
 ) -> Response:
     """Export the requests that were decided in a period, with question, payloads and voters, oldest first."""
-    found = decisions(here.books._engine.readers, since, until, who.workflows)
+    found = here.services.audit_log.export_decisions(since, until, who.workflows)
 
     async def chunks() -> AsyncIterator[bytes]:
         yield b'{"items":['
@@ -460,6 +459,6 @@ async def verify_audit(
         if not (number.isdecimal() and number.isascii() and len(number) < 16 and hashed):
             raise e.InvalidOptionError("head", "must be NUMBER:HASH from an earlier check")
         noted = int(number), hashed
-    newest = await here.books.audit_head()
-    broken = await here.books.verify_audit(noted)
+    newest = await here.services.audit_log.head()
+    broken = await here.services.audit_log.verify(noted)
     return reply(AuditCheck(ok=broken is None, broken=broken, number=newest[0], hash=newest[1]))

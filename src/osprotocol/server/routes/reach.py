@@ -30,7 +30,7 @@ _CHANGING = (*POSTING, e.UserNotFoundError, e.InvalidNameError)
 @router.get("/me/reach", responses=answers(Reach, *READING, e.UserNotFoundError))
 async def show_my_reach(here: Here, who: Anybody) -> Response:
     """Get the addresses where you get notifications."""
-    return reply(await here.books.reach(who.name))
+    return reply(await here.services.addresses.get(who.name))
 
 
 @router.put("/me/reach", responses=answers(Reach, *_CHANGING))
@@ -52,7 +52,7 @@ async def test_my_reach(request: Request, here: Here, who: Anybody, call: Nothin
 @router.get("/reach", responses=answers(Page[Reach], *READING))
 async def list_reach(here: Here, who: Keeper) -> Response:
     """List the addresses of all users and groups."""
-    return reply_items(await here.books.everybodys_reach())
+    return reply_items(await here.services.addresses.all())
 
 
 @router.put("/reach/{owner}", responses=answers(Reach, *_CHANGING))
@@ -83,10 +83,10 @@ def check_reach(who: Principal) -> None:
 
 async def _set(here: ServingFor, owner: str, call: Call[ReachBody]) -> Response:
     async def act() -> Response:
-        return reply(await here.books.set_reach(owner, call.body.addresses, by=here.who.name))
+        return reply(await here.services.addresses.set(owner, call.body.addresses, by=here.who.name))
 
     async def again(_: str | None) -> Response:
-        return reply(await here.books.reach(owner))
+        return reply(await here.services.addresses.get(owner))
 
     return await once(here, call, act, again)
 
@@ -107,6 +107,6 @@ async def try_reach(request: Request, here: ServingFor, owner: str) -> list[Reac
         InvalidOptionError: a channel is not configured on this server.
     """
     gate_of(request).throttle.spend("test notifications", here.who.name)
-    reach = await here.books.reach(owner)
+    reach = await here.services.addresses.get(owner)
     found: list[ReachTest] = await request.app.state.channels.test(reach.addresses)
     return found

@@ -46,8 +46,8 @@ class Received(Wire):
 )
 async def receive_webhook(name: str, here: Here, request: Request) -> Response:
     """Receive a webhook from another service, signed with the receiver's secret. Repeated deliveries count once."""
-    receiver, body = await here.books.find_receiver(name), await request.body()
-    now_s = here.books._engine.clock.now() // US_PER_S
+    receiver, body = await here.services.receivers.find(name), await request.body()
+    now_s = here.services.clock.now() // US_PER_S
     delivery = check_signature(receiver.scheme, receiver.secret, request.headers, body, now_s)
     parse(body, "body", limit=BODY_BYTES, name="BODY_BYTES")
     return reply(Received(runs=await _take(here, receiver, delivery, decode(body))))
@@ -66,17 +66,17 @@ async def receive_callback(
     token: Annotated[str, Query(description="The token in the URL.")] = "",
 ) -> Response:
     """Receive the answer of a service at the ``callback_url`` of a step. The same body counts once."""
-    secret, body = await here.books.setting(SECRET), await request.body()
+    secret, body = await here.services.settings.get(SECRET), await request.body()
     if secret is None or not hmac.compare_digest(token.encode(), token_of(secret, key, name).encode()):
         raise e.InvalidSignatureError("the URL was not created by a step")
     parse(body or b"null", "body", limit=BODY_BYTES, name="BODY_BYTES")
     delivery = f"{key}/{hashlib.sha256(body).hexdigest()}"
     message = message_of(name, decode(body or b"null"), key, delivery, "callback-url")
-    return reply(Received(runs=await here.whole.client._engine.send(message)))
+    return reply(Received(runs=await here.whole.engine.send(message)))
 
 
 async def _take(here: ServingFor, receiver: Receiver, delivery: str, value: Any) -> int:
-    engine, by = here.whole.client._engine, f"webhook:{receiver.name}"
+    engine, by = here.whole.engine, f"webhook:{receiver.name}"
     if receiver.workflow is not None:
         workflow = find_workflow(receiver.workflow)
         options = RunOptions(idempotency_key=f"{receiver.name}/{delivery}"[:256], labels={"webhook": receiver.name})

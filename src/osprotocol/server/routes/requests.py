@@ -23,6 +23,7 @@ from osprotocol._values.json import encode
 from osprotocol._values.problems import find_problem
 from osprotocol.documents import UNKNOWN_TYPE
 from osprotocol.engine import RequestFilter, every
+from osprotocol.protocol._wire import json_of
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.events import Page
 from osprotocol.protocol.http import (
@@ -38,7 +39,7 @@ from osprotocol.protocol.request import Request
 from osprotocol.server.auth.permissions import Permission, Principal, allow, right_to_answer
 from osprotocol.server.http.files import file_response
 from osprotocol.server.http.openapi import FINDING, FINDING_REQUEST, POSTING, READING, answers
-from osprotocol.server.http.responses import Call, json_of, once, reply, reply_items, reply_whole_items, takes
+from osprotocol.server.http.responses import Call, once, reply, reply_items, reply_whole_items, takes
 from osprotocol.server.routes import api_router
 from osprotocol.server.state import Here, ServingFor
 
@@ -280,7 +281,9 @@ async def reassign_requests(
     body = call.body
 
     async def act() -> Response:
-        return reply_items(await here.books.reassign(body.from_, body.to, body.request_id, body.reason, by=who.name))
+        return reply_items(
+            await here.services.reassignment.reassign(body.from_, body.to, body.request_id, body.reason, by=who.name)
+        )
 
     async def again(_: str | None) -> Response:
         chosen = RequestFilter(person=body.to)

@@ -53,7 +53,7 @@ async def set_schedule(here: Here, who: Starter, call: Annotated[Call[ScheduleBo
     data = workflow.parameters.dump_given(body.input)
     name = check_name(body.name, "schedule name")
     new = NewSchedule(name, body.rule, body.zone, body.overlap, workflow.name, data, body.options or no_options())
-    known = [one for one in await here.whole.client._engine.schedules() if one.name == name]
+    known = [one for one in await here.whole.engine.schedules() if one.name == name]
     if known and not who.sees(known[0].workflow):
         who.check_unlimited(f"replace schedule {name}")
 

@@ -33,12 +33,12 @@ _CHANGING = (*POSTING, e.WebhookNotFoundError)
 
 
 async def _now(here: ServingFor, name: str) -> Response:
-    return reply(await here.books.webhook_info(name))
+    return reply(await here.services.webhooks.info(name))
 
 
 async def _new(here: ServingFor, name: str) -> Response:
     """As it is kept for an Idempotency-Key: without the secret."""
-    return reply(NewWebhook(**dict(await here.books.webhook_info(name))))
+    return reply(NewWebhook(**dict(await here.services.webhooks.info(name))))
 
 
 def _with_secret(answer: Response, secrets: list[str | None]) -> Response:
@@ -51,7 +51,7 @@ def _with_secret(answer: Response, secrets: list[str | None]) -> Response:
 @router.get("/webhooks", responses=answers(Page[WebhookInfo], *READING))
 async def list_webhooks(here: Here, who: Keeper) -> Response:
     """List webhooks by name, with their undelivered messages."""
-    return reply_items(await here.books.webhooks())
+    return reply_items(await here.services.webhooks.all())
 
 
 @router.post("/webhooks", responses=answers(NewWebhook, *POSTING, e.InvalidNameError))
@@ -63,7 +63,7 @@ async def set_webhook(here: Here, who: Keeper, call: Annotated[Call[WebhookBody]
     body, secrets = call.body, list[str | None]()
 
     async def act() -> Response:
-        secrets.append(await here.books.set_webhook(body.name, body.url, body.events, by=who.name))
+        secrets.append(await here.services.webhooks.set(body.name, body.url, body.events, by=who.name))
         return await _new(here, body.name)
 
     return _with_secret(await once(here, call, act, lambda _: _new(here, body.name)), secrets)
@@ -85,8 +85,8 @@ async def try_webhook(here: ServingFor, name: str) -> WebhookTest:
     Raises:
         WebhookNotFoundError: there is no such webhook.
     """
-    webhook = await here.books.find_webhook(name)
-    async with Sending(here.books._engine.clock) as sending:
+    webhook = await here.services.webhooks.find(name)
+    async with Sending(here.services.clock) as sending:
         answer = await sending.test(webhook)
     return WebhookTest(ok=answer.problem is None, problem=answer.problem)
 
@@ -97,7 +97,7 @@ async def rotate_webhook(name: str, here: Here, who: Keeper, call: Reason) -> Re
     secrets = list[str | None]()
 
     async def act() -> Response:
-        secrets.append(await here.books.rotate_webhook(name, by=who.name))
+        secrets.append(await here.services.webhooks.rotate_secret(name, by=who.name))
         return await _new(here, name)
 
     return _with_secret(await once(here, call, act, lambda _: _new(here, name)), secrets)
@@ -110,7 +110,7 @@ async def replay_webhook(
     """Send all messages since a time again, including those that were given up."""
 
     async def act() -> Response:
-        await here.books.replay_webhook(name, call.body.since, by=who.name)
+        await here.services.webhooks.replay(name, call.body.since, by=who.name)
         return await _now(here, name)
 
     return await once(here, call, act, lambda _: _now(here, name))
@@ -121,7 +121,7 @@ async def switch_webhook_off(name: str, here: Here, who: Keeper, call: Reason) -
     """Switch a webhook off. Events are kept until it is on again."""
 
     async def act() -> Response:
-        await here.books.switch_webhook_off(name, by=who.name)
+        await here.services.webhooks.switch_off(name, by=who.name)
         return await _now(here, name)
 
     return await once(here, call, act, lambda _: _now(here, name))
@@ -137,7 +137,7 @@ async def switch_webhook_on(
     """Switch a webhook on, and send all undelivered messages."""
 
     async def act() -> Response:
-        await here.books.switch_webhook_on(name, skip=call.body.skip, by=who.name)
+        await here.services.webhooks.switch_on(name, skip=call.body.skip, by=who.name)
         return await _now(here, name)
 
     return await once(here, call, act, lambda _: _now(here, name))
@@ -149,5 +149,5 @@ async def switch_webhook_on(
 async def delete_webhook(name: str, here: Here, who: Keeper) -> Response:
     """Remove a webhook and its undelivered messages."""
     with acting_as(who):
-        await here.books.delete_webhook(name, by=who.name)
+        await here.services.webhooks.delete(name, by=who.name)
     return Response(status_code=204)

@@ -18,7 +18,7 @@ from osprotocol.server.sso.proxy import Proxy
 from osprotocol.server.sso.visit import Visits
 
 if TYPE_CHECKING:
-    from osprotocol._services.services import Books
+    from osprotocol._services.services import Services
 
 _HEADER = re.compile(r"[A-Za-z0-9-]+\Z")
 
@@ -28,7 +28,7 @@ class Company:
 
     Args:
         settings: of the server.
-        books: where its users are.
+        services: where its users are.
         clock: the time by which a provider's word expires.
 
     Attributes:
@@ -36,8 +36,8 @@ class Company:
         visits: sign-ins that are under way there.
     """
 
-    def __init__(self, settings: ServerSettings, books: Books, clock: Clock) -> None:
-        self._books = books
+    def __init__(self, settings: ServerSettings, services: Services, clock: Clock) -> None:
+        self._services = services
         self._rules = settings.group_roles
         self._public = (settings.public_url or "").rstrip("/")
         self._proxy = None if settings.proxy is None else Proxy(settings.proxy)
@@ -57,7 +57,7 @@ class Company:
 
     async def is_account_of(self, account: Account, name: str) -> bool:
         """Whether the user of that name signs in with the account."""
-        return await self._books.name_with(account) == name
+        return await self._services.sso.find_user_name(account) == name
 
     async def admit(self, account: Account, via: str) -> str:
         """The name of the user who signs in with an account, with the roles that its groups give.
@@ -70,7 +70,7 @@ class Company:
         roles = {role: False for role, _ in self._rules}
         for role, group in self._rules:
             roles[role] |= group is None or group in (account.groups or ())
-        return (await self._books.admit(account, roles, via=via)).name
+        return (await self._services.sso.sign_in(account, roles, via=via)).name
 
 
 def check_company(settings: ServerSettings) -> None:

@@ -10,10 +10,10 @@ from pydantic_core import to_json
 from osprotocol._values.redaction import redact_json
 from osprotocol.engine import Engine
 from osprotocol.protocol._previews import whole_bytes
+from osprotocol.protocol._wire import json_of
 from osprotocol.protocol.events import Event, LogLine, Part
 from osprotocol.server.auth.redaction import clean_event
 from osprotocol.server.auth.scope import Scope, may_tell_of_others
-from osprotocol.server.http.responses import json_of
 
 HEARTBEAT = b": still here\n\n"
 MEDIA_TYPE = "text/event-stream"

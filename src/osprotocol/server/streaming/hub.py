@@ -14,7 +14,7 @@ from typing import TypeVar, cast
 
 from osprotocol._clock import monotonic_s
 from osprotocol._error_log import ErrorLog
-from osprotocol.client import Client
+from osprotocol.engine import Engine
 from osprotocol.errors import EngineClosedError, RunNotFoundError, TooManyRequestsError
 from osprotocol.protocol.events import Event
 from osprotocol.server.auth.permissions import Principal
@@ -55,7 +55,7 @@ class Hub:
     """Live events of a server. It reads only while somebody listens.
 
     Args:
-        client: the runs; connected.
+        engine: the runs.
         settings: how many streams there may be.
         pace: how often things happen.
 
@@ -65,8 +65,8 @@ class Hub:
         errors: the log of the hub and its streams.
     """
 
-    def __init__(self, client: Client, settings: ServerSettings, pace: Pace | None = None) -> None:
-        self._engine = client._engine
+    def __init__(self, engine: Engine, settings: ServerSettings, pace: Pace | None = None) -> None:
+        self._engine = engine
         self._settings = settings
         self.pace = pace or Pace()
         self.sent = 0

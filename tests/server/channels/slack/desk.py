@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from functools import partial
 from typing import Any
 
-from osprotocol._services.notifications.dispatcher import Notifier
+from osprotocol._services.notifications.dispatcher import NotificationDispatcher
 from osprotocol.execution import Execution
 from osprotocol.protocol.reach import Address
 from osprotocol.protocol.request import Request
@@ -17,7 +16,7 @@ from osprotocol.server.channels.slack.message_sync import Board
 from osprotocol.server.settings import ServerSettings
 from tests.notifying import asking
 from tests.server.security.world import BASE, World, world
-from tests.services.opening import engine_of, signed_in
+from tests.services.opening import signed_in, without_jitter
 from tests.slacking import Call, FakeSlack, click
 
 ANN, BO, EVE = "U0ANN000", "U0BO0000", "U0EVE000"
@@ -38,24 +37,18 @@ class Desk:
         channels.address = BASE
         assert channels.board is not None
         self.board: Board = channels.board
-        self.clicks = Clicks(self.board, it.app.state.serving, channels)
-        engine = engine_of(it.client)
-        self._notifier = Notifier(
-            ask=engine.readers.ask,
-            commit=partial(engine.writer.execute, human=True),
-            now=it.client.clock.now,
-            chance=lambda: 0.0,
-            tell=channels.tell,
-            channels=channels.kinds,
-        )
+        self.clicks = Clicks(self.board, it.app.state.serving, BASE)
+        self._notifier = NotificationDispatcher(without_jitter(it.services.database), channels.tell, channels.kinds)
 
     async def reach(self, owner: str, *members: str) -> None:
         """Where somebody is notified in Slack."""
-        await self.it.books.set_reach(owner, [Address(channel="slack", to=one) for one in members], by="setup")
+        await self.it.services.addresses.set(owner, [Address(channel="slack", to=one) for one in members], by="setup")
 
     async def confirm(self, name: str, member: str) -> None:
         """A user proves to own a Slack account."""
-        assert await self.it.books.confirm_slack(name, member, await self.it.books.open_slack_link(name, member))
+        assert await self.it.services.slack_accounts.confirm(
+            name, member, await self.it.services.slack_accounts.create_code(name, member)
+        )
 
     async def ask(self, *approvers: str, prompt: str = "Pay?", by: str = "cy", **options: Any) -> Execution[str]:
         """A run that waits for an approval."""
@@ -67,7 +60,7 @@ class Desk:
     async def look(self) -> list[Call]:
         """Let the server send and rewrite what is due; gives all messages as they are then."""
         await self._notifier.work()
-        await self._notifier.idle()
+        await self._notifier.drain()
         await self.board.work()
         return list(self.slack.messages.values())
 
@@ -90,10 +83,10 @@ class Desk:
 async def desk() -> AsyncIterator[Desk]:
     """A server with Slack."""
     async with FakeSlack() as slack, world(ServerSettings(channels=(slack.settings,))) as it:
-        await it.books.set_channels(it.app.state.channels.kinds)
+        await it.services.addresses.set_channels(it.app.state.channels.kinds)
         made = Desk(it, slack)
         for name, member in (("ann", ANN), ("bo", BO)):
-            await it.books.add_user(name, ["approver"], by="setup")
+            await it.services.users.add(name, ["approver"], by="setup")
             await made.reach(name, member)
             await made.confirm(name, member)
         await made.reach("@finance", TEAM)

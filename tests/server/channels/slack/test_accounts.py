@@ -18,7 +18,9 @@ STORED_BY_A_RELEASE = f'[{{"channel":"slack","to":"{EVE}","afterMs":0,"outcomes"
 
 async def first_click(it: Desk) -> tuple[Call, dict[str, str]]:
     """The user ``approver`` has EVE as an address, which presses Approve. Gives the message and the link's fields."""
-    await it.it.books._write(lambda transaction: transaction.change("put_reach", "approver", STORED_BY_A_RELEASE))
+    await it.it.services.database.write(
+        lambda transaction: transaction.change("put_reach", "approver", STORED_BY_A_RELEASE)
+    )
     await it.ask("approver")
     [message] = await it.look()
     await it.press(message, "Approve", EVE)
@@ -45,7 +47,7 @@ async def test_an_address_of_a_release_gets_messages_and_votes_once_it_is_confir
         await it.press(message, "Approve", EVE)
         assert await voters(it) == []
         assert (await browser.post("/settings/slack", data=link)).status_code == 200
-        [record] = await it.it.books.audit(limit=1)
+        [record] = await it.it.services.audit_log.entries(limit=1)
         assert (record.action, record.by, record.via) == ("slack.confirm", "approver", "session")
         await it.press(message, "Approve", EVE)
         assert await voters(it) == ["approver"]
@@ -61,7 +63,7 @@ async def test_nobody_else_can_use_the_link() -> None:
         assert (await nobody.get("/settings/slack", params=link)).status_code == 303
         for request_id in (quote(f"slack/{EVE}", safe=""), (await it.it.client.requests()).items[0].id):
             assert (await nobody.get(f"/requests/{request_id}", params={"code": link["proof"]})).status_code != 200
-        assert await it.it.books.use_link(link["proof"]) is None
+        assert await it.it.services.links.redeem_sign_in(link["proof"]) is None
         await it.press(message, "Approve", EVE)
         assert await voters(it) == []
 
@@ -76,35 +78,35 @@ async def test_a_link_confirms_its_own_account_for_ten_minutes(why: str) -> None
             await it.reach("approver", "U0OTHER0")
         link |= {"member": "U0OTHER0"} if why == "another account" else {}
         assert (await (await it.it.browser("approver")).post("/settings/slack", data=link)).status_code == 400
-        assert await it.it.books.slack_accounts("approver") == ()
+        assert await it.it.services.slack_accounts.confirmed("approver") == ()
 
 
 @pytest.mark.parametrize("end", ["removed", "changed", "disabled", "company account"])
 async def test_the_proof_ends_and_does_not_come_back(end: str) -> None:
     """The links in the messages to that account end too."""
     async with desk() as it, it.it.http() as nobody:
-        books = it.it.books
+        services = it.it.services
         await it.ask("ann")
         [message] = await it.look()
         link = buttons(message)["Open"]["url"]
         assert (await nobody.get(link)).status_code == 200
         if end == "disabled":
-            await books.change_user("ann", disabled=True, by="root")
+            await services.users.change("ann", disabled=True, by="root")
         elif end == "company account":
-            await books.change_user("ann", account="ann@example.org", by="root")
+            await services.users.change("ann", account="ann@example.org", by="root")
         else:
             await it.reach("ann", *([EVE] if end == "changed" else []))
-        await books.change_user("ann", disabled=False, by="root")
+        await services.users.change("ann", disabled=False, by="root")
         await it.reach("ann", ANN)
         await it.press(message, "Approve", ANN)
         assert await voters(it) == []
         assert (await nobody.get(link)).status_code != 200
-        ended = [one.detail for one in await books.audit() if one.action == "slack.end"]
+        ended = [one.detail for one in await services.audit_log.entries() if one.action == "slack.end"]
         assert ended == [{"user": "ann", "member": ANN}]
 
 
 async def test_the_proof_outlasts_changes_to_other_addresses() -> None:
     async with desk() as it:
         addresses = [Address(channel="slack", to=EVE), Address(channel="slack", to=BO, after_ms=60_000)]
-        assert (await it.it.books.set_reach("bo", addresses, by="root")).unconfirmed == (EVE,)
-        assert await it.it.books.slack_accounts("bo") == (BO,)
+        assert (await it.it.services.addresses.set("bo", addresses, by="root")).unconfirmed == (EVE,)
+        assert await it.it.services.slack_accounts.confirmed("bo") == (BO,)

@@ -7,13 +7,12 @@ from pathlib import Path
 import pytest
 
 from osprotocol import connect
-from osprotocol._services.services import Books
 from osprotocol.protocol.reach import Address
 from osprotocol.server.channels.slack import socket
 from osprotocol.server.serve import serving
 from osprotocol.server.settings import ServerSettings
 from tests.notifying import asking
-from tests.services.opening import engine_of
+from tests.services.opening import services_of
 from tests.slacking import FakeSlack, click, text_of
 
 ANN = "U0ANN000"
@@ -23,11 +22,11 @@ async def test_a_person_approves_a_request_in_slack(tmp_path: Path, monkeypatch:
     """Also after the connection was lost. The message says so afterwards, and the database has no token."""
     monkeypatch.setattr(socket, "_LOOK_S", 0.05)
     async with FakeSlack() as slack, connect(tmp_path / "runs.db") as client:
-        books = Books(engine_of(client))
-        async with serving(client, books, ServerSettings(port=0, channels=(slack.settings,))):
-            await books.add_user("ann", ["approver"], by="setup")
-            await books.set_reach("ann", [Address(channel="slack", to=ANN)], by="setup")
-            await books.confirm_slack("ann", ANN, await books.open_slack_link("ann", ANN))
+        services = services_of(client)
+        async with serving(client, services, ServerSettings(port=0, channels=(slack.settings,))):
+            await services.users.add("ann", ["approver"], by="setup")
+            await services.addresses.set("ann", [Address(channel="slack", to=ANN)], by="setup")
+            await services.slack_accounts.confirm("ann", ANN, await services.slack_accounts.create_code("ann", ANN))
             run = await asking.start({"approvers": ["ann"]}, "Pay 500?")
             message = await slack.next("chat.postMessage")
             await slack.hang_up()

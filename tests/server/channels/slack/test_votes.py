@@ -24,7 +24,7 @@ async def test_a_vote_counts_and_the_message_is_rewritten_for_everybody() -> Non
         for message in await it.look():
             assert "ann approved this (Thu 00:00 UTC)." in text_of(message)
             assert (list(buttons(message)), "500" in text_of(message)) == (["Open"], False)
-        [vote] = [one for one in await it.it.books.audit(run=run.id) if one.action == "request.vote"]
+        [vote] = [one for one in await it.it.services.audit_log.entries(run=run.id) if one.action == "request.vote"]
         assert (vote.by, vote.via) == ("ann", f"slack {ANN}")
         assert it.slack.is_idle("chat.postEphemeral")
 
@@ -81,7 +81,7 @@ async def test_the_settings_say_which_address_slack_needs() -> None:
 async def test_a_vote_in_a_channel_is_judged_like_any_other() -> None:
     """bo is in the group, and ann is not."""
     async with desk() as it:
-        await it.it.books.change_user("bo", groups=["finance"], by="setup")
+        await it.it.services.users.change("bo", groups=["finance"], by="setup")
         run = await it.ask("@finance")
         [message] = await it.look()
         assert message["channel"] == f"D{TEAM}"
@@ -104,7 +104,7 @@ async def test_a_disabled_user_has_no_vote() -> None:
     async with desk() as it:
         run = await it.ask("ann")
         [message] = await it.look()
-        await it.it.books.change_user("ann", disabled=True, by="setup")
+        await it.it.services.users.change("ann", disabled=True, by="setup")
         await it.press(message, "Approve", ANN)
         assert "belongs to no user" in (await it.told())[1]
         assert (await it.request(run)).status == "open"
@@ -120,7 +120,7 @@ async def test_a_look_up_that_fails_gives_no_vote(monkeypatch: pytest.MonkeyPatc
             async def fail(member: str, error: Exception = error) -> None:
                 raise error
 
-            monkeypatch.setattr(it.it.books, "person_in_slack", fail)
+            monkeypatch.setattr(it.it.services.slack_accounts, "find_user", fail)
             await it.press(message, "Approve", ANN)
             assert "Your answer was not recorded" in (await it.told())[1]
         assert (await it.request(run)).status == "open"
@@ -142,7 +142,7 @@ async def test_a_vote_that_is_too_late_is_told_privately() -> None:
     async with desk() as it:
         run = await it.ask("ann")
         [message] = await it.look()
-        await it.it.books.set_setting("posts", "[]")
+        await it.it.services.settings.set("posts", "[]")
         await run.reject(by="ann")
         assert "Approve" in buttons((await it.look())[0])
         await it.press(message, "Approve", ANN)
@@ -181,7 +181,7 @@ async def test_a_message_that_does_not_arrive_is_a_problem_with_advice() -> None
         it.slack.errors["chat.postMessage"] = "not_in_channel"
         await it.ask("@finance")
         await it.look()
-        [failing] = (await it.it.books.reach("@finance")).failing
+        [failing] = (await it.it.services.addresses.get("@finance")).failing
         assert failing.problem == "Slack answered not_in_channel; check the ID, and invite the app to the channel"
 
 
@@ -220,7 +220,7 @@ async def test_a_user_has_no_vote_in_a_workflow_that_was_taken_away() -> None:
     async with desk() as it:
         run = await it.ask("ann", "bo", required=2)
         message = next(one for one in await it.look() if one["channel"] == f"D{ANN}")
-        await it.it.books.change_user("ann", workflows=["other"], by="setup")
+        await it.it.services.users.change("ann", workflows=["other"], by="setup")
         await it.press(message, "Approve", ANN)
         assert "not recorded" in (await it.told())[1]
         await run.approve(by="bo")

@@ -45,7 +45,7 @@ async def asked_by(made: World, name: str, value: Any = None) -> Request:
 
 async def link_to(made: World, request: Request, name: str = "approver") -> str:
     """The address in a message to a person."""
-    return f"/requests/{request.id}?code={await made.books.open_answer_link(name, request.id)}"
+    return f"/requests/{request.id}?code={await made.services.links.create_answer(name, request.id)}"
 
 
 def stranger(made: World, address: str = "127.0.0.1") -> httpx2.AsyncClient:
@@ -88,10 +88,10 @@ async def test_looking_changes_nothing() -> None:
     async with world() as made, stranger(made) as browser:
         request = await asked(made)
         link = await link_to(made, request)
-        commits, log = made.books._engine.store.commits, await made.actions()
+        commits, log = made.services.engine.store.commits, await made.actions()
         for method in ("GET", "HEAD", "GET"):
             assert (await browser.request(method, link)).status_code == 200
-        assert (made.books._engine.store.commits, await made.actions()) == (commits, log)
+        assert (made.services.engine.store.commits, await made.actions()) == (commits, log)
         assert (await made.question(request.run_id)).status == "open"
 
 
@@ -152,7 +152,7 @@ async def test_the_audit_log_names_the_link() -> None:
         page = (await browser.get(await link_to(made, request))).text
         await link_to(made, request)
         await send(browser, page, action_of(request), "reject", reason="too much")
-        vote, _, added, *_ = await made.books.audit(run=request.run_id)
+        vote, _, added, *_ = await made.services.audit_log.entries(run=request.run_id)
         assert (added.action, added.detail["user"]) == ("link.add", "approver")
         assert (vote.action, vote.by, vote.via) == ("request.vote", "approver", f"link {added.detail['link']}")
 
@@ -235,7 +235,7 @@ async def test_a_signed_in_browser_answers_as_itself() -> None:
         assert "Sign out" in page
         await send(browser, page, action_of(request), "approve")
         assert await votes_on(made, request) == [("bea", True)]
-        assert (await made.books.audit(request=request.id))[0].via == "session"
+        assert (await made.services.audit_log.entries(request=request.id))[0].via == "session"
 
 
 async def test_a_browser_from_another_site_is_asked_once_more() -> None:
@@ -328,13 +328,13 @@ async def test_a_link_that_does_not_count_is_none(how: str) -> None:
             case "cut off":
                 code = code[:-1]
             case "of a sign-in":
-                code = await made.books.open_link("approver", made.now + timedelta(minutes=5))
+                code = await made.services.links.create_sign_in("approver", made.now + timedelta(minutes=5))
             case "of another request":
                 code = (await link_to(made, await asked(made))).partition("code=")[2]
             case "expired":
                 await made.client.clock.advance(timedelta(days=7))
             case _:
-                await made.books.change_user("approver", disabled=True, by="admin")
+                await made.services.users.change("approver", disabled=True, by="admin")
         without, told = await browser.get(path), await browser.get(f"{path}?code={code}")
         assert without.headers["location"] == f"/sign-in?next={path}"
         assert "Links in messages stop working after 7 days." in (await browser.get(without.headers["location"])).text

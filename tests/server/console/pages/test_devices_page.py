@@ -41,32 +41,32 @@ async def test_a_phone_can_install_the_console() -> None:
 async def test_a_device_is_added_tried_and_removed() -> None:
     """The test says why nothing arrived: a push service inside the network is not called."""
     async with world() as made:
-        await make_known(made.books, "https://runs.example.org")
+        await make_known(made.services, "https://runs.example.org")
         browser = await made.browser("approver")
-        secret = await made.books.setting("callback-secret")
+        secret = await made.services.settings.get("callback-secret")
         assert f'data-key="{public_key(str(secret))}"' in (await browser.get("/settings")).text
         assert await add(made, "approver") == 303
         assert "Safari on iPhone" in (await browser.get("/settings")).text
         tried = await browser.post(PATH, data={"action": "test"})
         assert "Safari on iPhone : not sent, localhost is at" in text_of(tried.text)
-        [device] = await made.books.devices("approver")
+        [device] = await made.services.devices.of_user("approver")
         assert (await browser.post(PATH, data={"action": "remove", "id": device.id})).status_code == 303
-        assert await made.books.devices("approver") == []
+        assert await made.services.devices.of_user("approver") == []
         assert (await made.actions())[-2:] == ["device.add", "device.remove"]
 
 
 async def test_a_browser_belongs_to_who_used_it_last() -> None:
     """Nobody sees what another person is asked; one cannot remove another's device."""
     async with world() as made:
-        await make_known(made.books, "https://runs.example.org")
+        await make_known(made.services, "https://runs.example.org")
         await made.add_person("second", "approver")
         assert await add(made, "approver") == 303
-        [device] = await made.books.devices("approver")
+        [device] = await made.services.devices.of_user("approver")
         await (await made.browser("second")).post(PATH, data={"action": "remove", "id": device.id})
-        assert await made.books.devices("approver") == [device]
+        assert await made.services.devices.of_user("approver") == [device]
         assert await add(made, "second") == 303
-        assert await made.books.devices("approver") == []
-        assert [one.id for one in await made.books.devices("second")] == [device.id]
+        assert await made.services.devices.of_user("approver") == []
+        assert [one.id for one in await made.services.devices.of_user("second")] == [device.id]
 
 
 @pytest.mark.parametrize(
@@ -75,9 +75,9 @@ async def test_a_browser_belongs_to_who_used_it_last() -> None:
 async def test_what_no_browser_sends_is_rejected(changed: dict[str, str]) -> None:
     """And nothing is kept of it."""
     async with world() as made:
-        await make_known(made.books, "https://runs.example.org")
+        await make_known(made.services, "https://runs.example.org")
         assert await add(made, "approver", **changed) == 400
-        assert await made.books.devices("approver") == []
+        assert await made.services.devices.of_user("approver") == []
 
 
 async def test_a_token_adds_no_device() -> None:
@@ -87,7 +87,7 @@ async def test_a_token_adds_no_device() -> None:
             PATH, data={"action": "add", "endpoint": "https://x.example", "key": BROWSER, "auth": AUTH}
         )
         assert answer.status_code == 403
-        assert await made.books.devices("approver") == []
+        assert await made.services.devices.of_user("approver") == []
 
 
 def test_a_device_has_a_name_for_people() -> None:

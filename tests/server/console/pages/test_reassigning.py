@@ -49,7 +49,7 @@ async def test_the_api_lists_stranded_requests_and_only_admins_reassign() -> Non
         for _ in range(2):
             done = await admin.post("/api/v1/requests/reassign", json=body)
             assert [one["outcome"] for one in done.json()["items"]] == ["reassigned"]
-        (record,) = [one for one in await made.books.audit() if one.action == "request.reassign"]
+        (record,) = [one for one in await made.services.audit_log.entries() if one.action == "request.reassign"]
         assert (record.by, record.request_id) == ("admin", request)
 
 

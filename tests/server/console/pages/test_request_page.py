@@ -80,9 +80,9 @@ async def test_a_rejection_keeps_its_reason() -> None:
         await send(browser, page, action_of(request), "reject", reason="too early")
         after = await made.client._engine.find_request(request.id)
         assert (after.status, after.responses[0].reason) == ("rejected", "too early")
-        assert [(entry.action, entry.by, entry.via) for entry in await made.books.audit(request=request.id)] == [
-            ("request.vote", "approver", "session")
-        ]
+        assert [
+            (entry.action, entry.by, entry.via) for entry in await made.services.audit_log.entries(request=request.id)
+        ] == [("request.vote", "approver", "session")]
 
 
 async def test_whoever_comes_second_is_told_who_decided() -> None:

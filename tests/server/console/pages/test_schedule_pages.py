@@ -50,7 +50,11 @@ async def test_a_schedule_is_paused_and_resumed_without_script() -> None:
             answer = await browser.post(f"{NIGHTLY}/{action}", data=forms[0])
             assert answer.status_code == 303
             assert told in (await browser.get(answer.headers["location"])).text
-        entries = [(one.action, one.by) for one in reversed(await made.books.audit()) if "schedule" in one.action]
+        entries = [
+            (one.action, one.by)
+            for one in reversed(await made.services.audit_log.entries())
+            if "schedule" in one.action
+        ]
         assert entries == [("schedule.set", "ann"), ("schedule.pause", "operator"), ("schedule.resume", "operator")]
 
 

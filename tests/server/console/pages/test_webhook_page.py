@@ -24,7 +24,7 @@ async def test_a_webhook_is_added_and_switched_without_script() -> None:
             answer = await browser.post(f"{PATH}/ci/{verb}", data=form, follow_redirects=True)
             assert told in answer.text
         await browser.post(f"{PATH}/ci/remove", data=dict(form_in((await browser.get(PATH)).text, f"{PATH}/ci/remove")))
-        assert await made.books.webhooks() == []
+        assert await made.services.webhooks.all() == []
 
 
 async def test_a_wrong_url_comes_back_with_what_was_typed() -> None:

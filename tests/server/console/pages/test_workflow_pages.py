@@ -72,7 +72,9 @@ async def test_a_run_is_started_from_its_form() -> None:
         run_id = answer.headers["location"].removeprefix("/runs/").partition("?")[0]
         run = (await made.client.get(run_id)).snapshot
         assert run.labels == {"team": "docs", "urgent": "yes"}
-        assert [(entry.action, entry.by) for entry in await made.books.audit(run=run_id)] == [("run.start", "operator")]
+        assert [(entry.action, entry.by) for entry in await made.services.audit_log.entries(run=run_id)] == [
+            ("run.start", "operator")
+        ]
 
 
 async def test_what_is_wrong_with_the_input_comes_back() -> None:

@@ -130,7 +130,7 @@ async def test_the_audit_log_names_each_change_and_no_secret() -> None:
         for person, typed in (("approver", {"v__amount": "400"}), ("bea", {"v__amount": "300", "v__pin": "9876"})):
             browser, page = await page_of(made, request, person)
             await send(browser, page, action_of(request), "approve", viewed="yes", **typed)
-        last = (await made.books.audit(request=request.id, limit=1))[0]
+        last = (await made.services.audit_log.entries(request=request.id, limit=1))[0]
         assert last.detail["changes"] == [
             {"field": "Amount", "from": "400", "to": "300"},
             {"field": "Pin", "from": "[redacted]", "to": "[redacted]"},

@@ -77,7 +77,7 @@ async def test_groups_are_changed_beside_the_roles() -> None:
         data = {"action": "roles", "role": "approver", "groups": "finance\r\nCN=ops,DC=example\r\n"}
         assert (await browser.post("/settings/users/approver", data=data)).status_code == 303
         assert (await browser.post("/settings/users/approver", data={"action": "disable"})).status_code == 303
-        user = await made.books.find_user("approver")
+        user = await made.services.users.find("approver")
         assert user is not None
         assert user.groups == ("CN=ops,DC=example", "finance")
         assert "CN=ops,DC=example\nfinance</textarea>" in (await browser.get("/settings")).text

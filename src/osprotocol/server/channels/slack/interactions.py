@@ -7,7 +7,7 @@ then the vote is judged like any other.
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 from urllib.parse import urlencode
 
 from osprotocol._error_log import ErrorLog
@@ -25,9 +25,6 @@ from osprotocol.server.console.requests.answering import receipt
 from osprotocol.server.eligibility import blocked
 from osprotocol.server.routes.requests import vote
 from osprotocol.server.state import Serving, ServingFor
-
-if TYPE_CHECKING:
-    from osprotocol.server.channels.channels import Channels
 
 _CHANGED: Final = "This request has changed. Read the new version, then answer again."
 _NO_USER: Final = (
@@ -101,7 +98,7 @@ class _Here(ServingFor):
 
     def __init__(self, serving: Serving, who: Principal) -> None:
         self.whole, self._who = serving, who
-        self.books, self.settings, self.hub = serving.books, serving.settings, serving.hub
+        self.services, self.settings, self.hub = serving.services, serving.settings, serving.hub
 
     @property
     def who(self) -> Principal:
@@ -114,11 +111,11 @@ class Clicks:
     Args:
         board: the messages that they come from.
         serving: the server.
-        channels: of it.
+        address: of the server, for links.
     """
 
-    def __init__(self, board: Board, serving: Serving, channels: Channels) -> None:
-        self._board, self._serving, self._channels = board, serving, channels
+    def __init__(self, board: Board, serving: Serving, address: str) -> None:
+        self._board, self._serving, self._address = board, serving, address
         self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
 
     async def take(self, told: dict[str, Any]) -> None:
@@ -168,12 +165,12 @@ class Clicks:
         Raises:
             _NoVoteError: there is none, or the user has yet to prove to own it.
         """
-        books, address = self._serving.books, self._channels.address
-        user = await books.person_in_slack(member)
+        services, address = self._serving.services, self._address
+        user = await services.slack_accounts.find_user(member)
         if user is None:
             raise _NoVoteError(notice(_NO_USER.format(member), "Open settings", f"{address}/settings#reach"))
-        if member not in await books.slack_accounts(user.name):
-            query = urlencode({"member": member, "proof": await books.open_slack_link(user.name, member)})
+        if member not in await services.slack_accounts.confirmed(user.name):
+            query = urlencode({"member": member, "proof": await services.slack_accounts.create_code(user.name, member)})
             link = f"{address}{CONFIRM_PATH}?{query}"
             raise _NoVoteError(notice(_UNCONFIRMED.format(user.name), "Confirm account", link))
         return Principal.of(user, f"slack {member}", self._serving.settings)

@@ -4,59 +4,50 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
-from osprotocol._clock import US_PER_S, monotonic_s
+from osprotocol._clock import US_PER_S
 from osprotocol._engine.views.lookup import find_request
-from osprotocol._error_log import ErrorLog, is_outage
+from osprotocol._error_log import is_outage
 from osprotocol._lifecycle.state import RequestState
+from osprotocol._services.background import BackgroundService
 from osprotocol._services.notifications.chat_messages import (
     GONE,
-    Post,
-    find_post,
-    forget_post,
-    keep_post,
-    outdated_posts,
+    ChatMessage,
+    outdated_messages,
     state_of,
+    track,
+    track_if_missing,
+    untrack,
 )
 from osprotocol._services.notifications.outbox import News
 from osprotocol._store.interface import Reading
-from osprotocol._store.transaction import Transaction
 from osprotocol.errors import UsageError
 from osprotocol.protocol.request import Request
 from osprotocol.server.channels.slack.api import RATE_LIMITED, CallError, Slack
 from osprotocol.server.channels.slack.messages import NO_PREVIEWS, Message, request_message
 
 if TYPE_CHECKING:
-    from osprotocol._services.services import Books
+    from osprotocol._services.services import Services
 
 _AGAIN_US: Final = 60 * US_PER_S
-_PAUSE_S: Final = 0.2
-_SHARE: Final = 20
-"""One part in so many of the time is spent on looking, however many messages there are."""
 _DELETED: Final = Message("This request was deleted.", [])
 _OUT_OF_SCOPE: Final = Message("You can no longer see this request.", [])
 
 
-class Board:
+class Board(BackgroundService):
     """Posts messages, and keeps them up to date. Several servers may do so at the same time.
 
     Args:
         slack: where they are.
-        books: what they show, and which there are.
+        services: what they show, and which there are.
         link: gives the address at which a person, or None for several, answers a request.
     """
 
-    def __init__(self, slack: Slack, books: Books, link: Callable[[str | None, str], Awaitable[str]]) -> None:
+    def __init__(self, slack: Slack, services: Services, link: Callable[[str | None, str], Awaitable[str]]) -> None:
+        super().__init__(services.database, "messages in Slack")
         self.slack = slack
-        self._books, self._engine, self._link = books, books._engine, link
-        self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
-        self._took_s = 0.0
-
-    @property
-    def pause_s(self) -> float:
-        """How long to wait until the next look."""
-        return max(_PAUSE_S, _SHARE * self._took_s)
+        self._services, self._link = services, link
 
     async def post(self, news: News) -> str | None:
         """Show the request of some news; gives why that failed, or None."""
@@ -65,25 +56,29 @@ class Board:
         if self.slack.limited_until("chat.postMessage") is not None:  # before a link is made for nothing
             return RATE_LIMITED
         # A link that answers without a sign-in is as good as a vote.
-        is_own = news.person is not None and news.place.to in await self._books.slack_accounts(news.person)
+        is_own = news.person is not None and news.destination.to in await self._services.slack_accounts.confirmed(
+            news.person
+        )
         person = news.person if is_own else None
         message, state = await self._now(request_id, person, is_reminder=question.is_reminder)
         try:
-            sent = await self.slack.call("chat.postMessage", channel=news.place.to, **message.fields, **NO_PREVIEWS)
+            sent = await self.slack.call(
+                "chat.postMessage", channel=news.destination.to, **message.fields, **NO_PREVIEWS
+            )
         except CallError as error:
             return error.problem
-        await self._commit(partial(keep_post, post=Post(request_id, sent["channel"], sent["ts"], person, state)))
+        await self._database.commit(
+            partial(track, message=ChatMessage(request_id, sent["channel"], sent["ts"], person, state))
+        )
         return None
 
     async def find(self, request_id: str, channel: str, id: str) -> None:
         """Bring a message up to date that people still use, but that was forgotten."""
-        await self._commit(partial(find_post, post=Post(request_id, channel, id)))
+        await self._database.commit(partial(track_if_missing, message=ChatMessage(request_id, channel, id)))
 
     async def work(self) -> int | None:
         """Rewrite what is out of date; gives when to try again what failed."""
-        began = monotonic_s()
-        outdated = await self._engine.readers.ask(outdated_posts)
-        self._took_s = monotonic_s() - began
+        outdated = await self._scan(outdated_messages)
         done = 0
         for post in outdated:
             if self.slack.limited_until("chat.update") is not None:
@@ -92,9 +87,9 @@ class Board:
                 done += await self._rewrite(post)
         if done == len(outdated):
             return None
-        return self.slack.limited_until("chat.update") or self._engine.clock.now() + _AGAIN_US
+        return self.slack.limited_until("chat.update") or self._database.clock.now() + _AGAIN_US
 
-    async def _rewrite(self, post: Post) -> bool:
+    async def _rewrite(self, post: ChatMessage) -> bool:
         message, state = await self._now(post.request, post.person)
         is_over = not state.startswith("open ")
         try:
@@ -105,8 +100,8 @@ class Board:
                 return False
             is_over = True  # somebody deleted the message, for example
         # If another server wrote something older meanwhile, the next look finds that.
-        settled = partial(forget_post, post=post) if is_over else partial(keep_post, post=post._replace(shown=state))
-        await self._commit(settled)
+        settled = partial(untrack, message=post) if is_over else partial(track, message=post._replace(shown=state))
+        await self._database.commit(settled)
         return True
 
     async def _now(self, request_id: str, person: str | None, *, is_reminder: bool = False) -> tuple[Message, str]:
@@ -116,20 +111,19 @@ class Board:
             rows = reading.ask("request_by_id", request_id)
             return (find_request(reading, request_id), RequestState._make(rows[0])) if rows else None
 
-        found = await self._engine.readers.ask(read)
+        found = await self._database.read(read)
         if found is None:
             return _DELETED, GONE
         request, state = found
-        user = None if person is None else await self._books.find_user(person)
+        user = None if person is None else await self._services.users.find(person)
         if user is not None and not user.sees(request.workflow):
             return _OUT_OF_SCOPE, GONE
-        can_answer = person is not None and request.status == "open" and await self._books.slack_accounts(person)
+        can_answer = (
+            person is not None and request.status == "open" and await self._services.slack_accounts.confirmed(person)
+        )
         try:
             link = await self._link(person if can_answer else None, request_id)
         except UsageError:  # an admin disabled the person
             link = await self._link(None, request_id)
-        at = self._engine.clock.now()
+        at = self._database.clock.now()
         return request_message(request, state, at=at, link=link, is_reminder=is_reminder), state_of(state)
-
-    async def _commit(self, act: Callable[[Transaction], Any]) -> None:
-        await self._engine.writer.execute(act, human=True)

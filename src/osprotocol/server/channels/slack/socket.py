@@ -10,18 +10,16 @@ from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from osprotocol._error_log import ErrorLog
-from osprotocol._services.webhooks.dispatcher import keep_at_it
 from osprotocol._tasks import cancel_all
 from osprotocol.server.channels.slack.api import Slack
 from osprotocol.server.channels.slack.interactions import Clicks
+from osprotocol.server.channels.slack.message_sync import Board
 from osprotocol.server.channels.threads import in_thread
 from osprotocol.server.state import Serving
 
 if TYPE_CHECKING:
     from slack_sdk.socket_mode.client import BaseSocketModeClient
     from slack_sdk.socket_mode.request import SocketModeRequest
-
-    from osprotocol.server.channels.channels import Channels
 
 _LOOK_S: Final = 10.0
 _GRACE_S: Final = 5.0
@@ -98,17 +96,16 @@ class Socket:
 
 
 @asynccontextmanager
-async def voting_in_slack(serving: Serving, channels: Channels) -> AsyncIterator[None]:
+async def voting_in_slack(serving: Serving, board: Board | None, address: str) -> AsyncIterator[None]:
     """Take votes from Slack, and keep its messages up to date, while the block lasts; without Slack, do nothing."""
-    board = channels.board
     if board is None:
         yield
         return
-    connection = Socket(board.slack, Clicks(board, serving, channels).take)
-    looking = keep_at_it(serving.books._engine, board.work, "messages in Slack", lambda: board.pause_s)
-    tasks = asyncio.create_task(looking), asyncio.create_task(connection.keep_open())
+    connection = Socket(board.slack, Clicks(board, serving, address).take)
+    connecting = asyncio.create_task(connection.keep_open())
     try:
-        yield
+        async with board:
+            yield
     finally:
-        await cancel_all(*tasks)
+        await cancel_all(connecting)
         await connection.close()

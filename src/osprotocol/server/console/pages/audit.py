@@ -11,7 +11,6 @@ from fastapi.responses import HTMLResponse, Response, StreamingResponse
 
 from osprotocol import _limits
 from osprotocol._lifecycle.ticks import zone_named
-from osprotocol._services.audit_export import decisions
 from osprotocol._text.audit_files import as_csv, as_ndjson, read_bound
 from osprotocol._values.json import encode
 from osprotocol.errors import InvalidOptionError, OSProtocolError
@@ -54,9 +53,9 @@ async def audit_page(request: Request, here: Here, who: Auditor) -> HTMLResponse
         following=following,
         asked=Given(asked),
         before=start,
-        people=sorted(user.name for user in await here.books.users()) if who.workflows is None else (),
-        head=await here.books.audit_head(),
-        checked=await here.books.verify_audit() if "verify" in request.query_params else "",
+        people=sorted(user.name for user in await here.services.users.all()) if who.workflows is None else (),
+        head=await here.services.audit_log.head(),
+        checked=await here.services.audit_log.verify() if "verify" in request.query_params else "",
     )
 
 
@@ -100,7 +99,7 @@ async def export_decisions(
     place = zone_named(zone)
     start = read_bound(since, "since", place) if since else None
     end = read_bound(until, "until", place, is_end=True) if until else None
-    found = decisions(here.books._engine.readers, start, end, who.workflows)
+    found = here.services.audit_log.export_decisions(start, end, who.workflows)
     if format == "ndjson":
         chunks, kind, name = as_ndjson(found), "application/x-ndjson", "decisions.ndjson"
     else:

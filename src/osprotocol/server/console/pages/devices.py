@@ -29,12 +29,12 @@ _SYSTEMS = ("iPhone", "iPad", "Android", "Windows", "Mac", "Linux")
 
 async def device_values(here: ServingFor) -> dict[str, Any]:
     """What the template `_devices.html` shows."""
-    secret = await here.books.setting(SECRET)
+    secret = await here.services.settings.get(SECRET)
     if not CAN_PUSH or secret is None or not here.who.may(Permission.ANSWER):
         return {"devices": None, "push_key": ""}
     from osprotocol.server.outbound.push import public_key
 
-    return {"devices": await here.books.devices(here.who.name), "push_key": public_key(secret)}
+    return {"devices": await here.services.devices.of_user(here.who.name), "push_key": public_key(secret)}
 
 
 @router.get(PATH)
@@ -70,7 +70,7 @@ async def change_devices(request: Request, here: Here, who: Answerer) -> Respons
             return await _page(request, here, tried=await _try(request, here))
         with acting_as(who):
             if given["action"] == "remove":
-                await here.books.remove_device(who.name, given["id"])
+                await here.services.devices.remove(who.name, given["id"])
             elif given["action"] == "add":
                 await _add(request, here, given)
             else:
@@ -85,21 +85,25 @@ async def _add(request: Request, here: ServingFor, given: Given) -> None:
 
     check_keys(given["key"], given["auth"])
     name = device_name(request.headers.get("user-agent", ""))
-    await here.books.add_device(here.who.name, name, given["endpoint"], given["key"], given["auth"])
+    await here.services.devices.add(here.who.name, name, given["endpoint"], given["key"], given["auth"])
 
 
 async def _try(request: Request, here: ServingFor) -> list[tuple[str, str]]:
     """Send a line to each device; gives their names, and why it did not arrive."""
     from osprotocol.server.outbound.push import push
 
-    secret, now, tried = await here.books.setting(SECRET) or "", gate_of(request).clock.now(), list[tuple[str, str]]()
-    for device in await here.books.devices(here.who.name):
+    secret, now, tried = (
+        await here.services.settings.get(SECRET) or "",
+        gate_of(request).clock.now(),
+        list[tuple[str, str]](),
+    )
+    for device in await here.services.devices.of_user(here.who.name):
         answer = await push(
             device, "This is a test. Your requests arrive here.", "/inbox", secret=secret, address=here.address, now=now
         )
         if answer.is_gone:
             with acting_as(here.who):
-                await here.books.remove_device(here.who.name, device.id)
+                await here.services.devices.remove(here.who.name, device.id)
         tried.append((device.name, answer.problem or ""))
     return tried
 

@@ -96,7 +96,7 @@ async def _ways(here: ServingFor, text: str) -> dict[str, list[Way]]:
     workflows = [(quote(one.name, safe=""), one.name) for one in here.client.workflows()]
     if who.may(Permission.START):
         ways += [Way(f"/workflows/{path}/start", f"Start {name}") for path, name in workflows]
-    users = await here.books.users() if who.may(Permission.PEOPLE) else []
+    users = await here.services.users.all() if who.may(Permission.PEOPLE) else []
     found = {
         "Workflows": [Way(f"/workflows/{path}", name) for path, name in workflows],
         "People": [Way(f"/settings#person-{quote(one.name)}", one.name, ", ".join(one.roles)) for one in users],

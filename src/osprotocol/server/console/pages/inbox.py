@@ -117,7 +117,9 @@ async def _done(here: ServingFor) -> list[Request]:
     found: dict[str, Request] = {}
     before: int | None = None
     for _ in range(5):
-        entries = await here.books.audit(workflows=here.who.workflows, before=before, limit=_limits.PAGE_SIZE)
+        entries = await here.services.audit_log.entries(
+            workflows=here.who.workflows, before=before, limit=_limits.PAGE_SIZE
+        )
         for entry in entries:
             if entry.request_id is not None and entry.action in ("request.vote", "request.respond"):
                 request = found.get(entry.request_id) or await _known(here, entry.request_id)

@@ -34,9 +34,9 @@ async def reach_values(request: Request, here: ServingFor) -> dict[str, Any]:
     if not channels:
         reach = []
     elif is_keeper:
-        reach = await here.books.everybodys_reach()
+        reach = await here.services.addresses.all()
     else:
-        reach = [await here.books.reach(here.who.name)]
+        reach = [await here.services.addresses.get(here.who.name)]
     return {"reach": reach, "channels": channels, "delays": DELAYS, "keeps_reach": is_keeper, "sent": Given()}
 
 
@@ -75,14 +75,14 @@ async def change_reach(request: Request, here: Here, who: Anybody) -> Response:
         if given["action"] == "test":
             return await _page(request, here, tested=await try_reach(request, here, owner))
         check_reach(who)
-        known = (await here.books.reach(owner)).addresses
+        known = (await here.services.addresses.get(owner)).addresses
         kept = [one for one in known if (one.channel, one.to) != (given["channel"], given["to"])]
         if given["action"] == "add":
             kept.append(_address(given))
         elif given["action"] != "remove":
             raise InvalidOptionError("action", f"{given['action'][:40]!r} does not exist")
         with acting_as(who):
-            await here.books.set_reach(owner, kept, by=who.name)
+            await here.services.addresses.set(owner, kept, by=who.name)
     except OSProtocolError as error:
         return await _page(request, here, problem=error, sent=sent)
     return see("/settings?done=saved#reach")

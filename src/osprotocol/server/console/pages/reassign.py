@@ -42,7 +42,7 @@ async def reassign_in_console(request: Request, here: Here, who: Keeper) -> Resp
                 raise InvalidOptionError(name, "enter a name")
         with acting_as(who):
             only, reason = sent["request"] or None, sent["reason"] or None
-            results = await here.books.reassign(sent["from"], sent["to"], only, reason, by=who.name)
+            results = await here.services.reassignment.reassign(sent["from"], sent["to"], only, reason, by=who.name)
     except OSProtocolError as error:
         return await _page(request, here, sent, problem=error)
     if only is not None and results:
@@ -59,12 +59,12 @@ async def _page(
     results: list[Reassignment] | None = None,
 ) -> HTMLResponse:
     only = await here.engine.find_request(values["request"]) if values["request"] else None
-    waiting = await here.books.waiting_for(values["from"]) if values["from"] and only is None else []
+    waiting = await here.services.open_requests.waiting_for(values["from"]) if values["from"] and only is None else []
     titles = {} if only is None else {only.id: title_of(only)}
     for one in waiting[:_LISTED]:
         with suppress(RequestNotFoundError, RunNotFoundError):  # deleted meanwhile
             titles[one.request_id] = title_of(await here.engine.find_request(one.request_id))
-    users = await here.books.users()
+    users = await here.services.users.all()
     return await render(
         request,
         "reassign.html",

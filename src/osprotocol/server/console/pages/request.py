@@ -181,6 +181,6 @@ async def _show(
     if sent["from"] in ("mine", "all"):
         return await inbox.show(http, here, sent["from"], question, **values)
     unable = dict(question.obstacles.unable)
-    unreached = [name for name in await here.books.unreached(request) if name not in unable]
+    unreached = [name for name in await here.services.addresses.unreached(request) if name not in unable]
     page = {"trouble": "", "field": "", "came_from": sent["from"] or "request", "unreached": unreached, **values}
     return await render(http, "request.html", question=question, **page)

@@ -47,7 +47,7 @@ async def _page(
     secret: str | None = None,
     invited: tuple[str, str] | None = None,
 ) -> HTMLResponse:
-    is_keeper, me = here.who.may(Permission.PEOPLE), await here.books.find_user(here.who.name)
+    is_keeper, me = here.who.may(Permission.PEOPLE), await here.services.users.find(here.who.name)
     shared = GRANTS[Role.VIEWER] | {Permission.RESPOND}  # whoever has it has a more exact one too
     return await render(
         request,
@@ -60,9 +60,9 @@ async def _page(
         roles=[role.value for role in Role],
         own_roles=[role.value for role in Role if role in here.who.roles],
         grants={role.value: sorted(one.value for one in GRANTS[role] - shared) for role in Role},
-        tokens=list(reversed(await here.books.tokens() if is_keeper else await own_tokens(here))),
+        tokens=list(reversed(await here.services.tokens.all() if is_keeper else await own_tokens(here))),
         is_keeper=is_keeper,
-        users=await here.books.users() if is_keeper else [],
+        users=await here.services.users.all() if is_keeper else [],
         lifetimes=LIFETIMES,
         secret=secret,
         invited=invited,
@@ -98,7 +98,7 @@ async def choose_password(request: Request, here: Here, who: Anybody) -> Respons
         if who.session is None:
             raise NotPermittedError(who.name, "choose a password with a token", "sign in with a browser")
         gate.throttle.begin_sign_in(address, who.name)
-        known = await here.books.password_hash_of(who.name)
+        known = await here.services.users.password_hash_of(who.name)
         if known is not None and not await gate.passwords.verify(str(form.get("current", "")), known):
             raise InvalidOptionError("current password", "is wrong")
         gate.throttle.signed_in(address, who.name)
@@ -107,7 +107,7 @@ async def choose_password(request: Request, here: Here, who: Anybody) -> Respons
             raise InvalidOptionError("password", "must be the same in both fields")
         hashed = await gate.passwords.hash(chosen)
         with acting_as(who):
-            await here.books.change_user(who.name, password_hash=hashed, by=who.name)
+            await here.services.users.change(who.name, password_hash=hashed, by=who.name)
     except OSProtocolError as error:
         return await _page(request, here, problem=error, area="password")
     gate.changed()
@@ -127,7 +127,7 @@ async def choose_deputy(request: Request, here: Here, who: Anybody) -> Response:
             raise InvalidOptionError("until", "choose one of the listed times")
         until = None if form.get("action") == "back" else now(request) + timedelta(days=int(days))
         with acting_as(who):
-            await here.books.set_away(who.name, until, deputy, by=who.name)
+            await here.services.users.set_away(who.name, until, deputy, by=who.name)
     except OSProtocolError as error:
         return await _page(request, here, problem=error, area="away", values={"deputy": deputy, "days": days})
     return see("/settings?done=saved#away")
@@ -157,7 +157,7 @@ async def add_token(request: Request, here: Here, who: Anybody) -> HTMLResponse:
         )
         check_new_token(who, body)
         with acting_as(who):
-            _, secret = await here.books.add_token(
+            _, secret = await here.services.tokens.add(
                 who.name, label, roles, workflows=body.workflows, expires_at=expires_at, by=who.name
             )
     except OSProtocolError as error:
@@ -172,7 +172,7 @@ async def revoke_token(token_id: str, request: Request, here: Here, who: Anybody
     if not is_own and not who.may(Permission.PEOPLE):
         raise InvalidOptionError("token", f"you have no token {token_id[:40]!r}")
     with acting_as(who):
-        await here.books.revoke_token(token_id, by=who.name)
+        await here.services.tokens.revoke(token_id, by=who.name)
     gate_of(request).changed()
     return see("/settings?done=revoked#tokens")
 
@@ -192,7 +192,7 @@ async def add_user(request: Request, here: Here, who: Keeper) -> Response:
             raise InvalidOptionError("name", "contains a slash")
         with acting_as(who):
             groups, workflows = _lines(form.get("groups", "")), _names(form.get("workflows", ""))
-            user = await here.books.add_user(name, roles, groups=groups, workflows=workflows or None, by=who.name)
+            user = await here.services.users.add(name, roles, groups=groups, workflows=workflows or None, by=who.name)
     except OSProtocolError as error:
         typed = {"name": name, "role": roles, **{field: str(form.get(field, "")) for field in ("groups", "workflows")}}
         return await _page(request, here, problem=error, area="user", values=typed)
@@ -205,7 +205,7 @@ async def change_user(name: str, request: Request, here: Here, who: Keeper) -> R
     form = await request.form(max_files=0)
     action, roles = str(form.get("action", "")), [str(role) for role in form.getlist("role")]
     try:
-        if await here.books.find_user(name) is None:
+        if await here.services.users.find(name) is None:
             raise InvalidOptionError("user", f"{name[:40]!r} does not exist")
         if action == "link":
             return await _with_link(request, here, name)
@@ -216,7 +216,7 @@ async def change_user(name: str, request: Request, here: Here, who: Keeper) -> R
         groups = _lines(form["groups"]) if disabled is None and "groups" in form else None
         workflows = _names(form["workflows"]) if disabled is None and "workflows" in form else None
         with acting_as(who):
-            user = await here.books.change_user(
+            user = await here.services.users.change(
                 name,
                 roles=change.roles,
                 groups=groups,
@@ -229,7 +229,7 @@ async def change_user(name: str, request: Request, here: Here, who: Keeper) -> R
     except OSProtocolError as error:
         return await _page(request, here, problem=error, area="people")
     gate_of(request).changed()
-    if (await here.books.with_stranded(user)).stranded:
+    if (await here.services.open_requests.with_stranded(user)).stranded:
         return see(f"/settings/reassign?from={quote(user.name, safe='')}&done=saved")
     return see("/settings?done=saved#people")
 
@@ -246,5 +246,5 @@ def _names(text: object) -> tuple[str, ...]:
 
 async def _with_link(request: Request, here: ServingFor, name: str) -> HTMLResponse:
     with acting_as(here.who):
-        code = await here.books.open_link(name, now(request) + LINK, by=here.who.name)
+        code = await here.services.links.create_sign_in(name, now(request) + LINK, by=here.who.name)
     return await _page(request, here, invited=(name, f"{here.address}/sign-in?code={quote(code)}"))

@@ -76,7 +76,7 @@ async def sign_in(request: Request, here: Here) -> Response:
         return await sign_in_page(request, there, name=name, problem=_USED if code else _WRONG, status=401)
     response = see(there)
     await gate_of(request).sessions.open(request, response, who)
-    await here.books.note("session.open", who, "link" if code else "password")
+    await here.services.audit_log.record("session.open", who, "link" if code else "password")
     return response
 
 
@@ -87,7 +87,7 @@ async def sign_out(request: Request, here: Here, who: Annotated[Principal, allow
         raise NotPermittedError(who.name, "sign out", "revoke the token with 'osp token revoke' or in the settings")
     response = see("/sign-in")
     await gate_of(request).sessions.close(request, response)
-    await here.books.note("session.close", who.name, who.via)
+    await here.services.audit_log.record("session.close", who.name, who.via)
     return response
 
 
@@ -105,14 +105,14 @@ async def enter(request: Request, here: ServingFor, account: Account, there: str
     onward = f"/sign-in?{urlencode({'next': there, 'signed': 1})}"
     response = await sign_in_page(request, there, name=name, onward=onward, headers={"Refresh": f"0; url={onward}"})
     await gate.sessions.open(request, response, name)
-    await here.books.note("session.open", name, via)
+    await here.services.audit_log.record("session.open", name, via)
     return response
 
 
 async def _by_link(request: Request, here: ServingFor, code: str) -> str | None:
     gate = gate_of(request)
     gate.throttle.spend("sign-in links", gate.address(request))
-    user = await here.books.use_link(code)
+    user = await here.services.links.redeem_sign_in(code)
     return None if user is None else user.name
 
 
@@ -120,15 +120,17 @@ async def _by_password(request: Request, here: ServingFor, name: str, password: 
     gate: Gate = gate_of(request)
     address = gate.address(request)
     gate.throttle.begin_sign_in(address, name)
-    user = await here.books.find_user(name)
+    user = await here.services.users.find(name)
     usable = user is not None and not user.disabled
-    is_right = await gate.passwords.verify(password, await here.books.password_hash_of(name) if usable else None)
+    is_right = await gate.passwords.verify(
+        password, await here.services.users.password_hash_of(name) if usable else None
+    )
     if is_right and user is not None:
         gate.throttle.signed_in(address, name)
         return user.name
     if user is not None and gate.throttle.notes_failure():
         # Of a name that nobody has nothing is written: people type passwords into the wrong field.
-        await here.books.note("session.fail", user.name, "password", {"address": address})
+        await here.services.audit_log.record("session.fail", user.name, "password", {"address": address})
     return None
 
 

@@ -27,7 +27,7 @@ async def slack_page(request: Request, here: Here, who: Anybody, member: str = "
     Unlike a ``code``, the `proof` stays in the address through a sign-in. It opens nothing without one.
     """
     _check_session(who)
-    is_valid = await here.books.is_slack_link(who.name, member, proof)
+    is_valid = await here.services.slack_accounts.is_valid_code(who.name, member, proof)
     return await _page(request, "asking" if is_valid else "invalid", member, proof)
 
 
@@ -38,7 +38,7 @@ async def confirm_slack(request: Request, here: Here, who: Anybody) -> HTMLRespo
     form = await request.form(max_files=0)
     member, proof = str(form.get("member", "")), str(form.get("proof", ""))
     with acting_as(who):
-        is_confirmed = await here.books.confirm_slack(who.name, member, proof)
+        is_confirmed = await here.services.slack_accounts.confirm(who.name, member, proof)
     return await _page(request, "confirmed" if is_confirmed else "invalid", member)
 
 

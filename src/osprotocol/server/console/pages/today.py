@@ -81,7 +81,9 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
     living = [worker for worker in await here.client.workers() if worker.status == "alive"]
     asked, asked_more = await eligibility.oldest(here, None)
     mine = (await eligibility.oldest(here, who.name))[0] if asked and who.may(Permission.ANSWER) else []
-    deadlocks = [cycle for cycle in await here.books.deadlocks() if all(who.sees(one.workflow) for one in cycle)]
+    deadlocks = [
+        cycle for cycle in await here.services.diagnostics.deadlocks() if all(who.sees(one.workflow) for one in cycle)
+    ]
     overview = Overview(
         workers=len(living),
         orphans=await _orphans(here, statistics, living) if living else {},

@@ -8,7 +8,7 @@ from urllib.parse import quote
 from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
-from osprotocol._services.webhooks.payloads import USUAL
+from osprotocol._services.webhooks.endpoints import DEFAULT_EVENTS
 from osprotocol.errors import InvalidOptionError, OSProtocolError
 from osprotocol.protocol.webhook import WebhookTest
 from osprotocol.server.auth.authenticator import acting_as
@@ -44,9 +44,9 @@ async def _page(
         "webhooks.html",
         status=200 if problem is None else problem.http_status,
         headers={"Cache-Control": "no-store"},
-        webhooks=await here.books.webhooks(),
+        webhooks=await here.services.webhooks.all(),
         problem=problem,
-        values=Given(values or {"events": " ".join(USUAL)}),
+        values=Given(values or {"events": " ".join(DEFAULT_EVENTS)}),
         secret=secret,
         tested=tested,
     )
@@ -59,7 +59,9 @@ async def add_webhook(request: Request, here: Here, who: Keeper) -> Response:
     values = {name: str(form.get(name, "")).strip() for name in ("name", "url", "events")}
     try:
         with acting_as(who):
-            secret = await here.books.set_webhook(values["name"], values["url"], values["events"].split(), by=who.name)
+            secret = await here.services.webhooks.set(
+                values["name"], values["url"], values["events"].split(), by=who.name
+            )
     except OSProtocolError as error:
         return await _page(request, here, problem=error, values=values)
     return see(f"{PATH}?done=saved") if secret is None else await _page(request, here, secret=(values["name"], secret))
@@ -68,19 +70,21 @@ async def add_webhook(request: Request, here: Here, who: Keeper) -> Response:
 @router.post(PATH + "/{name}/{action}")
 async def change_webhook(name: str, action: str, request: Request, here: Here, who: Keeper) -> Response:
     """What a button asks for."""
-    books = here.books
+    services = here.services
     with acting_as(who):
         match action:
             case "test":
                 return await _page(request, here, tested=(name, await try_webhook(here, name)))
             case "rotate":
-                return await _page(request, here, secret=(name, await books.rotate_webhook(name, by=who.name)))
+                return await _page(
+                    request, here, secret=(name, await services.webhooks.rotate_secret(name, by=who.name))
+                )
             case "on":
-                await books.switch_webhook_on(name, by=who.name)
+                await services.webhooks.switch_on(name, by=who.name)
             case "off":
-                await books.switch_webhook_off(name, by=who.name)
+                await services.webhooks.switch_off(name, by=who.name)
             case "remove":
-                await books.delete_webhook(name, by=who.name)
+                await services.webhooks.delete(name, by=who.name)
             case _:
                 raise InvalidOptionError("action", f"{action[:40]!r} does not exist")
     return see(f"{PATH}?done=saved#{quote(name)}")

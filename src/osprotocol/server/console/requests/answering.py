@@ -9,7 +9,7 @@ from typing import Any
 from markupsafe import Markup
 
 from osprotocol._lifecycle.eligibility import free_seats, identity
-from osprotocol._services.accounts.reassignment import Obstacles
+from osprotocol._services.accounts.open_requests import Obstacles
 from osprotocol._text import format
 from osprotocol._text.status import excluded_from, outstanding
 from osprotocol._values.annex import notes_in
@@ -188,7 +188,7 @@ async def question_of(
         is_sheet_open=is_sheet_open and not isinstance(turn, str),
         outcome=outcome,
         following=await next_of(here, "mine", request) if outcome else None,
-        obstacles=await here.books.obstacles(request, strict=here.who.strict)
+        obstacles=await here.services.open_requests.obstacles(request, strict=here.who.strict)
         if here.who.request is None
         else Obstacles(),
     )

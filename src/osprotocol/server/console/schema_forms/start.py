@@ -76,7 +76,7 @@ async def start(here: ServingFor, name: str, form: Form | None, options: RunOpti
         with acting_as(here.who, reply_key=key, reply_digest=""):
             update: Update = await here.engine.start(name, data, options)
     except DuplicateRequestError:
-        known = await here.books.find_reply(key or "")
+        known = await here.services.idempotency.find_response(key or "")
         if known is None or known.run is None:
             raise
         return str(known.run)

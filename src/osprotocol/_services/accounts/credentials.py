@@ -1,0 +1,35 @@
+"""What tokens, sessions and links share: the hash of a secret, and a throttle on recording its use."""
+
+from __future__ import annotations
+
+import hashlib
+
+from osprotocol._clock import US_PER_S
+
+_WRITE_INTERVAL_US = 60 * US_PER_S
+_MAX_TRACKED = 10_000
+
+
+def hash_of(secret: str) -> str:
+    """Return the stored form of a secret. Secrets have 256 random bits, so a plain hash is enough."""
+    return hashlib.sha256(secret.encode("utf-8", "surrogatepass")).hexdigest()
+
+
+class LastUseThrottle:
+    """Limits the writes of a credential's last use to one a minute."""
+
+    def __init__(self) -> None:
+        self._written_at_by_id: dict[str, int] = {}
+
+    def should_write(self, credential_id: str, stored_at: int, now: int) -> bool:
+        """Return whether a use must be written now, and if so assume that the caller writes it."""
+        if 0 <= now - max(stored_at, self._written_at_by_id.get(credential_id, 0)) < _WRITE_INTERVAL_US:
+            return False
+        if len(self._written_at_by_id) >= _MAX_TRACKED:
+            self._written_at_by_id.clear()
+        self._written_at_by_id[credential_id] = now
+        return True
+
+    def forget(self, credential_id: str) -> None:
+        """Stop tracking a credential."""
+        self._written_at_by_id.pop(credential_id, None)

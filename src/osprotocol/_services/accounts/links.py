@@ -1,0 +1,113 @@
+"""`Links`: single-use sign-in links, and links that answer one request without a sign-in."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import NamedTuple
+
+from osprotocol._clock import US_PER_S, from_datetime
+from osprotocol._ids import Ids
+from osprotocol._services.accounts.credentials import hash_of
+from osprotocol._services.accounts.users import enabled_user, require_enabled
+from osprotocol._store.database import Database
+from osprotocol._store.directory import Ask
+from osprotocol._store.transaction import Transaction
+from osprotocol.engine import acting, operating_system_user
+from osprotocol.errors import RequestNotFoundError
+from osprotocol.protocol.http import UserInfo
+
+_ANSWER_LINK_LIFETIME_US = 7 * 86_400 * US_PER_S
+_LINK_ID_CHARACTERS = 12
+_SIGN_IN = ""
+"""What a sign-in link stores in place of a request id."""
+
+
+class AnswerLink(NamedTuple):
+    """A link with which a user answers one request.
+
+    Attributes:
+        id: its name in the audit log, which grants no access.
+    """
+
+    id: str
+    user: UserInfo
+
+
+class Links:
+    """The ``links`` table."""
+
+    def __init__(self, database: Database, secret_ids: Ids) -> None:
+        self._database, self._secret_ids = database, secret_ids
+        self._process_user = operating_system_user()
+
+    async def create_sign_in(self, user: str, expires_at: datetime, *, by: str = "") -> str:
+        """Create a single-use sign-in link, and return its secret.
+
+        Raises:
+            UserNotFoundError: there is no such user.
+            InvalidOptionError: the user is disabled.
+
+        Survives a crash: the link with its audit record, or neither.
+        """
+        return await self._add(user, from_datetime(expires_at), by=by)
+
+    async def redeem_sign_in(self, secret: str) -> UserInfo | None:
+        """Use up a sign-in link and return its user; None if it is unknown, used or expired, or the user disabled."""
+        hashed = hash_of(secret)
+        if not await self._database.rows("find_link", hashed, _SIGN_IN, self._database.clock.now()):
+            return None  # a guess must not cost a commit
+
+        def redeem(transaction: Transaction) -> UserInfo | None:
+            user = _user_of_link(transaction.rows, hashed, _SIGN_IN, transaction.now)
+            if user is not None:
+                transaction.change("use_link", hashed, transaction.now)
+            return user
+
+        return await self._database.write(redeem)
+
+    async def create_answer(self, name: str, request_id: str) -> str:
+        """Create a link with which a user answers one request without signing in, and return its code for the URL.
+
+        It works for 7 days, or until the user is disabled or gets another password, account or other roles.
+        Whether the user may answer is checked when they do.
+
+        Raises:
+            UserNotFoundError: there is no such user.
+            InvalidOptionError: the user is disabled.
+            RequestNotFoundError: there is no such request.
+
+        Survives a crash: the link with its audit record, or neither.
+        """
+        return await self._add(name, self._database.clock.now() + _ANSWER_LINK_LIFETIME_US, request_id)
+
+    async def find_answer(self, code: str, request_id: str) -> AnswerLink | None:
+        """Return the link with this code; None if it is unknown or ended, for another request, or a sign-in link."""
+        if not request_id:
+            return None
+        hashed, now = hash_of(code), self._database.clock.now()
+        user = await self._database.read_small(lambda reading: _user_of_link(reading.ask, hashed, request_id, now))
+        return None if user is None else AnswerLink(hashed[:_LINK_ID_CHARACTERS], user)
+
+    async def _add(self, user: str, expires_at: int, request_id: str | None = None, *, by: str = "") -> str:
+        secret = self._secret_ids.secret()
+        hashed, by = hash_of(secret), by or self._process_user
+
+        def add(transaction: Transaction) -> None:
+            key, run_id, detail = require_enabled(transaction, user), None, {"user": user}
+            if request_id is not None:
+                run_id = request_id.rpartition("-")[0]
+                detail |= {"request": request_id, "link": hashed[:_LINK_ID_CHARACTERS]}
+                if not transaction.rows("request_by_id", request_id):
+                    raise RequestNotFoundError(run_id, request_id)
+            transaction.change("forget_links", transaction.now)
+            transaction.change("add_link", hashed, key, expires_at, request_id or _SIGN_IN)
+            transaction.note("link.add", acting.get(), run_id, detail, by=by)
+
+        await self._database.write(add)
+        return secret
+
+
+def _user_of_link(fetch: Ask, hashed: str, request_id: str, now: int) -> UserInfo | None:
+    for (key,) in fetch("find_link", hashed, request_id, now):
+        return enabled_user(fetch, key)
+    return None

@@ -1,0 +1,111 @@
+"""`OpenRequests`: who can answer an open request, and which requests the current users cannot decide."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import NamedTuple, TypeVar
+
+from osprotocol._lifecycle.eligibility import Bar, Seat
+from osprotocol._lifecycle.state import RequestState
+from osprotocol._store.database import Database
+from osprotocol._store.directory import seat_in, why_unable
+from osprotocol._store.interface import Reading
+from osprotocol._store.quorum import Problem, Roster
+from osprotocol.errors import CorruptDatabaseError
+from osprotocol.protocol.http import UserInfo, WaitingRequest
+from osprotocol.protocol.request import Request
+
+T = TypeVar("T")
+
+
+class Obstacles(NamedTuple):
+    """What prevents an open request from being decided.
+
+    Attributes:
+        problems: with its quorum and its guards.
+        unable: the named approvers who cannot answer, each with the reason.
+    """
+
+    problems: tuple[Problem, ...] = ()
+    unable: tuple[tuple[str, str], ...] = ()
+
+
+class OpenRequests:
+    """Checks open requests against the current users."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+
+    async def voter_slot(self, request_id: str, person: str, *, strict: bool) -> Seat | Bar | None:
+        """Return the voter slot from which a person may answer now, or the denial reason; None if the request is gone.
+
+        With `strict`, people cannot approve a run that they started, unless they are named or nobody else could.
+        """
+
+        def read(reading: Reading) -> Seat | Bar | None:
+            return seat_in(reading.ask, request_id, person, self._database.clock.now(), strict=strict)
+
+        return await self._database.read_small(read)
+
+    async def obstacles(self, request: Request, *, strict: bool) -> Obstacles:
+        """Return the obstacles of a request. Only an open approval or input can have any."""
+        if request.status != "open" or request.damaged or request.kind not in ("approval", "input"):
+            return Obstacles()
+
+        def read(reading: Reading) -> Obstacles:
+            roster = Roster(reading.ask, self._database.clock.now(), strict=strict)
+            for state in map(RequestState._make, reading.ask("request_by_id", request.id)):
+                unable = roster.unable(state, request.workflow)
+                return Obstacles(tuple(roster.problems(state, request.workflow)), tuple(unable.items()))
+            return Obstacles()
+
+        return await self._database.read(read)
+
+    async def problems(self) -> list[tuple[str, Problem]]:
+        """Return the problems of all open requests, each with its request id, oldest first."""
+
+        def problems(roster: Roster, request: RequestState, workflow: str) -> list[tuple[str, Problem]]:
+            return [(request.id, one) for one in roster.problems(request, workflow)]
+
+        return await self._collect(problems)
+
+    async def waiting_for(self, person: str) -> list[WaitingRequest]:
+        """Return the open requests that name a person or cannot be decided without them."""
+
+        def waiting(roster: Roster, request: RequestState, workflow: str) -> list[WaitingRequest]:
+            if not _waits_for(roster, request, workflow, person):
+                return []
+            shortage = roster.shortage(request, workflow)
+            return [WaitingRequest(request_id=request.id, workflow=workflow, problem=shortage and shortage.text)]
+
+        return await self._collect(waiting)
+
+    async def with_stranded(self, user: UserInfo) -> UserInfo:
+        """Return a user with `stranded` set: the requests waiting for them that neither they nor others can decide."""
+
+        def stranded(roster: Roster, request: RequestState, workflow: str) -> list[WaitingRequest]:
+            if why_unable(user, workflow) is None or not _waits_for(roster, request, workflow, user.name):
+                return []
+            shortage = roster.shortage(request, workflow)
+            return [WaitingRequest(request_id=request.id, workflow=workflow, problem=shortage.text)] if shortage else []
+
+        return user.model_copy(update={"stranded": tuple(await self._collect(stranded))})
+
+    async def _collect(self, results_of: Callable[[Roster, RequestState, str], list[T]]) -> list[T]:
+        def read(reading: Reading) -> list[T]:
+            roster, results = Roster(reading.ask, self._database.clock.now()), list[T]()
+            for *columns, workflow in reading.ask("open_for_people"):
+                with suppress(CorruptDatabaseError):  # lists show it as damaged, and it must not hide the others
+                    results += results_of(roster, RequestState._make(columns), workflow)
+            return results
+
+        return await self._database.read(read)
+
+
+def _waits_for(roster: Roster, request: RequestState, workflow: str, person: str) -> bool:
+    slot = roster.seat_waiting_for(request, person)
+    if slot is None:
+        return False
+    is_named = request.approvers != "[]" and (slot.group is None or roster.user(slot.name) != roster.user(person))
+    return is_named or roster.shortage(request, workflow) is not None

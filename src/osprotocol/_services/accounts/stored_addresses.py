@@ -1,0 +1,32 @@
+"""The notification addresses of users and groups, as the ``reach`` table stores them."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from osprotocol._lifecycle.eligibility import identity, is_group
+from osprotocol._store.directory import Ask
+from osprotocol._values.json import decode_or
+
+EVERYBODY: Final = "*"
+"""The owner of the addresses that are notified of requests without named approvers."""
+
+StoredAddress = dict[str, Any]
+"""The wire form of an `Address`. That of a Slack account can also have the mark that its owner has confirmed it."""
+
+
+def is_person(owner: str) -> bool:
+    """Return whether the owner of an address is neither a group nor `EVERYBODY`."""
+    return owner != EVERYBODY and not is_group(owner)
+
+
+def addresses_of(fetch: Ask, name: str) -> list[StoredAddress]:
+    """Return the addresses of one owner."""
+    for (text,) in fetch("find_reach", identity(name)):
+        return decode_or(text, list, [])
+    return []
+
+
+def addresses_by_owner(fetch: Ask) -> dict[str, list[StoredAddress]]:
+    """Return all addresses, by the identity of their owner."""
+    return {owner: decode_or(text, list, []) for owner, text in fetch("all_reach")}

@@ -1,0 +1,128 @@
+"""`AuditLog`: appends to, lists, verifies and exports the hash-chained audit log."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Collection, Container
+from contextlib import suppress
+from datetime import datetime
+from typing import Any
+
+from osprotocol import _limits
+from osprotocol._engine.views.lists import one_of
+from osprotocol._engine.views.lookup import find_run
+from osprotocol._services.accounts.users import Users
+from osprotocol._services.audit_export import read_decisions
+from osprotocol._store.audit import entry_of_row, first_break
+from osprotocol._store.database import Database
+from osprotocol._store.interface import Reading
+from osprotocol.engine import Acting
+from osprotocol.errors import RunNotFoundError
+from osprotocol.protocol.audit import Decision
+from osprotocol.protocol.http import AuditEntry
+
+_MAX_NUMBER = (1 << 63) - 1
+
+
+class AuditLog:
+    """The ``audit`` table. Commands and the other services write their own records, in the change's transaction."""
+
+    def __init__(self, database: Database, users: Users) -> None:
+        self._database, self._users = database, users
+        self._verify_lock = asyncio.Lock()
+
+    async def record(self, action: str, by: str, via: str, detail: object = None) -> None:
+        """Append a record of something that changed no other data, such as a sign-in or a failed one.
+
+        Survives a crash: the record.
+        """
+        actor = Acting(_storable(by), _storable(via))
+        await self._database.write(lambda transaction: transaction.note(action, actor, None, detail))
+
+    async def entries(
+        self,
+        *,
+        by: str | None = None,
+        run: str | None = None,
+        request: str | None = None,
+        workflows: Collection[str] | None = None,
+        before: int | None = None,
+        limit: int = _limits.PAGE_SIZE_DEFAULT,
+    ) -> list[AuditEntry]:
+        """Return the records with a number below `before`, newest first, filtered by person, run or request.
+
+        A user's name matches in any spelling, and the id of an existing run or request may be shortened. With
+        `workflows`, only records about the existing runs of these workflows are returned.
+        """
+        start = _MAX_NUMBER if before is None else before
+        user = None if by is None else await self._users.find(by)
+        by = by if user is None else user.name
+
+        def read(reading: Reading) -> list[tuple[Any, ...]]:
+            run_id = None if run is None else _full_id(reading, run)
+            request_id = request
+            if request is not None:
+                request_run, _, number = request.rpartition("-")
+                request_run = _full_id(reading, request_run)
+                request_id, run_id = f"{request_run}-{number}", run_id or request_run
+            if run_id is None and workflows is None:
+                return reading.shown("audit_page", (start, by, limit))
+            if run_id is None:
+                return _rows_of_workflows(reading, workflows or (), start, by, limit)
+            if workflows is not None and ((state := reading.find(run_id)) is None or state.workflow not in workflows):
+                return []
+            return reading.shown("audit_of_run", (start, run_id, by, request_id, limit))
+
+        rows = await (self._database.read_small(read) if workflows is None else self._database.read(read))
+        return [entry_of_row(row) for row in rows]
+
+    async def head(self) -> tuple[int, str]:
+        """Return the number and hash of the newest record. Kept elsewhere, they let `verify` detect truncation."""
+        rows = await self._database.rows("newest_audit", 1)
+        return rows[0] if rows else (0, "")
+
+    async def verify(self, head: tuple[int, str] | None = None) -> int | None:
+        """Return the number of the first altered record; None if the log is intact.
+
+        Args:
+            head: an earlier result of `head`. Without it, a log that was truncated or rebuilt from the start passes.
+        """
+        async with self._verify_lock:  # it is slow: concurrent calls must occupy only one reader thread
+            return await self._database.read(lambda reading: first_altered_record(reading, head))
+
+    def export_decisions(
+        self, since: datetime | None, until: datetime | None, workflows: Container[str] | None = None
+    ) -> AsyncIterator[Decision]:
+        """Iterate over the requests that were closed in a period, with their votes; see `read_decisions`."""
+        return read_decisions(self._database, since, until, workflows)
+
+
+def first_altered_record(reading: Reading, head: tuple[int, str] | None) -> int | None:
+    """Return the number of the first record that breaks the hash chain or differs from `head`."""
+    broken = first_break(reading.each("whole_audit"))
+    if broken is None and head is not None and head != (0, ""):
+        number, expected_hash = head
+        broken = None if reading.rows("audit_hash", (number,)) == [(expected_hash,)] else number
+    return broken
+
+
+def _rows_of_workflows(
+    reading: Reading, workflows: Collection[str], before: int, by: str | None, limit: int
+) -> list[tuple[Any, ...]]:
+    in_workflows = one_of("(SELECT workflow FROM runs WHERE id = a.run)", workflows)
+    sql = (
+        "SELECT id, at, by, via, action, run, request, detail, hash FROM audit a "  # noqa: S608 - fixed
+        f"WHERE id < ? AND by = coalesce(?, by) AND {in_workflows} ORDER BY id DESC LIMIT ?"
+    )
+    return reading.shown(sql, (before, by, *workflows, limit))
+
+
+def _full_id(reading: Reading, run: str) -> str:
+    with suppress(RunNotFoundError):  # the log also has records of deleted runs
+        return find_run(reading, run).id
+    return run
+
+
+def _storable(name: str) -> str:
+    """Return an untrusted name, shortened and as valid UTF-8."""
+    return name[: _limits.NAME_CHARACTERS].encode("utf-8", "replace").decode() or "unknown"

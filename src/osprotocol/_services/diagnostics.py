@@ -1,0 +1,22 @@
+"""`Diagnostics`: reads across all runs for a server's metrics and overview page."""
+
+from __future__ import annotations
+
+from osprotocol._engine.runs.deadlocks import Holder, all_cycles
+from osprotocol._engine.views.statistics import Decisions, count_decisions
+from osprotocol._store.database import Database
+
+
+class Diagnostics:
+    """Unfiltered figures: the caller removes the workflows that a user may not see."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+
+    async def decision_statistics(self) -> Decisions:
+        """Return statistics on how promptly requests are answered."""
+        return await self._database.read(lambda reading: count_decisions(reading, self._database.clock.now()))
+
+    async def deadlocks(self) -> list[tuple[Holder, ...]]:
+        """Return the cycles of runs that wait for each other's slots."""
+        return await self._database.read(all_cycles)
