@@ -177,7 +177,6 @@ class EmbeddedEngine:
             watch=self._machine.watch_file(Path(f"{path}-wal")),
             on_deleted=self._key_by_id.clear,
         )
-        self.ring, self.wake_readers = self.router.subscribe, self.router.wake_subscribers
         self.store.watched_among = self.router.watched_among
         self.database = Database(
             self.store,

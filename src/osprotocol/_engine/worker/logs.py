@@ -9,7 +9,6 @@ from typing import Any
 
 from osprotocol import _limits
 from osprotocol._clock import Clock
-from osprotocol._engine.worker.log_capture import run_of as run_of
 from osprotocol._runtime.core.host import Place
 from osprotocol._store.reader_pool import Readers
 from osprotocol._store.transaction import FunctionOperation, LogRow, Operation, Transaction
