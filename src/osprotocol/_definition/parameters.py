@@ -20,6 +20,7 @@ from osprotocol._values.kinds import kind_of
 from osprotocol._values.losses import warn_of_losses
 from osprotocol._values.redaction import branches
 from osprotocol._values.roundtrip import Loss, is_same
+from osprotocol._values.schema_refs import resolve
 from osprotocol.errors import InvalidValueError
 
 _NAMED = "named:"
@@ -332,6 +333,6 @@ def fields_of(kind: Any, schema: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return the fields of a model, given its part of the JSON Schema; empty for any other type."""
     variants = [one for one in kind.get("anyOf", ()) if one != {"type": "null"}]
     kind = variants[0] if len(variants) == 1 else kind
-    kind = schema.get("$defs", {}).get(str(kind.get("$ref", "")).removeprefix("#/$defs/"), kind)
+    kind = resolve(kind.get("$ref"), schema) or kind
     fields: Mapping[str, Any] = kind.get("properties", {})
     return fields

@@ -1,17 +1,33 @@
-"""How the console says times, lengths and numbers. Pure; the script in the browser says them in the same way."""
+"""Formats durations, counts and lists. Pure; the console's `times.js` formats times the same way."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime, timedelta
+from typing import Final
 
-from osprotocol._text.status import UNITS, duration_parts
+UNITS: Final = (("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1))
+NEARLY: Final = 0.04
+"""Rounding tolerance, as a fraction of a unit: a deadline just under three days away is "in 3 d"."""
 
-NEARLY = 0.04
-"""Of a unit: what is in so much less than three days is in three days."""
+
+def duration_parts(milliseconds: float) -> Sequence[tuple[str, str]]:
+    """Return the two largest units of a duration as (number, unit): 420 ms, 2.4 s, or 3 h and 20 min."""
+    if milliseconds < 999.5:
+        return [(str(max(0, round(milliseconds))), "ms")]
+    if milliseconds < 9_950:
+        return [(f"{milliseconds / 1_000:.1f}", "s")]
+    left = round(milliseconds / 1_000)
+    parts: list[tuple[int, str]] = []
+    for name, size in UNITS:
+        if left >= size or parts:
+            parts.append((left // size, name))
+            left %= size
+    return [(str(number), name) for number, name in parts[:2] if number]
 
 
 def duration(length: timedelta | int | float | None) -> str:
-    """A length of time in its two largest units: ``420 ms``, ``2.4 s``, ``3 h 20 min``; a number is milliseconds."""
+    """Format a duration in its two largest units: ``420 ms``, ``2.4 s``, ``3 h 20 min``. A number is milliseconds."""
     if length is None:
         return ""
     milliseconds = length.total_seconds() * 1_000 if isinstance(length, timedelta) else float(length)
@@ -19,7 +35,7 @@ def duration(length: timedelta | int | float | None) -> str:
 
 
 def rough(length: timedelta, nearly: float = 0.0) -> str:
-    """A length of time in its largest unit, as people say it: ``3 h``; `nearly` is what may be missing of a unit."""
+    """Format a duration in its largest unit, such as ``3 h``. Rounds down, with the tolerance `nearly`."""
     seconds = max(0.0, length.total_seconds())
     for name, size in UNITS:
         number = int(seconds / size + nearly)
@@ -29,7 +45,7 @@ def rough(length: timedelta, nearly: float = 0.0) -> str:
 
 
 def ago(moment: datetime | None, now: datetime) -> str:
-    """How long ago, or in how long: ``just now``, ``3 min ago``, ``in 2 h``."""
+    """Format an instant relative to now: ``just now``, ``3 min ago``, ``in 2 h``."""
     if moment is None:
         return ""
     length = now - moment
@@ -39,12 +55,12 @@ def ago(moment: datetime | None, now: datetime) -> str:
 
 
 def count(number: int, one: str, many: str | None = None) -> str:
-    """A number with its noun: ``1 run``, ``1,204 runs``."""
+    """Format a number with its noun: ``1 run``, ``1,204 runs``."""
     return f"{number:,} {one if number == 1 else many or one + 's'}"
 
 
 def listed(names: list[str] | tuple[str, ...], most: int = 3) -> str:
-    """Names in a sentence: ``Ada, Ben and 4 more``."""
+    """Join names for a sentence: ``Ada, Ben and 4 more``."""
     if len(names) <= 1:
         return "".join(names)
     if len(names) <= most:
@@ -53,6 +69,6 @@ def listed(names: list[str] | tuple[str, ...], most: int = 3) -> str:
 
 
 def share(part: int, whole: int) -> str:
-    """A part in per cent; neither 0 nor 100 unless it is none or all."""
+    """Format a percentage, which is never rounded to 0 or 100."""
     percent = 100 * part / whole if whole else 0
     return f"{min(99, max(1, round(percent))) if 0 < part < whole else round(percent)}%"

@@ -1,44 +1,178 @@
-"""Wording that the console and the terminal share. Pure."""
+"""The wording of a run's and a request's state, for the terminal, the console, notifications and agents. Pure.
+
+Each surface has its own layout and escaping, and takes the words from here.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Final
+from typing import Final, assert_never
 
-from osprotocol._lifecycle.eligibility import name_key
-from osprotocol.protocol.request import Request
+from osprotocol import _limits
+from osprotocol._lifecycle.eligibility import identity, name_key
+from osprotocol._text.format import count, listed
+from osprotocol.protocol.request import Request, Response
+from osprotocol.protocol.run import RunStatus
+from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 
-UNITS: Final = (("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1))
+NEEDS_DEVELOPER: Final = "a developer must look at it"
+_WRAPPER_ERRORS: Final = ("StepFailedError", "TerminalError", "RunTimedOutError", "ChildFailedError")
+_ENDING_BY_STATUS: Final = {"completed": "has completed", "failed": "has failed", "cancelled": "was cancelled"}
 
 
-def duration_parts(milliseconds: float) -> Sequence[tuple[str, str]]:
-    """A length of time in its two largest units, as number and unit: 420 ms, 2.4 s, or 3 h and 20 min."""
-    if milliseconds < 999.5:
-        return [(str(max(0, round(milliseconds))), "ms")]
-    if milliseconds < 9_950:
-        return [(f"{milliseconds / 1_000:.1f}", "s")]
-    left = round(milliseconds / 1_000)
-    parts: list[tuple[int, str]] = []
-    for name, size in UNITS:
-        if left >= size or parts:
-            parts.append((left // size, name))
-            left %= size
-    return [(str(number), name) for number, name in parts[:2] if number]
+# ----------------------------------------------------------------------- runs
+
+
+def status_words(run: RunSnapshot) -> str:
+    """Return the status for a sentence or badge: ``failed``, ``cancelling``, ``paused``, ``waits for Maria``."""
+    if run.cancelling:
+        return "cancelling"
+    if run.status is not RunStatus.AWAITING:
+        return run.status.value
+    if own_pause(run) is not None:
+        return "paused"
+    names = sorted({name for wait in run.waiting_on if wait.kind in ("approval", "input") for name in wait.who})
+    if not names:
+        return "waits"
+    return f"waits for {names[0] if len(names) == 1 else count(len(names), 'person', 'people')}"
+
+
+def state_text(run: RunSnapshot) -> str:
+    """Return the status in wire values, for tables that scripts read: ``awaiting approval``, ``pending (place)``."""
+    if run.damaged:
+        return f"{run.status.value} (damaged)"
+    if run.cancelling:
+        return "cancelling"
+    kinds = ", ".join(dict.fromkeys(wait.kind for wait in run.waiting_on))
+    if run.status is RunStatus.AWAITING and kinds:
+        return f"awaiting {kinds}"
+    return run.status.value + (f" ({kinds})" if kinds else "")
+
+
+def ending(status: str) -> str:
+    """Return the verb phrase for a final status: ``has completed``, ``has failed``, ``was cancelled``."""
+    return _ENDING_BY_STATUS[status]
+
+
+def with_reason(text: str, reason: str | None) -> str:
+    """Append the reason for a pause or a cancel, if there is one."""
+    return f"{text}: {reason}" if reason else text
+
+
+def own_pause(run: RunSnapshot) -> Waiting | None:
+    """Return the pause of the run itself, as opposed to that of a child run."""
+    return next((wait for wait in run.waiting_on if wait.kind == "paused" and wait.run_id is None), None)
+
+
+def awaited(wait: Waiting) -> str:
+    """Return what a run waits for, as the object of "waits for": ``message paid``, ``a place, 2 ahead``."""
+    match wait.kind:
+        case "message":
+            return f"message {wait.prompt}"
+        case "place":
+            return f"a place; run {wait.run_id} has it, {wait.prompt}" if wait.run_id else f"a place, {wait.prompt}"
+        case "paused":
+            return "a person to resume it" + (f" ({wait.prompt})" if wait.prompt else "")
+        case "approval" | "input" | "attention":
+            return wait.prompt or "a person"
+        case _:
+            assert_never(wait.kind)
+
+
+def error_text(run: RunSnapshot) -> str:
+    """Return why a run failed, without its id; empty if it did not fail."""
+    return "" if run.error is None else error_line(run.error.type, run.error.message.replace(f" (run {run.id})", ""))
+
+
+def error_line(type: str, message: str) -> str:
+    """Return an error in one bounded line. The names of our wrapper errors add nothing, and are left out."""
+    text = message if type in _WRAPPER_ERRORS and message else f"{type}: {message}"
+    return text if len(text) <= _limits.ERROR_CHARACTERS else f"{text[: _limits.ERROR_CHARACTERS - 1]}…"
+
+
+# ------------------------------------------------------------------- requests
 
 
 def excluded_from(request: Request) -> list[str]:
-    """Who may not answer a request."""
+    """Return the people who may not answer."""
     return [*request.not_by, *(request.started_by if request.four_eyes else ())]
 
 
+def now_asked(request: Request) -> list[str]:
+    """Return the approvers, with reassignments applied."""
+    instead = {one.by: one.to for one in request.delegations if one.reassigned}
+    return [instead.get(name, name) for name in request.approvers]
+
+
 def outstanding(request: Request) -> list[str]:
-    """The named approvers who can still answer, and the groups whose members can."""
+    """Return the named approvers who can still answer, and the groups whose members can."""
     answered = [name for one in request.responses for name in (one.by, one.on_behalf_of) if name]
     gone = set(map(name_key, (*answered, *excluded_from(request))))
     return [name for name in now_asked(request) if name_key(name) not in gone]
 
 
-def now_asked(request: Request) -> list[str]:
-    """The approvers, with the new person in place of each one whose answer was reassigned."""
-    instead = {one.by: one.to for one in request.delegations if one.reassigned}
-    return [instead.get(name, name) for name in request.approvers]
+def approvals_of(request: Request) -> int:
+    """Return how many people have approved."""
+    return sum(response.approved is True for response in request.responses)
+
+
+def tally(given: int, required: int, noun: str = "approval") -> str:
+    """Return a count of votes: ``1 of 2 approvals``."""
+    return f"{given} of {count(required, noun)}"
+
+
+def vote_word(response: Response) -> str:
+    """Return what a person did: ``approved``, ``changed and approved``, ``rejected`` or ``answered``."""
+    if response.changed:
+        return "changed and approved"
+    return {True: "approved", False: "rejected", None: "answered"}[response.approved]
+
+
+def missing_answers(request: Request) -> str:
+    """Return what an open approval or input lacks: ``1 more approval from Ben``, ``an answer``."""
+    what = "an answer"
+    if request.kind == "approval":
+        given = approvals_of(request)
+        left = max(1, request.required_approvals - given)
+        what = count(left, "more approval") if given else "an approval" if left == 1 else f"{left} approvals"
+    names = outstanding(request)
+    return f"{what} from {listed(names)}" if names else what
+
+
+def missing_voters(request: Request) -> str:
+    """Return who has yet to approve: ``ann, bob``, ``1 of ann, bob`` or ``2 more people``."""
+    needed = request.required_approvals - approvals_of(request)
+    if not request.approvers:
+        return f"{needed}{' more' if request.responses else ''} {'person' if needed == 1 else 'people'}"
+    left = outstanding(request)
+    names = ", ".join(left)
+    return names if len(left) <= needed else f"{needed} of {names}"
+
+
+def expiry_verdict(auto_approve: bool) -> str:
+    """Return what becomes of an approval that expires."""
+    return "approved automatically" if auto_approve else "rejected"
+
+
+def on_expiry(kind: str, auto_approve: bool) -> str:
+    """Return the clause that follows "Without an answer,"."""
+    return f"it is {expiry_verdict(auto_approve)}" if kind == "approval" else "the run continues without one"
+
+
+def receipt(request: Request, me: str = "") -> str:
+    """Return the outcome of a request for the reader `me`, without its time: ``You and Ben approved this``.
+
+    While the request is open, return the reader's own vote, or "" if there is none.
+    """
+    if request.status == "expired":
+        if request.kind != "approval":
+            return "This expired without an answer"
+        return f"This expired without a decision, so it was {expiry_verdict(request.auto_approve_on_timeout)}"
+    if request.status == "cancelled":
+        return "This was withdrawn, because the run ended or no longer needs an answer"
+    mine = [one.approved for one in request.responses if identity(one.by) == identity(me)]
+    if request.status == "open":
+        return f"You {'approved' if mine[-1] else 'rejected'} this" if mine else ""
+    wanted = {"approved": True, "rejected": False}.get(request.status)
+    by = [one.by for one in request.responses if one.approved is wanted and identity(one.by) != identity(me)]
+    by = ["You", *by] if wanted in mine else by
+    return f"{listed(by, most=8)} {request.status} this" if by else f"This was {request.status}"

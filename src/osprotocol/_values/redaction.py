@@ -16,7 +16,8 @@ import re
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Any
-from urllib.parse import unquote
+
+from osprotocol._values.schema_refs import resolve
 
 from pydantic_core import from_json, to_json
 
@@ -146,18 +147,6 @@ def hides(name: object, child: Any) -> bool:
     if kind is None or child is None or isinstance(child, bool):
         return False
     return kind == "all" or not isinstance(child, int | float)
-
-
-def resolve(reference: Any, root: Mapping[str, Any]) -> Any:
-    """Return the part of a schema that a ``$ref`` such as ``#/$defs/Item`` points to; None if there is none."""
-    if not isinstance(reference, str) or reference.partition("/")[0] != "#":
-        return None
-    target: Any = root
-    for part in unquote(reference).split("/")[1:]:
-        if isinstance(target, list):
-            target = {str(index): item for index, item in enumerate(target)}
-        target = target.get(part.replace("~1", "/").replace("~0", "~")) if isinstance(target, Mapping) else None
-    return target
 
 
 def _resolved(schema: Any, root: Mapping[str, Any]) -> Mapping[str, Any]:

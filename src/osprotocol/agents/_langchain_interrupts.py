@@ -11,6 +11,7 @@ from pydantic import JsonValue, TypeAdapter, WithJsonSchema
 from pydantic_core import to_json
 
 from osprotocol import _limits
+from osprotocol._values.schema_refs import resolve
 from osprotocol.agents._hosted import about
 from osprotocol.agents._langchain_threads import OwnSaver, interrupts_in
 from osprotocol.agents.consent import consent
@@ -98,25 +99,24 @@ async def _answer_to(ctx: Context, interrupt: Interrupt) -> Any:
         return await _review(ctx, value, [one for one in ("approve", "edit", "respond") if f'"{one}"' in choices], None)
     prompt = value if isinstance(value, str) and value.strip() else to_json(value, fallback=repr).decode()
     schema: Any = interrupt.response_schema or {}
-    form: Any = Annotated[JsonValue, WithJsonSchema(_inlined(schema, schema.get("$defs", {})))] if schema else Any
+    form: Any = Annotated[JsonValue, WithJsonSchema(_inlined(schema, schema))] if schema else Any
     return await ctx.wait_for_input(_shortened(prompt), TypeAdapter(form))
 
 
-def _inlined(part: Any, definitions: dict[str, Any]) -> Any:
+def _inlined(part: Any, root: Any, seen: tuple[str, ...] = ()) -> Any:
     """A JSON Schema without references, which pydantic does not pass on. One that leads back to itself allows all."""
     if isinstance(part, list):
-        return [_inlined(one, definitions) for one in part]
+        return [_inlined(one, root, seen) for one in part]
     if not isinstance(part, dict):
         return part
     rest = {
-        key: _inlined(one, definitions)
+        key: _inlined(one, root, seen)
         for key, one in part.items()
         if key != "$defs" and not (key == "$ref" and isinstance(one, str)) and not _is_discriminator(key, one)
     }
-    if not isinstance(part.get("$ref"), str):
-        return rest
-    name = part["$ref"].rpartition("/")[2]
-    return _inlined(definitions.get(name, {}), {**definitions, name: {}}) | rest
+    reference = part.get("$ref")
+    target = None if reference in seen else resolve(reference, root)
+    return _inlined(target, root, (*seen, part["$ref"])) | rest if isinstance(target, dict) else rest
 
 
 def _is_discriminator(key: str, value: Any) -> bool:

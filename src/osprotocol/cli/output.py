@@ -10,7 +10,7 @@ from typing import Any, TextIO
 
 from osprotocol._clock import SystemClock, from_datetime, to_datetime, to_iso
 from osprotocol._invisible import escape_invisible, replace_invisible
-from osprotocol._text.status import duration_parts
+from osprotocol._text.format import duration_parts
 from osprotocol.protocol._wire import Wire
 
 _SHORT = 60

@@ -16,6 +16,7 @@ from osprotocol._clock import SystemClock, to_datetime
 from osprotocol._definition.parameters import bare_fields, fields_of, named, only_name, other_bare_fields
 from osprotocol._text.dates import read_date, read_moment, read_time
 from osprotocol._text.numbers import AmbiguousError, Mark, decimal_mark, read_number
+from osprotocol._values import schema_refs
 from osprotocol._values.parsing import parse
 from osprotocol._values.schemas import DECIMAL
 from osprotocol.cli.exits import CommandError
@@ -115,8 +116,8 @@ def resolve(schema: Any, root: Any = None) -> dict[str, Any]:
             return {}
         reference = schema.get("$ref")
         variants = schema.get("allOf") or [one for one in schema.get("anyOf", ()) if one != {"type": "null"}]
-        if isinstance(reference, str) and reference.startswith("#/$defs/") and isinstance(root, Mapping):
-            schema = root.get("$defs", {}).get(reference.removeprefix("#/$defs/"), {})
+        if isinstance(reference, str) and reference.startswith("#"):
+            schema = schema_refs.resolve(reference, root)
         elif len(variants) == 1:
             schema = {
                 **{key: schema[key] for key in ("title", "description", "default") if key in schema},

@@ -9,7 +9,7 @@ import typer
 
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.facts import facts_in
-from osprotocol._text.status import now_asked
+from osprotocol._text.status import approvals_of, now_asked, tally
 from osprotocol.cli.commands.runs import all_requests, find
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.changes import changed_payload
@@ -67,8 +67,7 @@ async def inbox(
 def _row(request: Request, closed: bool) -> tuple[object, ...]:
     who = ", ".join(now_asked(request))
     if request.required_approvals > 1:
-        given = sum(1 for response in request.responses if response.approved)
-        who = f"{who or 'anyone'} ({given}/{request.required_approvals})"
+        who = f"{who or 'anyone'} ({approvals_of(request)}/{request.required_approvals})"
     end = request.status if closed else when(request.expires_at)
     return request.id, request.kind, request.workflow, _asked(request), who, when(request.opened_at), end
 
@@ -214,8 +213,7 @@ async def _tell(session: Session, client: Client, request: Request) -> None:
     if session.json:
         write(to_json(request))
     elif request.status == "open":
-        votes = sum(1 for response in request.responses if response.approved)
-        write(f"{request.id} recorded; {votes} of {request.required_approvals} approvals, still open")
+        write(f"{request.id} recorded; {tally(approvals_of(request), request.required_approvals)}, still open")
     else:
         write(f"{request.id} {request.status}")
         stuck = (await client.get(request.run_id)).snapshot.stuck

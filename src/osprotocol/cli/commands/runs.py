@@ -13,11 +13,12 @@ from osprotocol import _limits
 from osprotocol._client.engine_access import engine_of
 from osprotocol._tasks import cancel_all
 from osprotocol._text.changes import changes_of, summary
+from osprotocol._text.status import awaited, excluded_from, state_text, vote_word
 from osprotocol._values.attachments import attachments_in
 from osprotocol._values.json import encode
 from osprotocol._values.large import WHOLE_BYTES, preview_of
 from osprotocol.cli.exits import CommandError
-from osprotocol.cli.interactive.display import log_text, own_title, progress_text, state_text
+from osprotocol.cli.interactive.display import log_text, own_title, progress_text
 from osprotocol.cli.interactive.live_text import LiveText
 from osprotocol.cli.output import (
     clean,
@@ -309,10 +310,8 @@ def _write_run(run: RunSnapshot, value: Any, children: tuple[RunSnapshot, ...], 
 def _wait_text(wait: Waiting) -> str | None:
     """What a run waits for that is no question to people."""
     if wait.kind == "message":
-        return f"message {wait.prompt}, key {wait.key}" + (f", until {instant(wait.until)}" if wait.until else "")
-    if wait.kind == "place":
-        return f"a place; run {wait.run_id} has it, {wait.prompt}" if wait.run_id else f"a place, {wait.prompt}"
-    return None
+        return f"{awaited(wait)}, key {wait.key}" + (f", until {instant(wait.until)}" if wait.until else "")
+    return awaited(wait) if wait.kind == "place" else None
 
 
 def _write_request(request: Request) -> None:
@@ -327,7 +326,7 @@ def _write_request(request: Request) -> None:
             "Prompt": request.prompt,
             "Changed": summary(changes_of(request), most=20),
             "Approvers": ", ".join(request.approvers),
-            "Not by": ", ".join([*request.not_by, *(request.started_by if request.four_eyes else ())]),
+            "Not by": ", ".join(excluded_from(request)),
             "Later also": f"{', '.join(request.escalate_to)} from {instant(request.escalates_at)}"
             if request.escalates_at
             else None,
@@ -343,8 +342,7 @@ def _write_request(request: Request) -> None:
         }
     )
     for response in request.responses:
-        vote = {True: "approved", False: "rejected", None: "answered"}[response.approved]
-        vote = "changed and approved" if response.changed else vote
+        vote = vote_word(response)
         vote += f" for {clean(response.on_behalf_of)}" if response.on_behalf_of else ""
         write(f"{clean(response.by)} {vote} {instant(response.at)} {clean(response.reason or '')}".rstrip())
     for one in request.delegations:

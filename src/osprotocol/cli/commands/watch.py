@@ -7,7 +7,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from osprotocol import _limits
-from osprotocol.cli.interactive.display import count_text, progress_text, state_text
+from osprotocol._text.status import state_text
+from osprotocol.cli.interactive.display import count_text, progress_text
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.output import clean, on_terminal, to_json, when, write
 from osprotocol.cli.registry import Chosen, command

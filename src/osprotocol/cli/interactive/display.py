@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from textwrap import indent
 from typing import TYPE_CHECKING, Any
 
+from osprotocol._text.status import state_text
 from osprotocol.cli.output import clean, duration, on_terminal, say, so_far
 from osprotocol.protocol.events import LogLine, StepRecord
 from osprotocol.protocol.snapshot import ExecutionProgress, RunSnapshot, in_words
@@ -135,18 +136,6 @@ def count_text(progress: ExecutionProgress) -> str:
 def own_title(run: RunSnapshot) -> str:
     """The title of a run, if it says more than the name of its workflow."""
     return "" if run.title == in_words(run.workflow) else run.title
-
-
-def state_text(run: RunSnapshot) -> str:
-    """The status, and what it hides: a cancel under way, what is waited for."""
-    if run.damaged:
-        return f"{run.status.value} (damaged)"
-    if run.cancelling:
-        return "cancelling"
-    kinds = ", ".join(dict.fromkeys(wait.kind for wait in run.waiting_on))
-    if run.status == "awaiting" and kinds:
-        return f"awaiting {kinds}"
-    return run.status.value + (f" ({kinds})" if kinds else "")
 
 
 def progress_text(progress: ExecutionProgress | None) -> str:

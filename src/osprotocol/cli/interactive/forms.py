@@ -8,7 +8,7 @@ from typing import Any
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._text.changes import changes_between, changes_of, summary
 from osprotocol._text.numbers import AmbiguousError
-from osprotocol._text.status import outstanding
+from osprotocol._text.status import approvals_of, expiry_verdict, missing_voters, tally
 from osprotocol._values.attachments import attachments_in, described
 from osprotocol.cli.interactive.changes import ask_changes
 from osprotocol.cli.interactive.terminal import Terminal
@@ -118,28 +118,15 @@ def standing_text(request: Request) -> str:
     if request.kind == "input" and request.approvers:
         parts.append(f"for {clean(', '.join(request.approvers))}")
     elif request.approvers or max(request.required_approvals, request.reject_threshold) > 1:
-        given = sum(1 for response in request.responses if response.approved)
-        against = len(request.responses) - given
-        parts.append(f"{given} of {_count(request.required_approvals, 'approval')}")
-        if against:
-            parts[0] += f", {against} of {_count(request.reject_threshold, 'rejection')}"
-        parts.append(f"waiting for {_missing(request, request.required_approvals - given)}")
+        given = approvals_of(request)
+        parts.append(tally(given, request.required_approvals))
+        if against := len(request.responses) - given:
+            parts[0] += f", {tally(against, request.reject_threshold, 'rejection')}"
+        parts.append(f"waiting for {clean(missing_voters(request))}")
     if request.expires_at is not None:
-        fate = "approved automatically" if request.auto_approve_on_timeout else "expires"
+        fate = expiry_verdict(auto_approve=True) if request.auto_approve_on_timeout else "expires"
         parts.append(f"{fate} {when(request.expires_at)}")
     return "; ".join(parts)
-
-
-def _missing(request: Request, count: int) -> str:
-    if not request.approvers:
-        return f"{count}{' more' if request.responses else ''} {'person' if count == 1 else 'people'}"
-    left = outstanding(request)
-    names = clean(", ".join(left))
-    return names if len(left) <= count else f"{count} of {names}"
-
-
-def _count(number: int, word: str) -> str:
-    return f"{number} {word}{'' if number == 1 else 's'}"
 
 
 def _article(kind: str) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from osprotocol._values.attachments import attachments_in, described
+from osprotocol._values.schema_refs import resolve
 from osprotocol.protocol.request import Request
 from osprotocol.server.agents.run_status import text_of
 
@@ -128,8 +129,7 @@ def _resolved(kind: Any, root: Mapping[str, Any]) -> dict[str, Any]:
         if not isinstance(kind, Mapping):
             break
         variants = [one for one in kind.get("anyOf", ()) if one != {"type": "null"}]
-        name = str(kind.get("$ref", "")).removeprefix("#/$defs/")
-        inner = variants[0] if len(variants) == 1 else root.get("$defs", {}).get(name)
+        inner = variants[0] if len(variants) == 1 else resolve(kind.get("$ref"), root)
         if not isinstance(inner, Mapping):
             return dict(kind)
         kind = {**inner, **{word: value for word, value in kind.items() if word not in ("anyOf", "$ref")}}

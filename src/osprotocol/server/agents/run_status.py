@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 from osprotocol._client.attend import open_requests
+from osprotocol._text.status import awaited, ending, with_reason
 from osprotocol._values.attachments import attachments_in
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Update
@@ -14,7 +15,7 @@ from osprotocol.errors import NotPermittedError
 from osprotocol.protocol.large import preview
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
-from osprotocol.protocol.snapshot import RunSnapshot, Waiting
+from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.agents.gateway import Desk
 
 _TEXT, _OBJECTS = {"type": "string"}, {"type": "array", "items": {"type": "object"}}
@@ -65,8 +66,7 @@ def failure_of(run: RunSnapshot) -> str | None:
         case RunStatus.COMPLETED:
             return None
         case RunStatus.CANCELLED:
-            reason = f": {run.cancel_reason}" if run.cancel_reason else ""
-            return f"run {run.id} was cancelled{reason}"
+            return with_reason(f"run {run.id} {ending(run.status)}", run.cancel_reason)
         case _:
             error = "" if run.error is None else f"{run.error.type}: {run.error.message}"
             return f"run {run.id} failed: {error}"
@@ -86,7 +86,7 @@ async def state_of(desk: Desk, update: Update) -> dict[str, Any]:
         told["requests"] = [await _question(desk, one) for one in asked]
     others = [one for one in run.waiting_on if one.request_id is None or one.kind == "message"]
     if others or run.stuck:
-        told["waitsFor"] = [*map(_wait_in_words, others), *([run.stuck] if run.stuck else [])]
+        told["waitsFor"] = [*map(awaited, others), *([run.stuck] if run.stuck else [])]
     if others:
         told["waitingOn"] = [one.model_dump(mode="json", by_alias=True, exclude_defaults=True) for one in others]
     return told | run.model_dump(mode="json", by_alias=True, exclude_defaults=True, include=_RUN_FACTS)
@@ -119,13 +119,3 @@ def _details_of(question: Mapping[str, Any]) -> str:
     found = [(label, question[name]) for name, label in _LABEL_BY_DETAIL.items() if question.get(name) is not None]
     lines = [f"{label}: {text_of(value)}" for label, value in found]
     return "\n".join([f"Request {question['request']} ({question['kind']}, seen {question['seen']})", *lines])
-
-
-def _wait_in_words(wait: Waiting) -> str:
-    match wait.kind:
-        case "message":
-            return f"the message {wait.prompt}"
-        case "paused":
-            return "a person to resume it" + (f" ({wait.prompt})" if wait.prompt else "")
-        case _:
-            return f"a place: {wait.prompt}"

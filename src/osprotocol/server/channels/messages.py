@@ -19,6 +19,7 @@ from osprotocol._services.accounts.stored_addresses import EVERYBODY
 from osprotocol._services.notifications.outbox import COUNTED, LISTED, News, Outcome
 from osprotocol._text.changes import changes_between, changes_of, summary
 from osprotocol._text.format import count, listed
+from osprotocol._text.status import ending, on_expiry, tally
 from osprotocol._values.json import decode
 from osprotocol._values.redaction import redact_text
 from osprotocol.protocol.request import Request
@@ -169,16 +170,13 @@ def _votes(request: RequestState) -> tuple[str, ...]:
     approvals = [one for one in decode(request.responses) if one["approved"]]
     by = [clean(one["by"]) for one in approvals]
     changed = [f"{clean(one['by'])} changed it, so everyone votes again." for one in approvals if one.get("changed")]
-    return *changed, f"{len(by)} of {required_of(request)} approvals" + (f", by {listed(by)}." if by else ".")
+    return *changed, tally(len(by), required_of(request)) + (f", by {listed(by)}." if by else ".")
 
 
 def _fate(request: RequestState, now: int) -> str:
     if request.expires_at is None:
         return "There is no deadline. The run waits for an answer."
-    fate = "the run continues without one"
-    if request.kind == "approval":
-        fate = "it is approved automatically" if request.auto_approve else "it is rejected"
-    return f"Without an answer by {instant(request.expires_at, now)}, {fate}."
+    return f"Without an answer by {instant(request.expires_at, now)}, {on_expiry(request.kind, request.auto_approve)}."
 
 
 def _escalation(request: RequestState, now: int) -> tuple[str, ...]:
@@ -216,9 +214,8 @@ def _outcome(news: News, address: str) -> Letter:
 def _sentence(outcome: Outcome) -> str:
     request = outcome.request
     if request is None:
-        verb = {"completed": "has completed", "failed": "has failed"}.get(outcome.status, "was cancelled")
         run = f"of {clean(outcome.workflow)}" if outcome.title is None else f"“{_line(outcome.title)}”"
-        return f"Your run {run} {verb}."
+        return f"Your run {run} {ending(outcome.status)}."
     if request.status == "expired":
         return "Expired without a decision."
     return f"{request.status.capitalize()} by {listed([clean(one['by']) for one in decode(request.responses)])}."

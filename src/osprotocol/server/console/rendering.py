@@ -19,6 +19,7 @@ from osprotocol._invisible import mark_invisible
 from osprotocol._text import format
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.facts import humanized
+from osprotocol._text.status import approvals_of, error_text, on_expiry, status_words
 from osprotocol._values.redaction import redact
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol._wire import Wire
@@ -32,7 +33,6 @@ from osprotocol.server.console.error_pages import trouble_of
 from osprotocol.server.console.routing import linker
 from osprotocol.server.console.static_files import static_url
 from osprotocol.server.console.summaries.audit import sentence_of
-from osprotocol.server.console.summaries.headline import error_text, status_words
 from osprotocol.server.console.summaries.rows import matter_of
 from osprotocol.server.console.visible import SCRIPT_PATTERN, folded, visible
 from osprotocol.server.state import ServingFor
@@ -128,6 +128,8 @@ environment.globals.update(
     changed_in=lambda request, most=3: summary(changes_of(request), most),
     error_text=error_text,
     status_words=status_words,
+    approvals_of=approvals_of,
+    on_expiry=on_expiry,
     matter_of=matter_of,
     offered=offered,
     sentence_of=sentence_of,

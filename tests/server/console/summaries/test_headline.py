@@ -8,13 +8,14 @@ from typing import Any
 import pytest
 
 from osprotocol._text import format as words
+from osprotocol._text.status import error_text, status_words
 from osprotocol.cli import output
 from osprotocol.cli.interactive.forms import standing_text
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot, Waiting
 from osprotocol.server.console.rendering import notice_of
-from osprotocol.server.console.summaries.headline import error_text, headline, missing, status_words
+from osprotocol.server.console.summaries.headline import headline, missing
 from tests.server.console.timelines.test_timeline import BEGUN, START, event, timeline
 
 NOW = START + timedelta(hours=3)

@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 from urllib.parse import urlencode
 
 from osprotocol._error_log import ErrorLog
+from osprotocol._text.status import receipt
 from osprotocol._values.json import decode
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.http import VoteBody
@@ -21,7 +22,6 @@ from osprotocol.server.channels.slack.api import CallError
 from osprotocol.server.channels.slack.message_sync import Board
 from osprotocol.server.channels.slack.messages import Message, Version, notice, reason_view, version_in
 from osprotocol.server.console.pages.slack import PATH as CONFIRM_PATH
-from osprotocol.server.console.requests.answering import receipt
 from osprotocol.server.eligibility import blocked
 from osprotocol.server.routes.requests import vote
 from osprotocol.server.state import Serving, ServingFor

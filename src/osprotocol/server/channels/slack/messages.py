@@ -11,12 +11,12 @@ from typing import Any, Final, NamedTuple
 
 from osprotocol._invisible import mark_invisible
 from osprotocol._lifecycle.state import RequestState
+from osprotocol._text.status import receipt
 from osprotocol._values.attachments import attachments_in, described
 from osprotocol._values.json import decode, encode
 from osprotocol._values.redaction import redact
 from osprotocol.protocol.request import Request
 from osprotocol.server.channels.messages import Letter, clean, instant, notes_on, prompt_of, subject_of
-from osprotocol.server.console.requests.answering import receipt
 
 DATA_CHARACTERS: Final = 2_500
 """A section of a message takes 3,000."""

@@ -10,6 +10,7 @@ from fastapi.responses import HTMLResponse, Response
 
 from osprotocol import _limits
 from osprotocol._text.facts import facts_in, totals_of
+from osprotocol._text.status import receipt
 from osprotocol.errors import InvalidOptionError, OSProtocolError
 from osprotocol.protocol.http import BulkVote, BulkVoteBody
 from osprotocol.protocol.request import Request
@@ -18,7 +19,7 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.language import readers_mark
 from osprotocol.server.console.rendering import now, render
 from osprotocol.server.console.requests import answering
-from osprotocol.server.console.requests.answering import Question, question_of, receipt
+from osprotocol.server.console.requests.answering import Question, question_of
 from osprotocol.server.console.routing import check_filters, number_in, page_router
 from osprotocol.server.routes.operations import decide, each
 from osprotocol.server.state import Here, ServingFor

@@ -8,6 +8,7 @@ from urllib.parse import quote, urlencode
 from fastapi import Request as HttpRequest
 from fastapi.responses import HTMLResponse, Response
 
+from osprotocol._text.status import receipt
 from osprotocol.errors import (
     InvalidAnswerError,
     NotPermittedError,
@@ -25,7 +26,7 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.pages import inbox, request_by_link
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.requests import answering
-from osprotocol.server.console.requests.answering import question_of, receipt
+from osprotocol.server.console.requests.answering import question_of
 from osprotocol.server.console.requests.payload import folded_in
 from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.console.schema_forms.entries import Entries, entries_in, first_of

@@ -13,6 +13,7 @@ from fastapi.responses import HTMLResponse, Response
 
 from osprotocol import _limits
 from osprotocol._engine.runs.deadlocks import described
+from osprotocol._text.status import error_line
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import WorkerInfo
@@ -26,7 +27,6 @@ from osprotocol.server.console.rendering import now, render
 from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.console.selection import PERIODS, written
 from osprotocol.server.console.summaries.chart import Chart, Column, chart, columns_of
-from osprotocol.server.console.summaries.headline import error_line
 from osprotocol.server.console.summaries.overview import Overview, orphans_of, sentences
 from osprotocol.server.console.summaries.rows import cause_in
 from osprotocol.server.state import Here, ServingFor

@@ -8,16 +8,14 @@ from typing import Any
 
 from markupsafe import Markup
 
-from osprotocol._lifecycle.eligibility import free_seats, identity
+from osprotocol._lifecycle.eligibility import free_seats
 from osprotocol._services.accounts.open_requests import Obstacles
-from osprotocol._text import format
-from osprotocol._text.status import excluded_from, outstanding
+from osprotocol._text.status import ending, excluded_from, outstanding, receipt
 from osprotocol._values.annex import notes_in
 from osprotocol._values.edited import zones_in
 from osprotocol.errors import InvalidAnswerError, NotPermittedError, OSProtocolError, RunNotFoundError
 from osprotocol.protocol.http import ApproveBody, DelegateBody, RespondBody, VoteBody
 from osprotocol.protocol.request import Request
-from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.auth.answer_links import needs_sign_in
 from osprotocol.server.auth.authenticator import acting_as
@@ -37,11 +35,6 @@ from osprotocol.server.state import ServingFor
 _SKIP_SCHEMA: dict[str, Any] = {"title": "Result of the step"}
 _BLANKS = " \t\n"
 _TITLE_CHARACTERS = 200
-_AFTERWARDS = {
-    RunStatus.COMPLETED: "The run has completed.",
-    RunStatus.FAILED: "The run has failed.",
-    RunStatus.CANCELLED: "The run was cancelled.",
-}
 _FOR_THE_ENGINE = ("reason", "key", "tried", "accept")
 """What a question about code carries for the answer, and nobody has to read."""
 
@@ -113,7 +106,7 @@ class Question:
             return "The run was deleted."
         if self.run.cancelling:
             return "The run is being cancelled."
-        return _AFTERWARDS.get(self.run.status, "The run continues.")
+        return f"The run {ending(self.run.status)}." if self.run.status.is_final else "The run continues."
 
     @property
     def can_delegate(self) -> bool:
@@ -315,24 +308,3 @@ def _value(request: Request, decision: str, entries: Entries) -> Any:
     if reading.value is ABSENT or reading.problems:
         raise InvalidAnswerError(request.run_id, request.id, reading.problems)
     return {"action": "skip", "value": reading.value} if decision == "skip" else reading.value
-
-
-def receipt(request: Request, me: str = "") -> str:
-    """What came of a request, without its time: ``You and Ben approved this``; how one voted while it is still open.
-
-    Empty when it is open and this person has not voted.
-    """
-    if request.status == "expired":
-        if request.kind != "approval":
-            return "This expired without an answer"
-        fate = "so it was approved automatically" if request.auto_approve_on_timeout else "so it was rejected"
-        return f"This expired without a decision, {fate}"
-    if request.status == "cancelled":
-        return "This was withdrawn, because the run ended or no longer needs an answer"
-    mine = [one.approved for one in request.responses if identity(one.by) == identity(me)]
-    if request.status == "open":
-        return f"You {'approved' if mine[-1] else 'rejected'} this" if mine else ""
-    wanted = {"approved": True, "rejected": False}.get(request.status)
-    by = [one.by for one in request.responses if one.approved is wanted and identity(one.by) != identity(me)]
-    by = ["You", *by] if wanted in mine else by
-    return f"{format.listed(by, most=8)} {request.status} this" if by else f"This was {request.status}"

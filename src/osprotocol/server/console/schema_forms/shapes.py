@@ -14,6 +14,7 @@ from osprotocol._text.facts import humanized
 from osprotocol._text.numbers import unambiguous
 from osprotocol._values.json import encode
 from osprotocol._values.redaction import OTHER_NAMES
+from osprotocol._values.schema_refs import resolve
 from osprotocol._values.schemas import CONVERTED, DECIMAL
 from osprotocol.documents import FILE
 
@@ -141,8 +142,7 @@ def _resolved(
     for _ in range(_limits.JSON_DEPTH):
         reference = schema.get("$ref")
         if isinstance(reference, str):
-            definitions = root.get("$defs")
-            target = definitions.get(reference.removeprefix("#/$defs/")) if isinstance(definitions, Mapping) else None
+            target = resolve(reference, root)
             schema = {key: value for key, value in schema.items() if key != "$ref"}
             if reference in seen or not isinstance(target, Mapping):
                 break  # a type that holds itself would be a form without end

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
+from osprotocol._text.status import error_line
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot
 from osprotocol.server.console.summaries.code_lines import CodeLine, raised_at
-from osprotocol.server.console.summaries.headline import error_line
 from osprotocol.server.console.timelines.timeline import Bar, Timeline
 
 _AROUND = ("StepFailedError", "ChildFailedError")

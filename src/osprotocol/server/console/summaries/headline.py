@@ -6,17 +6,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from osprotocol import _limits
 from osprotocol._text.format import NEARLY, count, listed, rough
-from osprotocol._text.status import outstanding
+from osprotocol._text.status import NEEDS_DEVELOPER, awaited, missing_answers, own_pause, with_reason
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 from osprotocol.server.console.timelines.timeline import Timeline
-
-_PLAIN_ERRORS = ("StepFailedError", "TerminalError", "RunTimedOutError", "ChildFailedError")
-_NOUNS = {"approval": "approval", "input": "answer", "attention": "decision"}
-_LOOK = "a developer must look at it"
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,15 +40,14 @@ def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, 
         return Headline(f"Damaged: {run.damaged}")
     if run.status is RunStatus.CANCELLED:
         by = f" by {run.cancelled_by}" if run.cancelled_by else ""
-        return Headline(f"Cancelled{by}{f': {run.cancel_reason}' if run.cancel_reason else ''}")
+        return Headline(with_reason(f"Cancelled{by}", run.cancel_reason))
     if run.status.is_final:
         return Headline("")  # a failure has a card, and the timeline says how long it took
     more = _asked(run, requests, now)
     if run.cancelling:
-        by = f" by {run.cancelled_by}" if run.cancelled_by else ""
-        why = f": {run.cancel_reason}" if run.cancel_reason else ""
-        return Headline(f"Cancelling{f', requested{by}' if by else ''}{why}", ("Its cleanup is running.",))
-    pause = next((wait for wait in run.waiting_on if wait.kind == "paused" and wait.run_id is None), None)
+        by = f", requested by {run.cancelled_by}" if run.cancelled_by else ""
+        return Headline(with_reason(f"Cancelling{by}", run.cancel_reason), ("Its cleanup is running.",))
+    pause = own_pause(run)
     if pause is not None:
         return _paused(pause, timeline, more, now)
     if run.stuck:
@@ -69,33 +63,8 @@ def _pending(run: RunSnapshot, now: datetime) -> str:
     if run.start_at is not None:
         return f"Starts {_in(run.start_at, now)}"
     place = next((wait for wait in run.waiting_on if wait.kind == "place"), None)
-    what = "a worker" if place is None else f"a place, {place.prompt}"
+    what = "a worker" if place is None else awaited(place)
     return f"Waiting for {what}, {rough(now - run.created_at)}"
-
-
-def error_text(run: RunSnapshot) -> str:
-    """Why a run failed, without what the page around it says already; "" when it did not fail."""
-    return "" if run.error is None else error_line(run.error.type, run.error.message.replace(f" (run {run.id})", ""))
-
-
-def error_line(type: str, message: str) -> str:
-    """An error in a line; the names of our own errors say nothing that their texts do not."""
-    text = message if type in _PLAIN_ERRORS and message else f"{type}: {message}"
-    return text if len(text) <= _limits.ERROR_CHARACTERS else f"{text[: _limits.ERROR_CHARACTERS - 1]}…"
-
-
-def status_words(run: RunSnapshot) -> str:
-    """The status of a run as people say it: ``failed``, ``cancelling``, ``paused``, ``waits for Maria``."""
-    if run.cancelling:
-        return "cancelling"
-    if run.status is not RunStatus.AWAITING:
-        return run.status.value
-    if any(wait.kind == "paused" and wait.run_id is None for wait in run.waiting_on):
-        return "paused"
-    names = sorted({name for wait in run.waiting_on if wait.kind in ("approval", "input") for name in wait.who})
-    if not names:
-        return "waits"
-    return f"waits for {names[0] if len(names) == 1 else count(len(names), 'person', 'people')}"
 
 
 def _working(run: RunSnapshot, timeline: Timeline, now: datetime) -> str:
@@ -116,9 +85,8 @@ def _working(run: RunSnapshot, timeline: Timeline, now: datetime) -> str:
 def _paused(pause: Waiting, timeline: Timeline, more: tuple[str, ...], now: datetime) -> Headline:
     by = f" by {timeline.pause.name}" if timeline.pause is not None and timeline.pause.name else ""
     word = "Paused" if pause.settled else "Pausing, requested"
-    why = f": {pause.prompt}" if pause.prompt else ""
     finishing = () if pause.settled else ("Running steps finish first, and nothing new starts.",)
-    return Headline(f"{word}{by}, {rough(now - pause.since)}{why}", (*finishing, *more))
+    return Headline(with_reason(f"{word}{by}, {rough(now - pause.since)}", pause.prompt), (*finishing, *more))
 
 
 def _asked(run: RunSnapshot, requests: Sequence[Request], now: datetime) -> tuple[str, ...]:
@@ -126,7 +94,7 @@ def _asked(run: RunSnapshot, requests: Sequence[Request], now: datetime) -> tupl
     told: list[str] = []
     for wait in run.waiting_on:
         if wait.kind == "message" and wait.run_id is None:
-            told.append(f"Waiting for message {wait.prompt} with key {wait.key}, {rough(now - wait.since)}")
+            told.append(f"Waiting for {awaited(wait)} with key {wait.key}, {rough(now - wait.since)}")
             if wait.until is not None:
                 told.append(f"Expires {_in(wait.until, now)}. Without a message: an error in the run.")
     below = [wait for wait in run.waiting_on if wait.run_id is not None and wait.kind not in ("paused", "place")]
@@ -148,16 +116,8 @@ def _asked(run: RunSnapshot, requests: Sequence[Request], now: datetime) -> tupl
 def missing(request: Request, now: datetime) -> str:
     """What a request lacks: ``Waiting for 1 more approval, 3 h``."""
     if request.kind == "attention":
-        return f"Stopped: {_LOOK}, {rough(now - request.opened_at)}"
-    if request.kind == "approval":
-        given = sum(response.approved is True for response in request.responses)
-        left = max(1, request.required_approvals - given)
-        what = count(left, "more approval") if given else "an approval" if left == 1 else f"{left} approvals"
-    else:
-        what = f"an {_NOUNS[request.kind]}"
-    names = outstanding(request)
-    who = f" from {listed(names)}" if names else ""
-    return f"Waiting for {what}{who}, {rough(now - request.opened_at)}"
+        return f"Stopped: {NEEDS_DEVELOPER}, {rough(now - request.opened_at)}"
+    return f"Waiting for {missing_answers(request)}, {rough(now - request.opened_at)}"
 
 
 def if_nobody(request: Request, now: datetime) -> tuple[str, ...]:

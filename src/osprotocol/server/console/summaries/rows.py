@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from osprotocol._text.format import count
+from osprotocol._text.status import NEEDS_DEVELOPER, awaited, error_text, with_reason
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
-from osprotocol.server.console.summaries.headline import error_text
 
 _STEP = re.compile(r"""step (['"]).*?\1 failed(?: after \S+ attempts?)?: (?:TerminalError: )?""")
 """With which the error of a failed step begins."""
@@ -62,12 +62,8 @@ def cause_in(text: str) -> str:
 def _said(wait: Waiting) -> str:
     match wait.kind:
         case "attention":
-            return "a developer must look at it"
-        case "message":
-            return f"message {wait.prompt}"
-        case "place":
-            return f"a place, {wait.prompt}"
+            return NEEDS_DEVELOPER
         case "paused":
-            return f"{'paused' if wait.settled else 'pausing'}{f': {wait.prompt}' if wait.prompt else ''}"
+            return with_reason("paused" if wait.settled else "pausing", wait.prompt)
         case _:
-            return wait.prompt or "a person"
+            return awaited(wait)
