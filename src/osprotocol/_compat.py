@@ -1,6 +1,6 @@
-"""The calls and names of release 376b92e that later releases replaced.
+"""The calls, names and module paths of earlier releases that later ones replaced.
 
-A waiting run replays its code, so these forms are never removed. Each one is an error in 62416b8, keeps its original
+A waiting run replays its code, so these forms are never removed. Each one keeps its original
 meaning, and emits a `DeprecationWarning` that names today's form. Type checkers see none of them.
 
 Every layer has old forms, so this module is below them all and looks up what it needs of them by name.
@@ -20,6 +20,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 from importlib import import_module
+from importlib.machinery import ModuleSpec
 from typing import Any, TypeVar, cast
 
 from osprotocol import errors
@@ -33,13 +34,15 @@ MISSING: Any = object()
 RETRY_DEFAULTS: Mapping[str, Any] = {"backoff": "none", "max_delay_ms": None, "jitter": 0.0}
 """The defaults of `Retry` in 376b92e, where today's differ."""
 _PACKAGE = os.path.dirname(__file__) + os.sep
+_IMPORTING = "<frozen importlib._bootstrap"
 
 
 def warn(message: str, category: type[Warning]) -> None:
     """Emit a warning at the line that called into osprotocol."""
     frame, level = sys._getframe(), 1
-    while frame.f_back is not None and frame.f_code.co_filename.startswith(_PACKAGE):
-        frame, level = frame.f_back, level + 1
+    while frame.f_back is not None and frame.f_code.co_filename.startswith((_PACKAGE, _IMPORTING)):
+        level += not frame.f_code.co_filename.startswith(_IMPORTING)  # `warnings` does not count these frames
+        frame = frame.f_back
     warnings.warn(message, category, stacklevel=level)
 
 
@@ -459,6 +462,43 @@ def forward_old_names(module: str) -> None:
 
     namespace["__getattr__"] = resolve
 
+
+def forward_moved_names(module: str) -> None:
+    """Let a module of `server` or `cli` resolve the names that `_moved.NAMES` has for it, on first use."""
+
+    def resolve(name: str) -> Any:
+        short = module.removeprefix("osprotocol.")
+        today = None if name.startswith("_") else _find("_moved.NAMES").get(short, {}).get(name)
+        if today is None:
+            raise AttributeError(f"module {module!r} has no attribute {name!r}")
+        path = today if "." in today else f"{short}.{today}"
+        _deprecated(f"{module}.{name}", f"osprotocol.{path}")
+        return _find(path)
+
+    vars(sys.modules[module]).setdefault("__getattr__", resolve)
+
+
+class _MovedModules:
+    """Imports today's module under its old path. Python asks this finder only after all others have failed."""
+
+    def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
+        if not name.startswith(("osprotocol.server.", "osprotocol.cli.", "osprotocol._engine.")):
+            return None
+        today = _find("_moved.MODULES").get(name.removeprefix("osprotocol."))
+        return None if today is None else ModuleSpec(name, cast(Any, self), loader_state=f"osprotocol.{today}")
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        """Use Python's default: a placeholder, which `exec_module` replaces."""
+
+    def exec_module(self, placeholder: Any) -> None:
+        old, today = placeholder.__name__, placeholder.__spec__.loader_state
+        module = import_module(today)
+        forward_moved_names(today)
+        _deprecated(old, today)
+        sys.modules[old] = module  # the same object, so that patches and `isinstance` work under both paths
+
+
+sys.meta_path.append(_MovedModules())
 
 for _module in (errors, errors.engine, errors.run):  # these are below this module, and cannot call it
     forward_old_names(_module.__name__)
