@@ -1,11 +1,11 @@
-"""Answers from a file: what people would say, for runs without people.
+"""Answers requests from a file, for unattended runs.
 
-A file is one of three things: a JSON list (answers in order), a JSON object (prompt -> answer), or lines (answers in
-order; JSON where a line is JSON, else text; empty lines and lines that begin with ``#`` do not count).
+A file has one of three formats: a JSON list (answers in order), a JSON object (prompt -> answer), or lines (answers in
+order). A line is read as JSON if possible, else as text. Empty lines and lines that start with ``#`` are skipped.
 
-An answer is ``approve`` or ``reject`` (also true, false, yes, no) for an approval and the value itself for an input. An
-object with ``approve`` or ``answer`` says more: ``{"prompt": ..., "approve": true, "reason": ..., "by": ...}`` or
-``{"prompt": ..., "answer": ..., "by": ...}``. With ``prompt`` it is only for requests whose prompt contains that text.
+An answer is ``approve`` or ``reject`` (also true, false, yes, no) for an approval, and the value itself for an input.
+An object with ``approve`` or ``answer`` adds details: ``{"prompt": ..., "approve": true, "reason": ..., "by": ...}``
+or ``{"prompt": ..., "answer": ..., "by": ...}``. With ``prompt``, it matches only prompts that contain that text.
 """
 
 from __future__ import annotations
@@ -30,19 +30,19 @@ _VOTES = {
 
 @dataclass(slots=True)
 class _Answer:
-    """One answer of the file.
+    """One answer from the file.
 
     Attributes:
-        value: a vote for approvals, else the value.
-        prompt: part of the prompts that it is for; None for the next request, whatever it is.
-        reusable: whether it stays after it was given.
+        value: the vote for an approval, or the value for an input.
+        prompt: a substring of the prompts that it matches; None matches the next request.
+        is_reusable: whether it remains available after it is used.
     """
 
     value: Any
     prompt: str | None = None
     reason: str | None = None
     by: str | None = None
-    reusable: bool = False
+    is_reusable: bool = False
 
 
 class Answers:
@@ -54,34 +54,34 @@ class Answers:
             text = path.read_text(encoding="utf-8")
         except (OSError, UnicodeDecodeError) as error:
             raise CommandError(f"--answers: {path}: {getattr(error, 'strerror', None) or error}", "answers") from None
-        self._answers = _read(text, path)
-        self._given: set[tuple[str, int]] = set()
+        self._answers = _parse_file(text, path)
+        self._answered_revisions: set[tuple[str, int]] = set()
 
-    async def give(self, request: Request) -> Request:
-        """Answer a request with what the file has for it. Several people's votes are several answers.
+    async def answer(self, request: Request) -> Request:
+        """Answer a request with the file's matching answers. Each person's vote is a separate answer.
 
         Returns:
-            The request as it is then: still open when answers are missing.
+            The updated request, which is still open if answers are missing.
 
         Raises:
-            CommandError: an answer does not fit.
+            CommandError: an answer is invalid for the request.
         """
         while request.status == "open" and (found := self._find(request)) is not None:
             try:
                 answered = await _respond(request, found)
             except OSProtocolError as error:
                 raise CommandError(f"{self.path}: answer to {short(request.prompt)!r}: {error}", "answers") from None
-            if found.reusable:
-                self._given.add((request.id, request.revision))
+            if found.is_reusable:
+                self._answered_revisions.add((request.id, request.revision))
             else:
                 self._answers.remove(found)
             request = answered
         return request
 
     def _find(self, request: Request) -> _Answer | None:
-        prompt, given = request.prompt.lower(), (request.id, request.revision) in self._given
+        prompt, is_answered = request.prompt.lower(), (request.id, request.revision) in self._answered_revisions
         for one in self._answers:
-            if one.prompt is not None and one.prompt.lower() in prompt and not (one.reusable and given):
+            if one.prompt is not None and one.prompt.lower() in prompt and not (one.is_reusable and is_answered):
                 return one
         return next((one for one in self._answers if one.prompt is None), None)
 
@@ -99,46 +99,50 @@ async def _respond(request: Request, answer: _Answer) -> Request:
     return await request.respond(value, by=answer.by)
 
 
-def _read(text: str, path: Path) -> list[_Answer]:
+def _parse_file(text: str, path: Path) -> list[_Answer]:
     stripped = text.strip()
-    whole: Any = None
+    document: Any = None
     if stripped[:1] in ("[", "{"):
         try:
-            whole = parse(stripped, "answers")
+            document = parse(stripped, "answers")
         except InvalidValueError as error:
             if "\n" not in stripped:
                 raise CommandError(f"--answers: {path}: {error}", "answers") from None
-    if isinstance(whole, list):
-        return [_answer(one) for one in whole]
-    if isinstance(whole, dict) and not _is_detailed(whole):
-        return [_named(prompt, value) for prompt, value in whole.items()]
-    return [_answer(_line(line)) for line in text.splitlines() if line.strip() and not line.lstrip().startswith("#")]
+    if isinstance(document, list):
+        return [_parse_answer(one) for one in document]
+    if isinstance(document, dict) and not _is_detailed(document):
+        return [_answer_for_prompt(prompt, value) for prompt, value in document.items()]
+    return [
+        _parse_answer(_parse_line(line))
+        for line in text.splitlines()
+        if line.strip() and not line.lstrip().startswith("#")
+    ]
 
 
-def _line(line: str) -> Any:
+def _parse_line(line: str) -> Any:
     text = line.strip()
     try:
         value = parse(text, "answer")
     except InvalidValueError:
         return text
-    return value if _is_detailed(value) else text  # what the text means, the request's schema tells
+    return value if _is_detailed(value) else text  # the request's schema decides how to parse the text
 
 
 def _is_detailed(value: Any) -> bool:
     return isinstance(value, dict) and _KEYS.issuperset(value) and ("approve" in value) != ("answer" in value)
 
 
-def _answer(value: Any) -> _Answer:
+def _parse_answer(value: Any) -> _Answer:
     if not _is_detailed(value):
         return _Answer(value)
-    said = value["approve"] if "approve" in value else value["answer"]
+    content = value["approve"] if "approve" in value else value["answer"]
     for name in ("prompt", "reason", "by"):
         if not isinstance(value.get(name), str | None):
             raise CommandError(f"--answers: {name!r} must be text, not {short(to_json(value[name]))}", "answers")
-    return _Answer(said, value.get("prompt"), value.get("reason"), value.get("by"))
+    return _Answer(content, value.get("prompt"), value.get("reason"), value.get("by"))
 
 
-def _named(prompt: str, value: Any) -> _Answer:
-    answer = _answer(value)
-    answer.prompt, answer.reusable = prompt, True
+def _answer_for_prompt(prompt: str, value: Any) -> _Answer:
+    answer = _parse_answer(value)
+    answer.prompt, answer.is_reusable = prompt, True
     return answer

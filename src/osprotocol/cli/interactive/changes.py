@@ -1,4 +1,4 @@
-"""Changing the payload of an approval: by words of the command line, or field by field in the terminal."""
+"""Editing the payload of an approval, from command-line arguments or field by field in the terminal."""
 
 from __future__ import annotations
 
@@ -17,37 +17,37 @@ from osprotocol.protocol.request import Request
 _PAIR = re.compile(r"[A-Za-z_][\w.-]*=.*", re.DOTALL)
 
 
-def changed_payload(words: Sequence[str], request: Request, seen: str | None) -> Any:
-    """What the values of ``--value`` make of a payload: they are all of it, or some of its fields.
+def changed_payload(arguments: Sequence[str], request: Request, seen: str | None) -> Any:
+    """Return the payload with the ``--value`` arguments applied. They replace either all of it or some fields.
 
     Raises:
-        CommandError: they are neither, or the other fields are not those that the person saw.
+        CommandError: the arguments do neither, or the other fields may differ from those that the user saw.
     """
     schema = request.schema_ or {}
-    if not isinstance(request.payload, dict) or not all(map(_PAIR.fullmatch, words)):
-        if len(words) > 1:
+    if not isinstance(request.payload, dict) or not all(map(_PAIR.fullmatch, arguments)):
+        if len(arguments) > 1:
             raise CommandError("--value: use FIELD=VALUE for several fields, or one value for all of it")
-        return value_for(_text_of(words[0]), schema, "--value")
+        return value_for(_text_of(arguments[0]), schema, "--value")
     if request.original is not None and seen is None:
         raise CommandError(
             f"request {request.id} was changed by an approver; read it with 'osp show {request.id}', "
             f"then add the value for --seen"
         )
     payload = request.payload
-    for word in words:
-        path, _, text = word.partition("=")
+    for argument in arguments:
+        path, _, text = argument.partition("=")
         text = _text_of(text) if text.startswith("@") else text
-        payload = _put(payload, path.split("."), text, schema, schema)
+        payload = _with_field(payload, path.split("."), text, schema, schema)
     return payload
 
 
-def _text_of(word: str) -> str:
-    source = read_source(word)
-    return word if source is None else source.removesuffix("\n")
+def _text_of(argument: str) -> str:
+    source = read_source(argument)
+    return argument if source is None else source.removesuffix("\n")
 
 
-def _put(value: dict[str, Any], path: list[str], text: str, schema: Any, root: Any) -> dict[str, Any]:
-    """An object with another value in a field, which may be in a field of a field."""
+def _with_field(value: dict[str, Any], path: list[str], text: str, schema: Any, root: Any) -> dict[str, Any]:
+    """Return a copy of an object with the field at a path replaced."""
     name, *rest = path
     fields = resolve(schema, root).get("properties", {})
     if name not in value and name not in fields:
@@ -55,12 +55,12 @@ def _put(value: dict[str, Any], path: list[str], text: str, schema: Any, root: A
     field = fields.get(name, {})
     if rest:
         inner = value.get(name)
-        return {**value, name: _put(inner if isinstance(inner, dict) else {}, rest, text, field, root)}
+        return {**value, name: _with_field(inner if isinstance(inner, dict) else {}, rest, text, field, root)}
     return {**value, name: value_for(text, field, f"--value, {name}", root)}
 
 
 def _paths(value: dict[str, Any]) -> Iterator[str]:
-    """How to name the fields of an object, also those in its fields."""
+    """Yield the dotted path of each field of an object, including nested fields."""
     for name, inner in value.items():
         if isinstance(inner, dict) and inner:
             yield from (f"{name}.{path}" for path in _paths(inner))
@@ -69,7 +69,7 @@ def _paths(value: dict[str, Any]) -> Iterator[str]:
 
 
 async def ask_changes(terminal: Terminal, value: Any, schema: Any, root: Any = None, name: str = "value") -> Any:
-    """Ask for each field of a value; where nothing is typed, it stays as it is. The server checks the whole."""
+    """Prompt for each field of a value; an empty line keeps the field. The server validates the result."""
     root = schema if root is None else root
     plain = resolve(schema, root)
     if "const" in plain:

@@ -1,4 +1,4 @@
-"""What `osp run` shows while a run goes on: a live bar in a terminal, lines otherwise, nothing with `--quiet`."""
+"""The progress display of `osp run`: a live bar in a terminal, lines otherwise, and nothing with `--quiet`."""
 
 from __future__ import annotations
 
@@ -21,30 +21,30 @@ class Silence:
     """Shows nothing."""
 
     def show(self, run: RunSnapshot, running: Sequence[StepRecord] = ()) -> None:
-        """Show where the run stands, and its steps that have taken a while so far."""
+        """Show the run's state and its long-running steps."""
 
     def log(self, line: LogLine) -> None:
-        """Show a line of its log."""
+        """Show a line of the run's log."""
 
     def hide(self) -> None:
-        """Make room for other output; the next `show` is back."""
+        """Clear the display for other output, until the next `show`."""
 
 
 class Lines(Silence):
     """Shows changes of status and progress as lines on standard error."""
 
     def __init__(self) -> None:
-        self._shown: dict[str, str] = {}
+        self._last_text_by_key: dict[str, str] = {}
 
     def show(self, run: RunSnapshot, running: Sequence[StepRecord] = ()) -> None:
-        """Write a line when status or progress changed, of the run or of a step."""
-        told = {"": f"{run.status.value}{progress_text(run.progress)}"} if run.event else {}
+        """Write a line for each change in the status or progress of the run or of a step."""
+        text_by_key = {"": f"{run.status.value}{progress_text(run.progress)}"} if run.event else {}
         for step in running:
-            told[step.key] = f"[{clean(step.name)}]{progress_text(step.progress) or ' running'}"
-        for key, text in told.items():
-            if self._shown.get(key) != text:
+            text_by_key[step.key] = f"[{clean(step.name)}]{progress_text(step.progress) or ' running'}"
+        for key, text in text_by_key.items():
+            if self._last_text_by_key.get(key) != text:
                 say(f"{run.id} {text}")
-        self._shown = told
+        self._last_text_by_key = text_by_key
 
     def log(self, line: LogLine) -> None:
         """Write the log line."""
@@ -57,14 +57,14 @@ class Bar(Silence):
     def __init__(self) -> None:
         self._progress: Progress | None = None
         self._task: Any = None
-        self._visible = False
+        self._is_visible = False
 
     def show(self, run: RunSnapshot, running: Sequence[StepRecord] = ()) -> None:
-        """Draw the bar as it is now; a run that has ended has none."""
+        """Redraw the bar, unless the run has ended."""
         if run.status.is_final:
             return
         if self._progress is None:
-            self._progress = _bars()
+            self._progress = _new_progress()
             self._task = self._progress.add_task("", total=None, count="")
         total = run.progress.total or None
         self._progress.update(
@@ -74,13 +74,13 @@ class Bar(Silence):
             completed=min(run.progress.current, total) if total else 0,
             count=count_text(run.progress),
         )
-        if not self._visible:
+        if not self._is_visible:
             self._progress.start()
-            self._visible = True
+            self._is_visible = True
 
     def log(self, line: LogLine) -> None:
         """Write the log line above the bar."""
-        if self._progress is None or not self._visible:
+        if self._progress is None or not self._is_visible:
             say(log_text(line))
         else:
             from rich.text import Text
@@ -88,13 +88,13 @@ class Bar(Silence):
             self._progress.console.print(Text(log_text(line)))
 
     def hide(self) -> None:
-        """Take the bar away and give the cursor back."""
-        if self._progress is not None and self._visible:
+        """Remove the bar and restore the cursor."""
+        if self._progress is not None and self._is_visible:
             self._progress.stop()
-            self._visible = False
+            self._is_visible = False
 
 
-def _bars() -> Progress:
+def _new_progress() -> Progress:
     from rich.console import Console
     from rich.progress import BarColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 
@@ -106,40 +106,40 @@ def _bars() -> Progress:
         TimeElapsedColumn(),
         console=Console(stderr=True),
         transient=True,
-        # What the workflow prints goes above the bar, unless it goes to a file anyway.
+        # The workflow's output appears above the bar, unless it is redirected to a file.
         redirect_stdout=on_terminal(),
         redirect_stderr=True,
     )
 
 
 def bar_text(run: RunSnapshot) -> str:
-    """What stands before a bar."""
+    """Return the description in front of the bar."""
     message = clean(run.progress.message or "")[:60]
     return f"{run.workflow} {state_text(run)}{f': {message}' if message else ''}"
 
 
 def running_text(running: Sequence[StepRecord]) -> str:
-    """Steps that execute, with what they report and their time so far."""
-    told = [
+    """Return the running steps, with their progress and elapsed time."""
+    texts = [
         f" · {clean(step.name)}{progress_text(step.progress)[:40]} {duration(so_far(step.started_at))}"
         for step in running[:_STEPS_SHOWN]
         if step.started_at is not None
     ]
-    return "".join(told) + (f" · {len(running) - _STEPS_SHOWN} more" if len(running) > _STEPS_SHOWN else "")
+    return "".join(texts) + (f" · {len(running) - _STEPS_SHOWN} more" if len(running) > _STEPS_SHOWN else "")
 
 
 def count_text(progress: ExecutionProgress) -> str:
-    """``3/7``, or the current number alone where the total is unknown."""
+    """Return ``3/7``, or only the current count if the total is unknown."""
     return f"{progress.current}/{progress.total}" if progress.total else (str(progress.current or ""))
 
 
 def own_title(run: RunSnapshot) -> str:
-    """The title of a run, if it says more than the name of its workflow."""
+    """Return the run's title; empty if it only repeats the workflow's name."""
     return "" if run.title == in_words(run.workflow) else run.title
 
 
 def progress_text(progress: ExecutionProgress | None) -> str:
-    """`` 2/3 writing`` or nothing."""
+    """Return progress as `` 2/3 writing``; empty if there is none."""
     if progress is None:
         return ""
     parts = [count_text(progress), clean(progress.message or "")]
@@ -147,7 +147,7 @@ def progress_text(progress: ExecutionProgress | None) -> str:
 
 
 def log_text(line: LogLine) -> str:
-    """A log line as people read it; fields that have several lines, such as a traceback, stand indented below."""
+    """Format a log line. Multi-line fields, such as a traceback, are indented below it."""
     step = f" [{clean(line.step)}]" if line.step else ""
     text, below = f"{line.at:%H:%M:%S} {clean(line.level)}{step} {clean(line.message)}", ""
     for name, value in line.fields.items():

@@ -1,4 +1,4 @@
-"""Following a run to its end: showing it, answering for it, and what Ctrl-C does."""
+"""Following a run until it ends: showing its progress, answering its requests, and handling Ctrl-C."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from osprotocol._tasks import cancel_all
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
 from osprotocol.cli.interactive.display import Silence
-from osprotocol.cli.interactive.forms import NobodyAnswersError, ask_request, standing_text
+from osprotocol.cli.interactive.forms import NobodyAnswersError, ask_request, votes_and_expiry_text
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.output import clean, say, short
@@ -27,14 +27,14 @@ from osprotocol.protocol.events import STEPS_OVER, STEPS_RUNNING, Event, StepRec
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 
-_LOOK_AGAIN_S = 0.2
+_REFRESH_INTERVAL_S = 0.2
 
 
 class LeftError(Exception):
-    """The command stops, the run stays as it is.
+    """The command exits and leaves the run unfinished.
 
     Attributes:
-        exit_code: what the command ends with.
+        exit_code: the command's exit code.
     """
 
     def __init__(self, exit_code: int) -> None:
@@ -44,12 +44,12 @@ class LeftError(Exception):
 
 @dataclass
 class Follower:
-    """One run, followed by one command.
+    """Follows one run on behalf of one command.
 
     Attributes:
-        target: what the run was started from, for the advice how to go on.
-        answers: answers from a file; None asks the person, or nobody.
-        wait: whether to stay when the run waits for a person that is not here.
+        target: the target that the run was started from, used in the hint on how to continue it.
+        answers: answers from a file; with None, the user is prompted if the session is interactive.
+        wait: whether to keep following while the run waits for an answer from elsewhere.
     """
 
     session: Session
@@ -61,132 +61,134 @@ class Follower:
     answers: Answers | None = None
     wait: bool = True
     _terminal: Terminal = field(default_factory=Terminal, init=False)
-    _screen: asyncio.Lock = field(default_factory=asyncio.Lock, init=False)
-    _news: asyncio.Event = field(default_factory=asyncio.Event, init=False)
+    _screen_lock: asyncio.Lock = field(default_factory=asyncio.Lock, init=False)
+    _wakeup: asyncio.Event = field(default_factory=asyncio.Event, init=False)
     _log_number: int = field(default=0, init=False)
     _running: dict[str, StepRecord] = field(default_factory=dict, init=False)
-    _left_open: set[str] = field(default_factory=set, init=False)
+    _unanswered_ids: set[str] = field(default_factory=set, init=False)
 
     async def to_end(self) -> RunStatus:
-        """Follow the run until it is final.
+        """Follow the run until it ends, and return its final status.
 
         Raises:
-            LeftError: it was left as it is.
+            LeftError: the command left the run unfinished.
         """
         listening = asyncio.create_task(self._listen())
-        showing = asyncio.create_task(self._show())
+        showing = asyncio.create_task(self._refresh_loop())
         interrupted = asyncio.create_task(self.interrupts.came.wait())
-        attending = asyncio.create_task(self.execution.attend(self._ask))
+        attending = asyncio.create_task(self.execution.attend(self._handle_request))
         try:
             await asyncio.wait((attending, showing, interrupted), return_when=asyncio.FIRST_COMPLETED)
             if interrupted.done() and not attending.done():
                 await cancel_all(attending)
-                await self._decide()
-                attending = asyncio.create_task(self.execution.attend(self._ask))
+                await self._handle_interrupt()
+                attending = asyncio.create_task(self.execution.attend(self._handle_request))
                 await asyncio.wait((attending, showing), return_when=asyncio.FIRST_COMPLETED)
             if showing.done():
                 showing.result()
             status = await attending
-            await self._look()
+            await self._refresh()
             return status
         finally:
             self.display.hide()
             await cancel_all(listening, showing, interrupted, attending)
 
-    # ------------------------------------------------------------------ showing
+    # ------------------------------------------------------------------ display
 
     async def _listen(self) -> None:
-        """Note each event of the run."""
+        """Trigger a refresh of the display on each event of the run."""
         with suppress(OSProtocolError):
             async for event in self.execution.events(after=self.execution.snapshot.event):
-                self._take_up(event)
-                self._news.set()
+                self._track_running_steps(event)
+                self._wakeup.set()
 
-    def _take_up(self, event: Event) -> None:
-        """Know which steps have taken a while so far."""
+    def _track_running_steps(self, event: Event) -> None:
+        """Update the set of long-running steps from an event."""
         if event.type == STEPS_RUNNING:
-            for told in event.data["steps"]:
-                facts = {**told, "kind": "step", "status": "running", "attempts": told["attempt"]}
-                self._running[told["key"]] = load(StepRecord, facts)
+            for step in event.data["steps"]:
+                fields = {**step, "kind": "step", "status": "running", "attempts": step["attempt"]}
+                self._running[step["key"]] = load(StepRecord, fields)
         elif event.type in STEPS_OVER:
             self._running.clear()
         elif event.key is not None:
             self._running.pop(event.key, None)
 
-    async def _show(self) -> None:
-        """Show how the run gets on, until nobody here can do anything for it.
+    async def _refresh_loop(self) -> None:
+        """Refresh the display until this command can do nothing more for the run.
 
         Raises:
-            LeftError: it waits for a person that is not here, and nobody is to wait for that.
+            LeftError: the run waits for an answer from elsewhere, and `wait` is false.
         """
         while True:
-            await self._look()
-            await self._tell_messages()
-            open_now = {wait.request_id for wait in self.execution.waiting_on if wait.request_id is not None}
-            is_waiting = self.execution.status is RunStatus.AWAITING and open_now
-            if is_waiting and not self.wait and self._left_open.issuperset(open_now):
+            await self._refresh()
+            await self._print_awaited_messages()
+            open_ids = {wait.request_id for wait in self.execution.waiting_on if wait.request_id is not None}
+            is_waiting = self.execution.status is RunStatus.AWAITING and open_ids
+            if is_waiting and not self.wait and self._unanswered_ids.issuperset(open_ids):
                 raise LeftError(ExitCode.UNFINISHED)
             with suppress(TimeoutError):
-                async with asyncio.timeout(_LOOK_AGAIN_S):
-                    await self._news.wait()
+                async with asyncio.timeout(_REFRESH_INTERVAL_S):
+                    await self._wakeup.wait()
 
-    async def _look(self) -> None:
-        """Show new log lines and where the run stands."""
-        self._news.clear()
-        async with self._screen:
+    async def _refresh(self) -> None:
+        """Show new log lines and the run's state."""
+        self._wakeup.clear()
+        async with self._screen_lock:
             while lines := await self.execution.read_logs(after=self._log_number):
                 for line in lines:
                     self.display.log(line)
                 self._log_number = lines[-1].number
             self.display.show(self.execution.snapshot, list(self._running.values()))
-        self.interrupts.last_words = f"; run {self.execution.id} {self._advice}"
+        self.interrupts.last_words = f"; run {self.execution.id} {self._continue_hint}"
 
-    async def _tell_messages(self) -> None:
-        """Say which messages the run waits for, and how they are sent."""
+    async def _print_awaited_messages(self) -> None:
+        """Print each message that the run has begun to wait for, with the command that sends it."""
         for wait in self.execution.waiting_on:
-            if wait.kind == "message" and wait.request_id is not None and wait.request_id not in self._left_open:
-                self._left_open.add(wait.request_id)
-                words = f"send {wait.prompt} VALUE --key {shlex.quote(wait.key or '')}"
-                async with self._screen:
+            if wait.kind == "message" and wait.request_id is not None and wait.request_id not in self._unanswered_ids:
+                self._unanswered_ids.add(wait.request_id)
+                arguments = f"send {wait.prompt} VALUE --key {shlex.quote(wait.key or '')}"
+                async with self._screen_lock:
                     self.display.hide()
                     run_id = wait.run_id or self.execution.id
-                    say(f"run {run_id} is waiting for message {wait.prompt!r}; send it with: {self._command(words)}")
+                    say(
+                        f"run {run_id} is waiting for message {wait.prompt!r}; send it with: {self._command(arguments)}"
+                    )
 
     @property
-    def _advice(self) -> str:
-        """How the run goes on without this command: a pause is ended first."""
+    def _continue_hint(self) -> str:
+        """How to continue the run without this command, starting with resuming it if it is paused."""
         if self.session.is_remote:
             return f"continues on the server; see it with: {self._command(f'show {self.execution.id}')}"
         paused = [wait.run_id or self.execution.id for wait in self.execution.waiting_on if wait.kind == "paused"]
-        words = [f"resume {run_id}" for run_id in paused] + [f"worker {shlex.quote(self.target)}"]
-        return f"continues with: {'  and then: '.join(self._command(one) for one in words)}"
+        arguments = [f"resume {run_id}" for run_id in paused] + [f"worker {shlex.quote(self.target)}"]
+        return f"continues with: {'  and then: '.join(self._command(one) for one in arguments)}"
 
-    def _command(self, words: str) -> str:
-        """A command line for the same database."""
-        return f"osp {f'--db {shlex.quote(self.session.url)} ' if self.session.url else ''}{words}"
+    def _command(self, arguments: str) -> str:
+        """Return a command line that uses the same database."""
+        return f"osp {f'--db {shlex.quote(self.session.url)} ' if self.session.url else ''}{arguments}"
 
     # ------------------------------------------------------------------ answers
 
-    async def _ask(self, request: Request) -> None:
-        """Answer a question from the file, or ask the person; else say how others answer it."""
+    async def _handle_request(self, request: Request) -> None:
+        """Answer a request from the file or by prompting the user; otherwise print how others can answer it."""
         if self.answers is not None:
             try:
-                request = await self.answers.give(request)
+                request = await self.answers.answer(request)
             except CommandError as error:
                 raise CommandError(f"{error}; run {self.execution.id} is still waiting, answer with: "
                                    f"{self._how_to_answer(request)}", error.code) from None  # fmt: skip
         if request.status != "open":
             return
-        async with self._screen:
+        async with self._screen_lock:
             self.display.hide()
-            if self.session.interactive and await self._ask_person(request):
+            if self.session.interactive and await self._prompt_user(request):
                 return
             say(
                 f"run {request.run_id} is waiting for {request.kind} {short(request.prompt)!r}; "
                 f"answer with: {self._how_to_answer(request)}"
             )
-        self._left_open.add(request.id)
-        self._news.set()
+        self._unanswered_ids.add(request.id)
+        self._wakeup.set()
 
     def _how_to_answer(self, request: Request) -> str:
         if request.kind == "approval":
@@ -194,33 +196,33 @@ class Follower:
             return self._command(f"approve {request.id}{by}") + f"  (or: reject {request.id}{by})"
         return self._command(f"respond {request.id} {'retry' if request.kind == 'attention' else 'VALUE'}")
 
-    async def _ask_person(self, request: Request) -> bool:
-        """Ask the person; False when that person cannot or will not answer."""
+    async def _prompt_user(self, request: Request) -> bool:
+        """Prompt the user for an answer. Return False if the user cannot or will not give one."""
         try:
             answered = await ask_request(self._terminal, request)
         except asyncio.CancelledError:
             if self.interrupts.received is None:
-                say(f"\n  {await self._why_withdrawn(request)}")
+                say(f"\n  {await self._close_reason(request)}")
             raise
         except NobodyAnswersError:
             say("")
             return False
         except InvalidAnswerError as error:
             say(f"  {clean(error)}")
-            return await self._ask_person(request)
+            return await self._prompt_user(request)
         except OSProtocolError as error:
             say(f"  {clean(error)}")
             return isinstance(error, RequestClosedError | StaleRequestError)
         if answered.status == "open":
-            say(f"  {standing_text(answered)}; others answer with: {self._how_to_answer(answered)}")
+            say(f"  {votes_and_expiry_text(answered)}; others answer with: {self._how_to_answer(answered)}")
         return True
 
-    async def _why_withdrawn(self, request: Request) -> str:
-        """What became of a request that is no longer open while the person still thinks about it."""
+    async def _close_reason(self, request: Request) -> str:
+        """Return why a request closed while the user was still being prompted."""
         execution, closed = await self.client.find_request(request.id)
         if closed.status == "expired":
-            fate = ", which approves it" if request.auto_approve_on_timeout else ""
-            return f"The {request.kind} expired{fate}."
+            consequence = ", which approves it" if request.auto_approve_on_timeout else ""
+            return f"The {request.kind} expired{consequence}."
         if closed.status != "cancelled":
             return "Another person answered."
         if execution.cancelling or execution.status is RunStatus.CANCELLED:
@@ -229,37 +231,37 @@ class Follower:
 
     # ------------------------------------------------------------------- Ctrl-C
 
-    async def _decide(self) -> None:
-        """Cancel the run or leave it, as the person says; without one, leave it.
+    async def _handle_interrupt(self) -> None:
+        """Cancel the run or leave it, as the user chooses. If there is no user to prompt, leave it.
 
         Raises:
-            LeftError: it was left as it is.
+            LeftError: the command left the run unfinished.
         """
         if self.interrupts.received is signal.SIGINT and self.session.interactive:
             ended = asyncio.create_task(self.execution.wait())
             asking = asyncio.create_task(self._ask_whether_to_cancel())
             await asyncio.wait((asking, ended), return_when=asyncio.FIRST_COMPLETED)
-            has_ended, is_to_cancel = ended.done(), asking.done() and asking.result()
+            has_ended, should_cancel = ended.done(), asking.done() and asking.result()
             await cancel_all(asking, ended)
             if has_ended:
                 return
-            if is_to_cancel:
+            if should_cancel:
                 await self._cancel()
                 return
         self.display.hide()
-        say(f"run {self.execution.id} is {self.execution.status.value}; it {self._advice}")
+        say(f"run {self.execution.id} is {self.execution.status.value}; it {self._continue_hint}")
         raise LeftError(self.interrupts.exit_code)
 
     async def _ask_whether_to_cancel(self) -> bool:
-        async with self._screen:
+        async with self._screen_lock:
             self.display.hide()
             question = f"\nCancel run {self.execution.id}, or leave it to continue later?"
             line = await self._terminal.ask(f"{question} (c/l, Ctrl-C to stop immediately) ", fresh=True)
             return (line or "").strip().lower() in ("c", "cancel")
 
     async def _cancel(self) -> None:
-        note_interruption(False)  # its cleanup may fail like any other code
+        note_interruption(False)  # the run's cleanup may fail like any other code
         try:
             await self.execution.cancel("cancelled with Ctrl-C")
         except OSProtocolError as error:
-            say(clean(error))  # a veto, or it ended first: it goes on being followed, and a second Ctrl-C still stops
+            say(clean(error))  # vetoed, or already ended: keep following; a second Ctrl-C still exits

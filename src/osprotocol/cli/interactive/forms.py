@@ -1,4 +1,4 @@
-"""Asking a person in the terminal: values by their JSON Schema, and the requests of a run."""
+"""Terminal prompts for values that match a JSON Schema, and for the requests of a run."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ from osprotocol.cli.values import resolve, typed_value
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.request import Request
 
-_PAYLOAD_LINES = 40
-_CHANGES = 10
+_MAX_PAYLOAD_LINES = 40
+_MAX_CHANGES = 10
 _YES_OR_NO = {"y": True, "yes": True, "n": False, "no": False}
 
 
 class NobodyAnswersError(Exception):
-    """The person ended the input (Ctrl-D) instead of answering."""
+    """The user ended the input (Ctrl-D) instead of answering."""
 
 
 async def ask_value(terminal: Terminal, prompt: str, schema: Any, root: Any = None) -> Any:
-    """Ask until there is a value that fits the schema; an object is asked field by field, those that are required.
+    """Prompt until a value matches the schema. For an object, prompt for each required field.
 
     Raises:
         NobodyAnswersError: the input ended.
@@ -39,7 +39,7 @@ async def ask_value(terminal: Terminal, prompt: str, schema: Any, root: Any = No
         return await ask_missing(terminal, {}, plain, root)
     kind, hint = plain.get("type"), _hint(plain, plain.get("type"))
     question = f"{clean(prompt, lines=True)}{f' ({clean(hint)})' if hint else ''}: "
-    wanted = {**schema, "$defs": root.get("$defs", {})} if isinstance(schema, Mapping) else schema
+    full_schema = {**schema, "$defs": root.get("$defs", {})} if isinstance(schema, Mapping) else schema
     while (text := await terminal.ask(question)) is not None:
         if not text.strip():
             if kind == "string":
@@ -55,7 +55,7 @@ async def ask_value(terminal: Terminal, prompt: str, schema: Any, root: Any = No
         except InvalidValueError:
             say(f"  not a valid {clean(kind or 'JSON')} value")
             continue
-        problems = problems_in(value, wanted, Strictness.TYPE)
+        problems = problems_in(value, full_schema, Strictness.TYPE)
         if not problems:
             return value
         say("  " + "; ".join(clean(f"{path}: {message}") for path, message in problems))
@@ -63,7 +63,7 @@ async def ask_value(terminal: Terminal, prompt: str, schema: Any, root: Any = No
 
 
 async def ask_missing(terminal: Terminal, value: dict[str, Any], schema: dict[str, Any], root: Any) -> dict[str, Any]:
-    """The object with the required fields that it lacks, and those that its objects lack, asked one by one."""
+    """Return the object with its missing required fields, also in nested objects, filled in by prompting for each."""
     filled, fields = dict(value), schema.get("properties", {})
     for name in schema.get("required", ()):
         if name not in filled:
@@ -84,22 +84,22 @@ def _hint(plain: dict[str, Any], kind: Any) -> str:
 
 
 async def ask_request(terminal: Terminal, request: Request) -> Request:
-    """Show a request of a run, ask the person, and give the answer. Gives the request as it is after that.
+    """Show a request, prompt the user and submit the answer. Return the updated request.
 
     Raises:
         NobodyAnswersError: the input ended.
-        OSProtocolError: the answer was refused.
+        OSProtocolError: the answer was rejected.
     """
     say(f"\n{clean(request.workflow)} asks for {_article(request.kind)}: {clean(request.prompt, lines=True)}")
     if request.message:
         say(f"  The last answer was rejected: {clean(request.message)}")
     if request.original is not None:
         editors = ", ".join(one.by for one in request.responses if one.changed)
-        say(clean(f"  Changed by {editors}: {summary(changes_of(request), _CHANGES)}"))
+        say(clean(f"  Changed by {editors}: {summary(changes_of(request), _MAX_CHANGES)}"))
     show_payload(request.payload, request.id)
-    if standing := standing_text(request):
-        say(f"  {standing}")
-    terminal.forget()  # it was typed before the question was there
+    if status := votes_and_expiry_text(request):
+        say(f"  {status}")
+    terminal.discard_input()  # it was typed before the request was shown
     if request.kind == "approval":
         return await _ask_approval(terminal, request)
     if request.kind == "input":
@@ -112,20 +112,20 @@ async def ask_request(terminal: Terminal, request: Request) -> Request:
     return await request.respond(value)
 
 
-def standing_text(request: Request) -> str:
-    """Votes, who is waited for and until when; empty where one answer of anyone decides and nothing expires."""
+def votes_and_expiry_text(request: Request) -> str:
+    """Return the votes, missing voters and expiry; empty if anyone's single answer decides and nothing expires."""
     parts = []
     if request.kind == "input" and request.approvers:
         parts.append(f"for {clean(', '.join(request.approvers))}")
     elif request.approvers or max(request.required_approvals, request.reject_threshold) > 1:
-        given = approvals_of(request)
-        parts.append(tally(given, request.required_approvals))
-        if against := len(request.responses) - given:
-            parts[0] += f", {tally(against, request.reject_threshold, 'rejection')}"
+        approvals = approvals_of(request)
+        parts.append(tally(approvals, request.required_approvals))
+        if rejections := len(request.responses) - approvals:
+            parts[0] += f", {tally(rejections, request.reject_threshold, 'rejection')}"
         parts.append(f"waiting for {clean(missing_voters(request))}")
     if request.expires_at is not None:
-        fate = expiry_verdict(auto_approve=True) if request.auto_approve_on_timeout else "expires"
-        parts.append(f"{fate} {when(request.expires_at)}")
+        verdict = expiry_verdict(auto_approve=True) if request.auto_approve_on_timeout else "expires"
+        parts.append(f"{verdict} {when(request.expires_at)}")
     return "; ".join(parts)
 
 
@@ -134,7 +134,7 @@ def _article(kind: str) -> str:
 
 
 def show_payload(payload: Any, request_id: str) -> None:
-    """What a decision is about, indented and bounded."""
+    """Print a request's payload, indented and truncated."""
     if payload is None:
         return
     has_files, payload = bool(attachments_in(payload)), described(payload)
@@ -147,10 +147,10 @@ def show_payload(payload: Any, request_id: str) -> None:
         else:
             lines += [f"{clean(name)}:"] if name else []
             lines += [f"  {line}" for line in text]
-    for line in lines[:_PAYLOAD_LINES]:
+    for line in lines[:_MAX_PAYLOAD_LINES]:
         say(f"  | {line}")
-    if len(lines) > _PAYLOAD_LINES:
-        say(f"  | ... {len(lines) - _PAYLOAD_LINES} more lines; 'osp show {request_id}' prints all")
+    if len(lines) > _MAX_PAYLOAD_LINES:
+        say(f"  | ... {len(lines) - _MAX_PAYLOAD_LINES} more lines; 'osp show {request_id}' prints all")
     if has_files:
         say(f"  'osp download {request_id}' saves the files")
 
@@ -164,7 +164,7 @@ async def _ask_approval(terminal: Terminal, request: Request) -> Request:
             changed = await ask_changes(terminal, request.payload if changed is None else changed, request.schema_)
             show_payload(changed, request.id)
             if changes := changes_between(request.payload, changed, request.schema_):
-                say(clean(f"  You changed: {summary(changes, _CHANGES)}"))
+                say(clean(f"  You changed: {summary(changes, _MAX_CHANGES)}"))
         elif _YES_OR_NO.get(word.lower()):
             return await request.approve(reason.strip() or None, value=changed)
         elif word.lower() in _YES_OR_NO:

@@ -1,4 +1,4 @@
-"""Text that running steps send, printed as it comes, between the lines of the log."""
+"""Prints the text that running steps stream, as it arrives, between the lines of the log."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ from osprotocol.protocol.events import Part
 
 
 class LiveText:
-    """Prints the texts of steps on standard output; other lines are printed after `pause`."""
+    """Prints the streamed text of steps to standard output. Call `pause` before printing anything else."""
 
     def __init__(self) -> None:
         self._key: str | None = None
-        self._is_in_line = False
+        self._is_mid_line = False
 
     async def follow(self, execution: Execution[Any]) -> None:
-        """Print what the steps of a run send until it ends."""
+        """Print the text that a run's steps stream, until the run ends."""
         async for part in execution.parts():
             self.show(part)
 
     def show(self, part: Part) -> None:
-        """Print a part, if it is text. Each text begins with the name of its step."""
+        """Print a part if it is text. Each step's text starts with the step's name."""
         if part.ended:
             if part.key == self._key:
                 self.pause()
@@ -32,10 +32,10 @@ class LiveText:
                 write_piece(f"[{clean(part.step)}] ")
                 self._key = part.key
             write_piece(("…" if part.missed else "") + clean(part.data, lines=True))
-            self._is_in_line = not part.data.endswith("\n")
+            self._is_mid_line = not part.data.endswith("\n")
 
     def pause(self) -> None:
-        """Begin a new line for something else."""
-        if self._is_in_line:
+        """End the current line, so that other output can follow."""
+        if self._is_mid_line:
             write("")
-        self._key, self._is_in_line = None, False
+        self._key, self._is_mid_line = None, False

@@ -1,4 +1,4 @@
-"""Reading lines from the terminal on the event loop, so that a question can be withdrawn while it waits."""
+"""Reads lines from the terminal on the event loop, so that a pending prompt can be cancelled."""
 
 from __future__ import annotations
 
@@ -11,43 +11,43 @@ from osprotocol.cli.output import clean
 
 
 class Terminal:
-    """The person at standard input, asked on standard error. One question at a time."""
+    """Prompts on standard error and reads from standard input, one prompt at a time."""
 
     def __init__(self) -> None:
         self._buffer = b""
 
     async def ask(self, question: str, *, fresh: bool = False) -> str | None:
-        """The line that the person types after the question; None at the end of the input (Ctrl-D).
+        """Print a question and return the line that the user types; None at the end of the input (Ctrl-D).
 
-        Cancelling the task that waits withdraws the question; what was typed so far is dropped.
+        Cancelling the waiting task withdraws the question and discards what was typed so far.
 
         Args:
-            question: what to print first.
-            fresh: True forgets what was typed before the question was shown, for decisions.
+            question: the prompt to print.
+            fresh: whether to discard what was typed before the question was shown; use it for decisions.
         """
         if fresh:
-            self.forget()
+            self.discard_input()
         print(clean(question, lines=True), end="", file=sys.stderr, flush=True)
         try:
-            return await self._line(sys.stdin.fileno())
+            return await self._read_line(sys.stdin.fileno())
         except asyncio.CancelledError:
-            self.forget()
+            self.discard_input()
             print(file=sys.stderr, flush=True)
             raise
 
-    def forget(self) -> None:
-        """Drop what was typed until now."""
+    def discard_input(self) -> None:
+        """Discard everything typed so far."""
         import termios
 
         self._buffer = b""
         with contextlib.suppress(termios.error):
             termios.tcflush(sys.stdin.fileno(), termios.TCIFLUSH)
 
-    async def _line(self, descriptor: int) -> str | None:
+    async def _read_line(self, descriptor: int) -> str | None:
         loop = asyncio.get_running_loop()
         while b"\n" not in self._buffer:
             ready: asyncio.Future[None] = loop.create_future()
-            loop.add_reader(descriptor, _settle, ready)
+            loop.add_reader(descriptor, _resolve, ready)
             try:
                 await ready
             finally:
@@ -60,6 +60,6 @@ class Terminal:
         return line.decode("utf-8", "replace").rstrip("\r")
 
 
-def _settle(waiting: asyncio.Future[None]) -> None:
-    if not waiting.done():
-        waiting.set_result(None)
+def _resolve(future: asyncio.Future[None]) -> None:
+    if not future.done():
+        future.set_result(None)

@@ -10,7 +10,7 @@ import pytest
 from osprotocol._text import format as words
 from osprotocol._text.status import error_text, status_words
 from osprotocol.cli import output
-from osprotocol.cli.interactive.forms import standing_text
+from osprotocol.cli.interactive.forms import votes_and_expiry_text
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot, Waiting
@@ -158,7 +158,7 @@ def test_who_has_voted_or_may_not_is_not_waited_for() -> None:
     votes = ({"by": "Ann", "approved": True, "at": START},)
     asked = request(required_approvals=2, approvers=("ann", "bob", "cy"), not_by=("cy",), responses=votes)
     assert missing(asked, NOW) == "Waiting for 1 more approval from bob, 3 h"
-    assert standing_text(asked) == "1 of 2 approvals; waiting for bob"
+    assert votes_and_expiry_text(asked) == "1 of 2 approvals; waiting for bob"
 
 
 def test_less_than_a_second_is_not_zero() -> None:
