@@ -1,4 +1,4 @@
-"""What can be done to a run as it stands, and what became of it, in a word. Pure."""
+"""The control actions that a run's state allows, and the wording of their results. Pure."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ ACTIONS: tuple[Action, ...] = ("pause", "resume", "retry", "cancel")
 
 
 def offered(run: RunSnapshot) -> tuple[Action, ...]:
-    """What makes sense for a run now."""
+    """Return the actions that apply to a run in its current state."""
     if run.status in (RunStatus.FAILED, RunStatus.CANCELLED):
         return ("retry",)
     if run.status.is_final or run.cancelling:
@@ -23,19 +23,19 @@ def offered(run: RunSnapshot) -> tuple[Action, ...]:
 
 
 def actions_on(statuses: Sequence[RunStatus]) -> tuple[Action, ...]:
-    """What may make sense for runs with one of these statuses; without any, for all."""
+    """Return the actions that may apply to runs with any of these statuses; all actions if there are no statuses."""
     ended = {RunStatus.FAILED, RunStatus.CANCELLED}.intersection(statuses)
-    going = [status for status in statuses if not status.is_final]
-    return tuple(action for action in ACTIONS if not statuses or (ended if action == "retry" else going))
+    unfinished = [status for status in statuses if not status.is_final]
+    return tuple(action for action in ACTIONS if not statuses or (ended if action == "retry" else unfinished))
 
 
 def is_paused(run: RunSnapshot) -> bool:
-    """Whether somebody paused it; a pause of its parent is not its own."""
+    """Return whether the run itself is paused. A pause inherited from its parent does not count."""
     return any(wait.kind == "paused" and wait.run_id is None for wait in run.waiting_on)
 
 
 def done(action: Action, run: RunSnapshot) -> str:
-    """What became of a run to which that was done: what is still under way is not called finished."""
+    """Return the word for an action's result, such as ``pausing`` while it is under way and ``paused`` afterwards."""
     match action:
         case "cancel":
             return "cancelled" if run.status is RunStatus.CANCELLED else "cancelling"
@@ -49,7 +49,7 @@ def done(action: Action, run: RunSnapshot) -> str:
 
 
 def refusal(code: str | None, message: str, run_id: str) -> str:
-    """Why something was not done to a run, for a page that names it and the one that continues it."""
+    """Return why an action was rejected, worded for a page that already names the run and its successor."""
     if code == AlreadyRetriedError.code:
         return "another person already retried it"
     return message.removeprefix(f"run {run_id}: ")

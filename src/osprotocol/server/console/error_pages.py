@@ -1,4 +1,4 @@
-"""What a page says when something went wrong: for people, with a way on. Pure."""
+"""The content of error pages: a readable explanation, and links to continue from. Pure."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from urllib.parse import quote
 
 from osprotocol import errors as e
 
-_SHOWN = 80
-_SECTIONS = {
+_MAX_NAME_CHARACTERS = 80
+_LINK_BY_SECTION = {
     "inbox": ("/inbox", "Inbox"),
     "requests": ("/inbox", "Inbox"),
     "runs": ("/runs", "All runs"),
@@ -16,8 +16,8 @@ _SECTIONS = {
     "audit": ("/audit", "Audit"),
     "settings": ("/settings", "Settings"),
 }
-_THINGS = {"runs": "The run", "requests": "The request", "workflows": "The workflow"}
-_SAID: tuple[tuple[type[e.OSProtocolError], str, str], ...] = (
+_ITEM_LABEL_BY_SECTION = {"runs": "The run", "requests": "The request", "workflows": "The workflow"}
+_WORDINGS: tuple[tuple[type[e.OSProtocolError], str, str], ...] = (
     (
         e.RunNotFoundError,
         "Run {} does not exist",
@@ -37,32 +37,32 @@ _SAID: tuple[tuple[type[e.OSProtocolError], str, str], ...] = (
     (e.TooManyRequestsError, "Too many requests", ""),
     (e.EngineError, "The server cannot do that now", ""),
 )
-"""The title, with a name in it, and a sentence or two more; empty for those of the error."""
+"""The error type, a title with a placeholder for a name, and a text; an empty text means the error's own message."""
 
 
 def trouble_of(error: e.OSProtocolError, path: str) -> dict[str, Any]:
-    """An error in words for whoever looks at a page: title, text, code, and ways to go on, the best first.
+    """Return the content of an error page: title, text, code, and links (``ways``), the most useful first.
 
     Args:
-        error: what happened.
-        path: of the address that was asked for.
+        error: the error to explain.
+        path: the path of the requested URL.
     """
-    is_address = error.code == "usage"  # HTTP itself refused
-    said = str(error)
-    title, text = "That did not work", f"{said[:1].upper()}{said[1:]}{'' if said.endswith('.') else '.'}"
-    known = next((one for one in _SAID if isinstance(error, one[0])), None)
-    if known is not None:
+    is_http_error = error.code == "usage"  # the HTTP layer itself rejected the request
+    message = str(error)
+    title, text = "That did not work", f"{message[:1].upper()}{message[1:]}{'' if message.endswith('.') else '.'}"
+    wording = next((one for one in _WORDINGS if isinstance(error, one[0])), None)
+    if wording is not None:
         name = next((getattr(error, one) for one in ("request_id", "run_id", "name") if hasattr(error, one)), "")
-        title = known[1].format(f"“{name[:_SHOWN]}{'…' if len(name) > _SHOWN else ''}”")
-        text = known[2] or text
+        title = wording[1].format(f"“{name[:_MAX_NAME_CHARACTERS]}{'…' if len(name) > _MAX_NAME_CHARACTERS else ''}”")
+        text = wording[2] or text
     elif error.http_status == 404:
-        title = "This page does not exist" if is_address else "Not found"
-        text = f"Nothing was found at {path[:_SHOWN]}." if is_address else text
+        title = "This page does not exist" if is_http_error else "Not found"
+        text = f"Nothing was found at {path[:_MAX_NAME_CHARACTERS]}." if is_http_error else text
     elif error.http_status == 405:
         title, text = "This action is not possible here", "The page exists, but not for this kind of request."
     parts = path.strip("/").split("/")
-    ways = [_SECTIONS[parts[0]]] if parts[0] in _SECTIONS else []
-    if len(parts) > 2 and is_address and parts[0] in _THINGS:
-        ways.insert(0, (f"/{parts[0]}/{quote(parts[1], safe='')}", _THINGS[parts[0]]))
-    code = str(error.http_status) if is_address else f"{error.http_status} {error.code}"
-    return {"title": title, "text": text, "code": code, "ways": (*ways, ("/today", "Today"))}
+    links = [_LINK_BY_SECTION[parts[0]]] if parts[0] in _LINK_BY_SECTION else []
+    if len(parts) > 2 and is_http_error and parts[0] in _ITEM_LABEL_BY_SECTION:
+        links.insert(0, (f"/{parts[0]}/{quote(parts[1], safe='')}", _ITEM_LABEL_BY_SECTION[parts[0]]))
+    code = str(error.http_status) if is_http_error else f"{error.http_status} {error.code}"
+    return {"title": title, "text": text, "code": code, "ways": (*links, ("/today", "Today"))}

@@ -101,4 +101,4 @@ def test_somebody_can_ask_for_other_rows(only: str, keys: list[str]) -> None:
 def test_what_an_attempt_did_is_told_from_what_the_next_one_did() -> None:
     """Both have the same position, and addresses of their own."""
     first, second = bar("2", outcome="failed", is_forgotten=True), bar("2")
-    assert (first.address, second.address) == ("2@1", "2")
+    assert (first.url_key, second.url_key) == ("2@1", "2")

@@ -140,7 +140,7 @@ def test_a_step_that_takes_a_while_is_a_bar_before_it_ends() -> None:
     run = RunSnapshot(id="r", workflow="w", status=RunStatus.IN_PROGRESS, created_at=START, updated_at=START)
     assert headline(run, (), seen, START + timedelta(seconds=14)).text == "Working on load 1, 12 s"
     seen.feed([event(5, "step.completed", 6, key="1", name="load 1", startedAt=at(2), result=1)])
-    assert (len(seen.bars), bar.outcome, seen.executing) == (1, "completed", {})
+    assert (len(seen.bars), bar.outcome, seen.running_steps) == (1, "completed", {})
 
 
 def test_a_step_whose_worker_died_stands_still_until_it_is_executed_again() -> None:
@@ -223,7 +223,7 @@ def test_what_comes_from_another_run_begins_with_this_one() -> None:
         event(1, "run.started", 0, status="pending"),
         event(2, "step.completed", 0, key="1", name="a", startedAt=at(-500)),
     )
-    assert made.bars[0].is_taken_over
+    assert made.bars[0].is_inherited
     assert made.bars[0].started_at == START
 
 
@@ -249,7 +249,7 @@ async def test_a_pause_names_its_person() -> None:
         await execution.pause("lunch", by="ada")
         pause = (await read(client, execution.id)).pause
         assert pause is not None
-        assert (pause.name, pause.why) == ("ada", "lunch")
+        assert (pause.name, pause.reason) == ("ada", "lunch")
         assert pause.started_at == to_datetime(client.clock.now())
 
 

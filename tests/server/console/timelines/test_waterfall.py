@@ -144,4 +144,4 @@ def test_pauses_are_bands_with_words() -> None:
     """Who paused, and for how long."""
     made = timeline(*BEGUN, event(3, "run.paused", 4, by="ada"), event(4, "run.resumed", 8))
     (pause,) = waterfall(made, START + seconds(10), folded=False).pauses
-    assert (pause.left, pause.right, pause.words) == (40, 80, "Paused by ada for 4.0 s")
+    assert (pause.left, pause.right, pause.label) == (40, 80, "Paused by ada for 4.0 s")

@@ -1,4 +1,4 @@
-"""The files and links of a payload, ready for ``_payload.html``."""
+"""Prepares the files and links of a payload for ``_payload.html``."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from osprotocol.server.auth.answer_links import FIELD
 from osprotocol.server.http.files import PICTURES
 
 
-class Shown(str):
-    """A file or a link. As a string it is its JSON, so the page compares it and lays it out as one value.
+class DocumentLink(str):
+    """A file or a link. Its string value is its JSON, so the page compares it and lays it out as a single value.
 
     Attributes:
-        href: where it leads; None if this person cannot open it.
-        text: the text of the link.
-        detail: what stands beside that: the host of a link, or the size of a file.
-        file: None for a link.
+        href: the target URL; None if the current user cannot open it.
+        text: the link text.
+        detail: the text beside it: a link's host, or a file's size.
+        file: the attachment; None for a link.
     """
 
     __slots__ = ("detail", "file", "href", "text")
@@ -31,26 +31,26 @@ class Shown(str):
 
     @property
     def is_picture(self) -> bool:
-        """Whether the page shows it."""
+        """Whether the page displays it as an image."""
         return self.file is not None and self.href is not None and self.file.type.lower() in PICTURES
 
 
 def with_documents(value: Any, request_id: str, *, can_open: bool, code: str = "") -> Any:
-    """A payload with `Shown` for its files and links. `code` is that of the link by which its reader came."""
+    """Return a payload with each file and link as a `DocumentLink`. `code` is the code of the reader's answer link."""
     query = f"?{urlencode({FIELD: code})}" if code else ""
 
-    def show(part: dict[str, Any]) -> Shown | None:
-        shown = Shown(encode(part))
-        shown.file = file = attachment_of(part)
+    def to_document(part: dict[str, Any]) -> DocumentLink | None:
+        document = DocumentLink(encode(part))
+        document.file = file = attachment_of(part)
         if file is not None:
-            shown.href = f"/requests/{quote(request_id, safe='')}/files/{file.sha256}{query}" if can_open else None
-            shown.text, shown.detail = file.name, file.size_in_words
-            return shown
+            document.href = f"/requests/{quote(request_id, safe='')}/files/{file.sha256}{query}" if can_open else None
+            document.text, document.detail = file.name, file.size_in_words
+            return document
         if (link := link_of(part)) is None:
             return None
         url = parse_url(link.url)
-        shown.href, shown.text = None if MASK in link.url else str(url), link.label or link.url
-        shown.detail = f"{url.host}" if url.scheme == "https" else f"{url.host}, not encrypted"
-        return shown
+        document.href, document.text = None if MASK in link.url else str(url), link.label or link.url
+        document.detail = f"{url.host}" if url.scheme == "https" else f"{url.host}, not encrypted"
+        return document
 
-    return replaced(value, show)
+    return replaced(value, to_document)

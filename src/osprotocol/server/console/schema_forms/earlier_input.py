@@ -1,4 +1,4 @@
-"""The input of a run, so that another one can start with it, or with most of it."""
+"""Reads an earlier run's input, to prefill the start form of a new run."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ from osprotocol.server.console.schema_forms.prefill import HIDDEN, has_hidden
 from osprotocol.server.console.schema_forms.shapes import ABSENT
 from osprotocol.server.state import ServingFor
 
-_OF_A_SCHEDULE = (LABEL, TICK)
+_SCHEDULE_LABELS = (LABEL, TICK)
 
 
 @dataclass(frozen=True, slots=True)
 class EarlierRun:
-    """What a form takes from a run.
+    """The values that the start form copies from an earlier run.
 
     Attributes:
-        input: its arguments by name, with `HIDDEN` for secrets; `ABSENT` if there are none to take.
-        is_large: whether the input is too large for a form; this one has the workflow's defaults.
-        labels: those that do not come from a schedule.
+        input: the run's arguments by name, with `HIDDEN` for secrets; `ABSENT` if there are none to copy.
+        is_large: whether the input is too large for a form, which then shows the workflow's defaults.
+        labels: the run's labels, except those that a schedule set.
     """
 
     run: RunSnapshot
@@ -34,35 +34,37 @@ class EarlierRun:
     labels: dict[str, str] = field(default_factory=dict)
 
     @property
-    def hides(self) -> bool:
-        """Whether fields are empty because they have secrets."""
+    def has_secrets(self) -> bool:
+        """Whether some fields are left empty because they hold secrets."""
         return has_hidden(self.input)
 
 
 async def earlier_run(here: ServingFor, workflow: WorkflowInfo, run_id: str) -> EarlierRun:
-    """Read what there is to take from a run.
+    """Read the input and labels to copy from a run.
 
     Raises:
-        RunNotFoundError: there is none.
-        InvalidOptionError: it is a run of another workflow.
+        RunNotFoundError: the run does not exist.
+        InvalidOptionError: the run belongs to another workflow.
     """
     run = (await here.engine.get(run_id)).read()
     if run.workflow != workflow.name:
         raise InvalidOptionError("from", f"run {run.id} is one of workflow {run.workflow!r}, not {workflow.name!r}")
-    labels = {name: value for name, value in run.labels.items() if name not in _OF_A_SCHEDULE}
+    labels = {name: value for name, value in run.labels.items() if name not in _SCHEDULE_LABELS}
     if workflow.input_schema is None:
         return EarlierRun(run, labels=labels)
     schema = workflow.input_schema
     events = await here.engine.read_events(run.id, run.chapter_event - 1, 1)
     if not events or not isinstance(events[0].data, dict) or events[0].large is not None:
         return EarlierRun(run, is_large=True, labels=labels)
-    return EarlierRun(run, _unmasked(named_by_shape(events[0].data.get("input"), schema)), labels=labels)
+    return EarlierRun(run, _hide_redacted(named_by_shape(events[0].data.get("input"), schema)), labels=labels)
 
 
-def _unmasked(value: Any) -> Any:
-    """A value with `HIDDEN` for each part that was redacted."""
+def _hide_redacted(value: Any) -> Any:
+    """Return the value with each redacted part replaced by `HIDDEN`."""
     if isinstance(value, dict):
-        return HIDDEN if any(MASK in key for key in value) else {key: _unmasked(part) for key, part in value.items()}
+        return (
+            HIDDEN if any(MASK in key for key in value) else {key: _hide_redacted(part) for key, part in value.items()}
+        )
     if isinstance(value, list):
-        return [_unmasked(part) for part in value]
+        return [_hide_redacted(part) for part in value]
     return HIDDEN if isinstance(value, str) and MASK in value else value

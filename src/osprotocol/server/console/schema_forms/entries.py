@@ -1,7 +1,7 @@
-"""What was typed into a form: text until it is a value, so that an answer that is refused comes back as it was typed.
+"""The raw entries of a form. They stay text until parsed, so that a rejected answer is shown again as it was typed.
 
-Names of inputs are JSON pointers below ``v``; names with ``#`` are controls: ``#on`` whether an optional group is
-filled in, ``#row`` which rows a list has, ``#zone`` of a time.
+Input names are JSON pointers below ``v``. Names with ``#`` are controls: ``#on`` marks an optional group as filled in,
+``#row`` lists the rows of a list, and ``#zone`` holds a time zone.
 """
 
 from __future__ import annotations
@@ -14,19 +14,19 @@ from fastapi import Request
 from osprotocol._text.numbers import Mark
 from osprotocol._values.json import encode
 from osprotocol.server.auth.csrf import FORM_FIELDS
-from osprotocol.server.console.schema_forms.prefill import MOMENT, MOST_ROWS, NUMBER, has_hidden
+from osprotocol.server.console.schema_forms.prefill import MAX_ROWS, MOMENT, NUMBER, has_hidden
 from osprotocol.server.console.schema_forms.shapes import ABSENT, Shape
 
 Entries = dict[str, list[str]]
-"""What was typed in: every value of every input, by its name."""
+"""The values of each input, by input name."""
 
 ROOT = "v"
 _ESCAPES = str.maketrans({"~": "~0", "/": "~1", "#": "~2", "\r": "~3", "\n": "~4", "\0": "~5"})
-"""A browser changes line breaks and NUL in names too."""
+"""Also escapes line breaks and NUL, which browsers alter in names too."""
 
 
 async def entries_in(request: Request) -> Entries:
-    """What a browser's form sent."""
+    """Return the entries of a submitted form."""
     entries: Entries = {}
     for name, text in (await request.form(max_fields=FORM_FIELDS)).multi_items():
         if isinstance(text, str):
@@ -35,28 +35,28 @@ async def entries_in(request: Request) -> Entries:
 
 
 def first_of(entries: Entries, name: str) -> str:
-    """The first value of an input; empty without one."""
+    """Return the first value of an input; empty if it has none."""
     return next(iter(entries.get(name, ())), "")
 
 
 def rows_of(entries: Entries, name: str) -> list[str]:
-    """The rows of a list, by the last part of their names."""
+    """Return the ids of a list's rows, which are the last segments of their input names."""
     rows = [row for row in entries.get(f"{name}#row", ()) if row.isascii() and row.isdigit() and len(row) < 6]
-    return list(dict.fromkeys(rows))[:MOST_ROWS]
+    return list(dict.fromkeys(rows))[:MAX_ROWS]
 
 
 def child(name: str, key: str | int) -> str:
-    """The name of an input one level down."""
+    """Return the name of a nested input."""
     return f"{name}/{str(key).translate(_ESCAPES)}"
 
 
 def inputs_for(shape: Shape, value: Any, name: str, mark: Mark) -> Entries:
-    """How the inputs of one field show a value, without those of its parts."""
+    """Return the entries that display a value in one field, excluding its nested fields."""
     match shape:
         case Shape(kind="group"):
             return {f"{name}#on": ["on"] if shape.can_be_empty and isinstance(value, dict) else []}
         case Shape(kind="rows"):
-            count = len(value) if isinstance(value, list) else 0 if shape.can_be_empty else shape.least
+            count = len(value) if isinstance(value, list) else 0 if shape.can_be_empty else shape.min_items
             return {f"{name}#row": [str(row) for row in range(count)]}
         case Shape(kind="moment", has_picker=True):
             found = MOMENT.fullmatch(value) if isinstance(value, str) else None

@@ -1,4 +1,4 @@
-"""Forms from JSON Schema: a schema, the value that the form starts with and what was typed in, as fields for a page."""
+"""Builds the fields of an HTML form from a JSON Schema, an initial value and the submitted entries."""
 
 from __future__ import annotations
 
@@ -10,32 +10,32 @@ from osprotocol._invisible import mark_invisible
 from osprotocol._text.numbers import Mark
 from osprotocol._values.attachments import describe
 from osprotocol.server.console.schema_forms.entries import ROOT, Entries, child, first_of, inputs_for, rows_of
-from osprotocol.server.console.schema_forms.prefill import HIDDEN, MOST_ROWS, fitted, within_limit
+from osprotocol.server.console.schema_forms.prefill import HIDDEN, MAX_ROWS, fitted, within_limit
 from osprotocol.server.console.schema_forms.shapes import ABSENT, Shape, shape_of
 
-_TICKED = ("checkbox", "checkboxes", "rows", "group")
-"""A browser sends nothing for these when they are off or empty."""
+_OMITTED_WHEN_EMPTY = ("checkbox", "checkboxes", "rows", "group")
+"""Browsers submit nothing for these kinds when they are unchecked or empty."""
 _SECRET_MASK = "**********"
-"""What pydantic writes for a secret in a default."""
+"""How pydantic writes a secret in a default."""
 
 
 @dataclass(slots=True)
 class Field:
-    """A field as a page shows it.
+    """One field of a form, ready to render.
 
     Attributes:
-        shape: what it asks for.
-        name: of its input.
-        path: of its value, as errors of ours write it.
-        id: of its element; the error summary links to it.
-        label: for people; in a list with its number.
-        place: its label after those of what it is in.
-        known: the value that it starts with; `ABSENT` without one.
-        is_default: whether that is its own default, and not a part of the value around it.
-        shown: what its inputs held at first.
-        inputs: what they hold now.
-        fields: of a group, or the rows of a list.
-        problem: what is wrong with it; empty when nothing is.
+        shape: the kind of value that it accepts.
+        name: the name of its input.
+        path: the path of its value, as in validation errors.
+        id: the id of its element, which the error summary links to.
+        label: the visible label, numbered inside a list.
+        place: the label, prefixed with the labels of the enclosing fields.
+        initial_value: the value that it starts with; `ABSENT` if there is none.
+        is_default: whether that value is the field's own default, rather than part of the enclosing value.
+        initial_inputs: the entries that its inputs started with.
+        inputs: the current entries of its inputs.
+        fields: the fields of a group, or the rows of a list.
+        problem: the validation message; empty if the field is valid.
     """
 
     shape: Shape
@@ -44,26 +44,26 @@ class Field:
     id: str
     label: str
     place: str
-    known: Any
+    initial_value: Any
     is_default: bool
-    shown: Entries
+    initial_inputs: Entries
     inputs: Entries
     fields: list[Field] = field(default_factory=list)
     problem: str = ""
 
     @property
     def kind(self) -> str:
-        """That of the shape; a text of several lines needs room for them."""
+        """The shape's kind, except that multi-line text needs a text area."""
         return "area" if self.shape.kind == "text" and "\n" in self.value else self.shape.kind
 
     @property
     def typed(self) -> list[str]:
-        """Every value of its input."""
+        """All values of its input."""
         return self.inputs.get(self.name, [])
 
     @property
     def zone(self) -> str:
-        """The time zone of a moment."""
+        """The time zone of a date-time field."""
         return first_of(self.inputs, f"{self.name}#zone").strip()
 
     @property
@@ -73,22 +73,24 @@ class Field:
 
     @property
     def file(self) -> str:
-        """The name, type and size of the file that it keeps; empty without one."""
-        return describe(self.known) or ""
+        """The name, type and size of the file that it holds; empty if there is none."""
+        return describe(self.initial_value) or ""
 
     @property
     def keeps_secret(self) -> bool:
-        """Whether it is a password that stays if nothing is typed."""
-        return self.kind == "password" and (isinstance(self.known, str) or (self.known is HIDDEN and self.is_default))
+        """Whether it is a password that keeps its value when left empty."""
+        return self.kind == "password" and (
+            isinstance(self.initial_value, str) or (self.initial_value is HIDDEN and self.is_default)
+        )
 
     @property
     def value(self) -> str:
-        """What its input holds."""
+        """The first value of its input."""
         return next(iter(self.typed), "")
 
     @property
     def options(self) -> list[tuple[str, str, bool]]:
-        """Each value that fits, as JSON, its label, and whether it is chosen."""
+        """Each allowed value as JSON, with its label and whether it is selected."""
         options = [(value, mark_invisible(label), value in self.typed) for value, label in self.shape.options]
         if self.shape.can_be_empty and self.shape.kind in ("radios", "select"):
             options.append(("", "No answer", not any(self.typed)))
@@ -96,7 +98,7 @@ class Field:
 
     @property
     def is_empty(self) -> bool:
-        """Whether nothing was typed in."""
+        """Whether nothing was entered."""
         match self.shape.kind:
             case "group":
                 return not self.is_on
@@ -111,28 +113,28 @@ class Field:
 
     @property
     def can_add(self) -> bool:
-        """Whether a list takes one more row."""
+        """Whether a row can be added to this list."""
         if self.shape.item is None or self.shape.item.kind == "kept":
             return False
-        return len(self.fields) < (MOST_ROWS if self.shape.most is None else self.shape.most)
+        return len(self.fields) < (MAX_ROWS if self.shape.max_items is None else self.shape.max_items)
 
 
 class Form:
-    """A form as a page shows it.
+    """A form, ready to render.
 
     Args:
-        schema: what is asked for: a JSON Schema, or its shape.
-        entries: what was typed in; None before the form was sent.
-        problems: what is wrong with it, as (path, message).
-        known: the value that the form starts with; the schema's defaults without one.
+        schema: the JSON Schema of the value, or its shape.
+        entries: the submitted entries; None before the form is submitted.
+        problems: the validation errors, as (path, message).
+        known: the initial value; without one, the schema's defaults apply.
         mark: the reader's decimal mark.
-        zones: the names of the time zones of times in `known`, so that another date gets the right offset.
-        prefix: of the ids, for several forms on a page.
-        label: of the whole, when the schema has no title.
+        zones: the time zone name of each time in `known`, so that a changed date gets the right offset.
+        prefix: the prefix of element ids, for pages with several forms.
+        label: the label of the root field, if the schema has no title.
 
     Attributes:
         root: the field of the whole value.
-        problems: each with the field that it is about.
+        problems: each validation message, with its field.
     """
 
     def __init__(
@@ -154,73 +156,80 @@ class Form:
         shape = schema if isinstance(schema, Shape) else shape_of(schema, label)
         self.root = self._add(within_limit(shape, known), known, ROOT, "$")
         self.problems = [(self._field_at(path), message) for path, message in problems]
-        for found, message in self.problems:
-            found.problem = f"{found.problem}; {message}" if found.problem else message
+        for invalid, message in self.problems:
+            invalid.problem = f"{invalid.problem}; {message}" if invalid.problem else message
 
-    def _add(self, shape: Shape, known: Any, name: str, path: str, within: str = "", number: str = "") -> Field:
-        """The field of a shape with all that is in it; `number` tells it from its likes."""
-        is_default = known is ABSENT
-        known = shape.default if is_default else known
-        known = HIDDEN if shape.kind == "password" and known == _SECRET_MASK else known
-        shape, label = fitted(shape, known), f"{shape.label}{number}"
-        shown = inputs_for(shape, known, name, self.mark)
-        if f"{name}#zone" in shown and isinstance(known, str) and "/" in self._zones.get(known, ""):
-            shown[f"{name}#zone"] = [self._zones[known]]
-        sent = shown if self._entries is None else self._entries
-        made = Field(
+    def _add(self, shape: Shape, initial: Any, name: str, path: str, label_prefix: str = "", number: str = "") -> Field:
+        """Build the field of a shape, with its nested fields. `number` distinguishes the rows of a list."""
+        is_default = initial is ABSENT
+        initial = shape.default if is_default else initial
+        initial = HIDDEN if shape.kind == "password" and initial == _SECRET_MASK else initial
+        shape, label = fitted(shape, initial), f"{shape.label}{number}"
+        initial_inputs = inputs_for(shape, initial, name, self.mark)
+        if f"{name}#zone" in initial_inputs and isinstance(initial, str) and "/" in self._zones.get(initial, ""):
+            initial_inputs[f"{name}#zone"] = [self._zones[initial]]
+        submitted = initial_inputs if self._entries is None else self._entries
+        added = Field(
             shape=shape,
             name=name,
             path=path,
             id=f"{self._prefix}{len(self._fields)}",
             label=label,
-            place=f"{within}{label}",
-            known=known,
+            place=f"{label_prefix}{label}",
+            initial_value=initial,
             is_default=is_default,
-            shown=shown,
-            inputs={key: sent.get(key, [] if shape.kind in _TICKED else texts) for key, texts in shown.items()},
+            initial_inputs=initial_inputs,
+            inputs={
+                key: submitted.get(key, [] if shape.kind in _OMITTED_WHEN_EMPTY else texts)
+                for key, texts in initial_inputs.items()
+            },
         )
-        self._fields.append(made)
-        below, parts = "" if name == ROOT else f"{made.place}, ", known if isinstance(known, dict) else {}
+        self._fields.append(added)
+        child_prefix, parts = "" if name == ROOT else f"{added.place}, ", initial if isinstance(initial, dict) else {}
         for key, inner in shape.fields.items():
             part = parts.get(shape.key_in(parts, key), ABSENT)
-            made.fields.append(self._add(inner, part, child(name, key), f"{path}.{key}", below))
+            added.fields.append(self._add(inner, part, child(name, key), f"{path}.{key}", child_prefix))
         if shape.item is not None:
-            items = dict(enumerate(known)) if isinstance(known, list) else {}
-            for place, row in enumerate(rows_of(made.inputs, name)):
-                item, at = items.get(int(row), ABSENT), f"{path}[{place}]"
-                made.fields.append(self._add(shape.item, item, child(name, row), at, within, f" {place + 1}"))
-        return made
+            items = dict(enumerate(initial)) if isinstance(initial, list) else {}
+            for index, row in enumerate(rows_of(added.inputs, name)):
+                item, row_path = items.get(int(row), ABSENT), f"{path}[{index}]"
+                added.fields.append(
+                    self._add(shape.item, item, child(name, row), row_path, label_prefix, f" {index + 1}")
+                )
+        return added
 
     @property
     def entries(self) -> Entries:
-        """What all its inputs hold."""
+        """The current entries of all inputs."""
         return {name: texts for field in self._fields for name, texts in field.inputs.items()}
 
     def edited(self, edit: str) -> Entries | None:
-        """What was typed in, with one row more or less; None when the edit is none of ours.
+        """Return the entries with one row added or removed; None if the edit is invalid.
 
         Args:
-            edit: ``add:NAME`` of a list, or ``remove:NAME`` of a row.
+            edit: ``add:NAME`` with the name of a list, or ``remove:NAME`` with the name of a row.
         """
         action, _, name = edit.partition(":")
         row = ""
         if action == "remove":
             name, _, row = name.rpartition("/")
-        found = next((field for field in self._fields if field.name == name), None)
-        if found is None or found.shape.item is None:
+        list_field = next((field for field in self._fields if field.name == name), None)
+        if list_field is None or list_field.shape.item is None:
             return None
-        rows = rows_of(found.inputs, name)
+        rows = rows_of(list_field.inputs, name)
         if action == "remove" and row in rows:
             return {**self.entries, f"{name}#row": [one for one in rows if one != row]}
-        if action != "add" or len(rows) >= MOST_ROWS:
+        if action != "add" or len(rows) >= MAX_ROWS:
             return None
-        # Never the number of a row that was removed: the new one would inherit its value.
-        row = str(max(map(int, (*rows, *rows_of(found.shown, name))), default=-1) + 1)
-        added = Form(found.shape.item, mark=self.mark).entries
-        moved = {child(name, row) + key.removeprefix(ROOT): texts for key, texts in added.items()}
-        return {**self.entries, **moved, f"{name}#row": [*rows, row]}
+        # Never reuse a removed row's number: the new row would inherit its value.
+        row = str(max(map(int, (*rows, *rows_of(list_field.initial_inputs, name))), default=-1) + 1)
+        added = Form(list_field.shape.item, mark=self.mark).entries
+        renamed = {child(name, row) + key.removeprefix(ROOT): texts for key, texts in added.items()}
+        return {**self.entries, **renamed, f"{name}#row": [*rows, row]}
 
     def _field_at(self, path: str) -> Field:
-        """The field that shows a problem: the innermost one that leads there."""
-        leading = [one for one in self._fields if path == one.path or path.startswith((f"{one.path}.", f"{one.path}["))]
-        return max(leading, key=lambda one: len(one.path), default=self.root)
+        """Return the innermost field that contains a path; it displays that path's problems."""
+        enclosing = [
+            one for one in self._fields if path == one.path or path.startswith((f"{one.path}.", f"{one.path}["))
+        ]
+        return max(enclosing, key=lambda one: len(one.path), default=self.root)

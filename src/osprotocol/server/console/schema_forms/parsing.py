@@ -1,7 +1,7 @@
-"""The JSON value that a form means. A field that nobody touched keeps the exact value that the form started with.
+"""Parses a submitted form into a JSON value. An untouched field keeps its exact initial value.
 
-A field counts as touched if its inputs hold something else than a browser sends back for what they were given. Only
-touched fields are parsed.
+A field is touched if its entries differ from what a browser would submit for its initial entries. Only touched fields
+are parsed.
 """
 
 from __future__ import annotations
@@ -37,17 +37,17 @@ _BOUNDS = {
     "multipleOf": "multiple_of",
 }
 _DIGITS = {"maxDigits": "max_digits", "decimalPlaces": "decimal_places"}
-_NOT_ALL_IN_JSON = ("json", "moment", "time", "kept")
-"""Kinds whose JSON may lack something of the Python value, such as its class or the name of its time zone."""
+_LOSSY_KINDS = ("json", "moment", "time", "kept")
+"""The kinds whose JSON may lose part of the Python value, such as its class or the name of its time zone."""
 
 
 class Reading(NamedTuple):
-    """What a form says.
+    """The result of parsing a form.
 
     Attributes:
-        value: the JSON value; `ABSENT` when it cannot be told. If nothing was touched, the very object that the form
-            started with.
-        problems: path and message of each field that is wrong, as errors of ours have them.
+        value: the JSON value; `ABSENT` if it cannot be determined. If no field was touched, this is the form's initial
+        value itself, not a copy.
+        problems: the path and message of each invalid field, as in validation errors.
     """
 
     value: Any
@@ -55,116 +55,121 @@ class Reading(NamedTuple):
 
 
 def read(form: Form, *, is_typed: bool = False) -> Reading:
-    """The value of a form, with everything that is wrong with it. The engine judges again.
+    """Return the value of a form, with all of its problems. The engine validates the value again.
 
     Args:
-        form: with what was typed in.
-        is_typed: a Python type reads the value, and so supplies the defaults that JSON cannot hold exactly.
+        form: the form with its submitted entries.
+        is_typed: whether a Python type loads the value, and so supplies the defaults that JSON cannot hold exactly.
     """
-    reader = _Reader(form.mark, is_typed)
-    value, problems = reader.value_of(form.root), reader.problems
+    parser = _Parser(form.mark, is_typed)
+    value, problems = parser.value_of(form.root), parser.problems
     if value is ABSENT:
         return Reading(ABSENT, tuple(problems) or (("$", "is required"),))
-    told = tuple(path for path, _ in problems)
-    others = (one for one in problems_in(value, form.schema, Strictness.TYPE) if not one[0].startswith(told))
+    reported_paths = tuple(path for path, _ in problems)
+    others = (one for one in problems_in(value, form.schema, Strictness.TYPE) if not one[0].startswith(reported_paths))
     return Reading(value, (*problems, *others))
 
 
 def is_touched(field: Field) -> bool:
-    """Whether somebody changed a field or one of its parts."""
+    """Return whether the user changed a field or one of its nested fields."""
     if field.kind in ("kept", "fixed"):
         return False
-    if any(_as_sent(field, texts) != _as_sent(field, field.inputs[name]) for name, texts in field.shown.items()):
+    if any(
+        _normalized(field, texts) != _normalized(field, field.inputs[name])
+        for name, texts in field.initial_inputs.items()
+    ):
         return True
     return (field.kind != "group" or field.is_on) and any(map(is_touched, field.fields))
 
 
-def _as_sent(field: Field, texts: list[str]) -> list[str]:
-    """The values of an input without the differences that a browser makes by itself."""
+def _normalized(field: Field, texts: list[str]) -> list[str]:
+    """Normalize the values of an input, removing the differences that browsers introduce."""
     texts = [_LINE_BREAK.sub("\n", text).replace("\0", "\ufffd") for text in texts if text]
     if field.kind in ("time", "moment"):
         return [_ZERO_SECONDS.sub("", text) for text in texts]
     return sorted(set(texts)) if field.shape.options else texts
 
 
-class _Reader:
+class _Parser:
     def __init__(self, mark: Mark, is_typed: bool) -> None:
         self._mark, self._is_typed = mark, is_typed
         self.problems: list[tuple[str, str]] = []
 
-    def value_of(self, field: Field, *, is_in_value: bool = False) -> Any:
-        """The value, or `ABSENT`: left out, or wrong and in `problems`.
+    def value_of(self, field: Field, *, parent_is_prefilled: bool = False) -> Any:
+        """Return a field's value; `ABSENT` if it is omitted, or invalid and added to `problems`.
 
         Args:
-            field: what is read.
-            is_in_value: the object around it came with the form, so a key that it lacks is left out on purpose.
+            field: the field to parse.
+            parent_is_prefilled: whether the enclosing object has an initial value, which omits keys on purpose.
         """
         if not is_touched(field):
-            if field.is_default and not field.shape.required and (is_in_value or self._leaves_default(field)):
+            if field.is_default and not field.shape.required and (parent_is_prefilled or self._omits_default(field)):
                 return ABSENT
-            if field.known is not ABSENT and not has_hidden(field.known):
-                return field.known
+            if field.initial_value is not ABSENT and not has_hidden(field.initial_value):
+                return field.initial_value
         if field.is_empty:
-            return self._left_empty(field)
+            return self._empty_value(field)
         if field.kind == "group":
             return self._object(field)
         if field.kind == "rows":
-            rows = [self._part(row, "is empty; enter a value or remove it") for row in field.fields]
+            rows = [self._nested_value(row, "is empty; enter a value or remove it") for row in field.fields]
             return [None if row is ABSENT else row for row in rows]
         try:
-            return _parsed(field, self._mark)
+            return _parse_leaf(field, self._mark)
         except InvalidValueError as error:
             self.problems.append((field.path, error.problems[0][1]))
         except (ValueError, LimitExceededError) as error:
             self.problems.append((field.path, str(error)))
         return ABSENT
 
-    def _leaves_default(self, field: Field) -> bool:
-        """Whether an untouched default is left out. Otherwise it is sent, so the answer records what was shown."""
-        if field.known is None:
+    def _omits_default(self, field: Field) -> bool:
+        """Return whether to omit an untouched default. Otherwise it is sent, so the answer records what was shown."""
+        if field.initial_value is None:
             return not field.shape.nullable and not any(field.typed)  # as in ``x: int = None``
-        if field.known is ABSENT or field.known is HIDDEN:
+        if field.initial_value is ABSENT or field.initial_value is HIDDEN:
             return True
-        is_inexact = self._is_typed and field.kind in _NOT_ALL_IN_JSON
-        return is_inexact or any(self._leaves_default(part) for part in field.fields if part.known is not None)
+        is_inexact = self._is_typed and field.kind in _LOSSY_KINDS
+        return is_inexact or any(self._omits_default(part) for part in field.fields if part.initial_value is not None)
 
     def _object(self, field: Field) -> dict[str, Any]:
-        """The keys stay in their order, also those for which the form has no field."""
-        is_known = isinstance(field.known, dict)
-        known = field.known if is_known else {}
-        value = {key: part for key, part in known.items() if not has_hidden(part)}
+        """Return a group's value. Keys keep their order, including those that have no field in the form."""
+        is_prefilled = isinstance(field.initial_value, dict)
+        initial = field.initial_value if is_prefilled else {}
+        value = {key: part for key, part in initial.items() if not has_hidden(part)}
         for name, inner in zip(field.shape.fields, field.fields, strict=True):
-            key = field.shape.key_in(known, name)
-            value[key] = self._part(inner, "is required" if inner.shape.required else "", is_in_value=is_known)
+            key = field.shape.key_in(initial, name)
+            value[key] = self._nested_value(
+                inner, "is required" if inner.shape.required else "", parent_is_prefilled=is_prefilled
+            )
         return {key: part for key, part in value.items() if part is not ABSENT}
 
-    def _part(self, field: Field, missing: str, *, is_in_value: bool = False) -> Any:
-        """As `value_of`; when it was left empty, that is a problem too if `missing` says so."""
+    def _nested_value(self, field: Field, missing: str, *, parent_is_prefilled: bool = False) -> Any:
+        """Return `value_of` a nested field. If it was left empty, record `missing` as a problem, unless that is ""."""
         before = len(self.problems)
-        value = self.value_of(field, is_in_value=is_in_value)
+        value = self.value_of(field, parent_is_prefilled=parent_is_prefilled)
         if value is ABSENT and missing and len(self.problems) == before:
             self.problems.append((field.path, missing))
         return value
 
-    def _left_empty(self, field: Field) -> Any:
-        """What it means that a field is empty. Where a value is left out, its default comes back."""
+    def _empty_value(self, field: Field) -> Any:
+        """Return the value of an empty field. `ABSENT` omits it, so that its default applies."""
         shape = field.shape
         if shape.nullable:
             return None
-        had_value = field.known is not ABSENT and not has_hidden(field.known)
+        had_value = field.initial_value is not ABSENT and not has_hidden(field.initial_value)
         if shape.kind in ("rows", "checkboxes") and (shape.required or had_value):
             return []
         return "" if shape.kind in ("text", "area") and had_value and not shape.required else ABSENT
 
 
-def _parsed(field: Field, mark: Mark) -> Any:
+def _parse_leaf(field: Field, mark: Mark) -> Any:
     shape, text = field.shape, field.value.strip()
     match shape.kind:
         case "text" | "area" | "password":
             return _LINE_BREAK.sub("\n", field.value)
         case "integer" | "number":
             number = _number(read_number(text, mark, whole=shape.kind == "integer"))
-            return field.known if number == field.known else number  # 12 for 12.0 is no change
+            return field.initial_value if number == field.initial_value else number  # 12 for 12.0 is not a change
         case "decimal":
             return _decimal(field.value, shape, mark)
         case "date":
@@ -178,20 +183,20 @@ def _parsed(field: Field, mark: Mark) -> Any:
         case "json":
             return parse(text, shape.label)
         case "radios" | "select" | "fixed" | "checkboxes":
-            return _chosen(field)
+            return _selected_options(field)
         case _:
             return text
 
 
-def _chosen(field: Field) -> Any:
-    """The chosen option, or several: those that stay keep their order, and new ones follow."""
+def _selected_options(field: Field) -> Any:
+    """Return the selected option or options. Those that were already selected keep their order; new ones follow."""
     chosen, is_one = [value for value, _ in field.shape.options if value in field.typed], field.kind != "checkboxes"
     if len(set(chosen)) != len(set(field.typed)):
         raise ValueError(f"{'must be one' if is_one else 'has a value that is none'} of the options")
     if is_one:
         return decode(chosen[0])
-    stay = [value for value in field.shown[field.name] if value in chosen]
-    return [decode(value) for value in (*stay, *(value for value in chosen if value not in stay))]
+    kept = [value for value in field.initial_inputs[field.name] if value in chosen]
+    return [decode(value) for value in (*kept, *(value for value in chosen if value not in kept))]
 
 
 def _number(text: str) -> int | float:
@@ -203,7 +208,7 @@ def _number(text: str) -> int | float:
 
 
 def _decimal(typed: str, shape: Shape, mark: Mark) -> Any:
-    """A Decimal as text, which keeps its digits. Where any text fits too, what is no number stays as it was typed."""
+    """Parse a Decimal to text, which keeps its digits. If the field also accepts text, return a non-number as typed."""
     try:
         text = read_number(typed, mark)
     except ValueError as error:
@@ -217,12 +222,16 @@ def _decimal(typed: str, shape: Shape, mark: Mark) -> Any:
 
 
 def _check_decimal(text: str, limits: Mapping[str, Any]) -> None:
-    """Apply the limits of the number to its text, which the JSON Schema leaves unchecked."""
+    """Check a decimal's text against the number's limits, which the JSON Schema does not apply to text."""
     digits = limits.get(DECIMAL)
     rules: Any = {
-        ours: Decimal(str(limits[name]).removesuffix(".0")) for name, ours in _BOUNDS.items() if name in limits
+        constraint: Decimal(str(limits[name]).removesuffix(".0"))
+        for name, constraint in _BOUNDS.items()
+        if name in limits
     }
-    rules |= {ours: digits[name] for name, ours in _DIGITS.items() if isinstance(digits, dict) and name in digits}
+    rules |= {
+        constraint: digits[name] for name, constraint in _DIGITS.items() if isinstance(digits, dict) and name in digits
+    }
     try:
         SchemaValidator({"type": "decimal", **rules}).validate_python(text)
     except ValidationError as error:
@@ -232,8 +241,13 @@ def _check_decimal(text: str, limits: Mapping[str, Any]) -> None:
 
 
 def _moment(field: Field, mark: Mark) -> str:
-    """If only the time zone was changed, the fraction of a second stays; the picker does not show it."""
-    local, known = field.value, MOMENT.fullmatch(field.known) if isinstance(field.known, str) else None
-    if known is not None and _as_sent(field, [local]) == _as_sent(field, [first_of(field.shown, field.name)]):
-        local = f"{known[1]}T{known[2]}{known[3] or ''}"
+    """Parse a date-time. If only the zone changed, keep the fraction of a second, which the picker does not show."""
+    local, initial = (
+        field.value,
+        MOMENT.fullmatch(field.initial_value) if isinstance(field.initial_value, str) else None,
+    )
+    if initial is not None and _normalized(field, [local]) == _normalized(
+        field, [first_of(field.initial_inputs, field.name)]
+    ):
+        local = f"{initial[1]}T{initial[2]}{initial[3] or ''}"
     return read_moment(local, mark, field.zone)

@@ -1,6 +1,6 @@
-"""What kind of field a JSON Schema asks for. Pure: a schema in, a tree of shapes out.
+"""Maps a JSON Schema to a tree of shapes, which describe the fields of a form. Pure.
 
-Covers what pydantic writes. What it does not know becomes a JSON box, so nothing is impossible to answer.
+It covers the schemas that pydantic writes. Anything else becomes a JSON text box, so every schema can be answered.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ from osprotocol._values.schemas import CONVERTED, DECIMAL
 from osprotocol.documents import FILE
 
 ABSENT: Final = object()
-"""No value: the field is left out, and its default applies if it has one."""
+"""No value: the field is omitted, and its default applies if it has one."""
 JSON_HINTS: Final = ('As JSON, for example {"name": "value"}, ["a", "b"], "text", 12 or true',)
 FILE_HINTS: Final = ("A file cannot be added or changed in a form.",)
-_LONG_TEXT = 160
+_MAX_ONE_LINE_CHARACTERS = 160
 _LONG_FORMATS = ("textarea", "multi-line", "multiline", "markdown", "html")
 _KINDS_BY_FORMAT = {
     "date-time": "moment",
@@ -33,9 +33,9 @@ _KINDS_BY_FORMAT = {
     "uri": "url",
     "url": "url",
 }
-_FEW_OPTIONS = 5
+_MAX_RADIOS = 5
 _YES_OR_NO = (("true", "Yes"), ("false", "No"))
-_ONE_LINE = ("text", "email", "url", "date", "time", "decimal", "moment", "integer", "number")
+_ONE_LINE_KINDS = ("text", "email", "url", "date", "time", "decimal", "moment", "integer", "number")
 _BOUNDS = (
     ("minimum", "at least {}"),
     ("exclusiveMinimum", "more than {}"),
@@ -53,27 +53,27 @@ _FORMAT_HINTS = {
 
 @dataclass(frozen=True, slots=True)
 class Shape:
-    """What one field asks for.
+    """The description of one form field.
 
     Attributes:
-        label: its name for people.
-        kind: how it is filled in: ``text``, ``area`` (of text), ``email``, ``url``, ``date``, ``time``, ``password``,
-            ``decimal``, ``integer``, ``number``, ``moment`` (a local time and its zone), ``checkbox``, ``radios``,
-            ``select``, ``fixed`` (only one value fits), ``checkboxes``, ``group`` (an object), ``rows`` (a list),
-            ``json``, or ``kept`` (it has no control, and stays as it is).
+        label: the visible label.
+        kind: the control: ``text``, ``area`` (a text area), ``email``, ``url``, ``date``, ``time``, ``password``,
+        ``decimal``, ``integer``, ``number``, ``moment`` (a local time and its zone), ``checkbox``, ``radios``,
+        ``select``, ``fixed`` (only one value is valid), ``checkboxes``, ``group`` (an object), ``rows`` (a list),
+        ``json``, or ``kept`` (no control; the value stays unchanged).
         help: the schema's description.
-        required: whether it must be there; the whole answer always is.
-        nullable: whether no answer is an answer.
-        default: what it is when left out; `ABSENT` without one.
-        hints: what a value has to be like, in words.
-        options: the values that fit, as JSON, each with its label.
-        fields: of a group, by their keys.
-        item: of a list: what each row asks for.
-        least, most: how many rows there are to be.
-        other_names: of a group: further keys under which a value may have a field, each with the field's key.
-        limits: of a decimal: the schema of its number.
-        takes_text: of a decimal: whether a text that is no number fits too.
-        has_picker: of a date, time or moment: whether the browser's own control can hold its value.
+        required: whether the value must be present; always true for the root.
+        nullable: whether null is valid; an empty field then means null.
+        default: the value that applies if the field is omitted; `ABSENT` if there is none.
+        hints: the value's constraints, as text.
+        options: the allowed values as JSON, each with its label.
+        fields: a group's fields, by key.
+        item: the shape of each row of a list.
+        min_items, max_items: the bounds on a list's number of rows.
+        other_names: a group's alternative keys, each mapped to the key of its field.
+        limits: the schema of a decimal's number variant.
+        takes_text: whether a decimal field also accepts text that is not a number.
+        has_picker: whether the browser's picker can hold the value of a date, time or moment.
     """
 
     label: str
@@ -86,27 +86,27 @@ class Shape:
     options: tuple[tuple[str, str], ...] = ()
     fields: Mapping[str, Shape] = field(default_factory=dict)
     item: Shape | None = None
-    least: int = 0
-    most: int | None = None
+    min_items: int = 0
+    max_items: int | None = None
     other_names: Mapping[str, Any] = field(default_factory=dict)
     limits: Mapping[str, Any] = field(default_factory=dict)
     takes_text: bool = False
     has_picker: bool = True
 
     def key_in(self, value: Mapping[str, Any], name: str) -> str:
-        """The key under which an object has a field of this group; the field's own if it lacks it."""
-        others = (key for key, meant in self.other_names.items() if meant == name and key in value)
+        """Return the key under which an object holds a field of this group; the field's own key if it is missing."""
+        others = (key for key, target in self.other_names.items() if target == name and key in value)
         return name if name in value else next(others, name)
 
     @property
     def can_be_empty(self) -> bool:
-        """Whether no answer is an answer of its own. What has a default is chosen from, not left out."""
-        is_chosen = self.kind in ("checkbox", "radios", "select", "fixed") and self.default is not ABSENT
-        return self.nullable or not (self.required or is_chosen)
+        """Whether the field may be left empty. A choice with a default may not, unless it is nullable."""
+        is_preselected = self.kind in ("checkbox", "radios", "select", "fixed") and self.default is not ABSENT
+        return self.nullable or not (self.required or is_preselected)
 
 
 def shape_of(schema: Any, label: str = "Answer") -> Shape:
-    """The shape of a whole answer or input."""
+    """Return the root shape of an answer or input."""
     root = schema if isinstance(schema, Mapping) else {}
     return _shape(root, root, label, True, ())
 
@@ -116,7 +116,7 @@ def _shape(schema: Any, root: Mapping[str, Any], name: str, required: bool, seen
     plain, nullable, seen = _resolved(own, root, seen)
     title = str(own.get("title") or "")
     if title == name.title().replace("_", " ").strip():
-        title = ""  # pydantic made it from the name
+        title = ""  # pydantic derived it from the name
     shape = Shape(
         label=title or str((plain.get("title") if own is root else "") or humanized(name)),
         help=str(plain.get("description") or ""),
@@ -124,11 +124,11 @@ def _shape(schema: Any, root: Mapping[str, Any], name: str, required: bool, seen
         nullable=nullable,
         default=plain.get("default", ABSENT),
     )
-    shape = _chosen(plain, shape) or _typed(plain, shape, root, name, seen)
+    shape = _choice_shape(plain, shape) or _shape_by_type(plain, shape, root, name, seen)
     if shape.kind == "json":
         return replace(shape, hints=JSON_HINTS)
     has_default = isinstance(shape.default, str | int | float) and shape.default != ""
-    if has_default and shape.kind in _ONE_LINE and not required and not nullable:
+    if has_default and shape.kind in _ONE_LINE_KINDS and not required and not nullable:
         default = unambiguous(str(shape.default)) if shape.kind in ("number", "decimal") else shape.default
         return replace(shape, hints=(*shape.hints, f"Default: {default}"))
     return shape
@@ -137,7 +137,7 @@ def _shape(schema: Any, root: Mapping[str, Any], name: str, required: bool, seen
 def _resolved(
     schema: Mapping[str, Any], root: Mapping[str, Any], seen: tuple[str, ...]
 ) -> tuple[Mapping[str, Any], bool, tuple[str, ...]]:
-    """The schema behind references and ``anyOf`` with null; whether null fits; the references that led there."""
+    """Unwrap references and ``anyOf`` with null. Return the schema, whether it is nullable, and the references seen."""
     nullable = False
     for _ in range(_limits.JSON_DEPTH):
         reference = schema.get("$ref")
@@ -145,7 +145,7 @@ def _resolved(
             target = resolve(reference, root)
             schema = {key: value for key, value in schema.items() if key != "$ref"}
             if reference in seen or not isinstance(target, Mapping):
-                break  # a type that holds itself would be a form without end
+                break  # a recursive type would produce an endless form
             seen = (*seen, reference)
             schema = {**target, **schema}
             continue
@@ -166,8 +166,8 @@ def _resolved(
     return schema, nullable, seen
 
 
-def _chosen(plain: Mapping[str, Any], shape: Shape) -> Shape | None:
-    """A choice, if only certain values fit."""
+def _choice_shape(plain: Mapping[str, Any], shape: Shape) -> Shape | None:
+    """Return the shape of a choice if the schema allows only certain values; otherwise None."""
     variants = plain.get("oneOf") or plain.get("anyOf") or []
     values = plain.get("enum")
     options: list[tuple[Any, str]] = []
@@ -180,7 +180,7 @@ def _chosen(plain: Mapping[str, Any], shape: Shape) -> Shape | None:
     if not options:
         return None
     is_fixed = len(options) == 1 and shape.required and not shape.nullable
-    kind = "fixed" if is_fixed else "radios" if len(options) <= _FEW_OPTIONS else "select"
+    kind = "fixed" if is_fixed else "radios" if len(options) <= _MAX_RADIOS else "select"
     return replace(shape, kind=kind, options=tuple((encode(value), label) for value, label in options))
 
 
@@ -192,74 +192,80 @@ def _label(value: Any) -> str:
     return "None" if value is None else encode(value)
 
 
-def _typed(plain: Mapping[str, Any], shape: Shape, root: Mapping[str, Any], name: str, seen: tuple[str, ...]) -> Shape:
+def _shape_by_type(
+    plain: Mapping[str, Any], shape: Shape, root: Mapping[str, Any], name: str, seen: tuple[str, ...]
+) -> Shape:
     match plain.get("type"):
         case "string":
-            return _text(plain, shape, not seen and plain is root)
+            return _text_shape(plain, shape, not seen and plain is root)
         case "integer":
-            return replace(shape, kind="integer", hints=_limits_of(plain, "a whole number"))
+            return replace(shape, kind="integer", hints=_number_hints(plain, "a whole number"))
         case "number":
-            return replace(shape, kind="number", hints=_limits_of(plain))
+            return replace(shape, kind="number", hints=_number_hints(plain))
         case "boolean" if isinstance(shape.default, bool) and not shape.required and not shape.nullable:
             return replace(shape, kind="checkbox")  # no third state is possible
         case "boolean":
             return replace(shape, kind="radios", options=_YES_OR_NO)
         case "array" if isinstance(plain.get("items"), Mapping) and not plain.get("prefixItems"):
-            return _list(plain, shape, root, name, seen)
+            return _list_shape(plain, shape, root, name, seen)
         case "object" if FILE in (plain.get("properties") or ()):
             return replace(shape, kind="kept", hints=FILE_HINTS)
         case "object" if isinstance(plain.get("properties"), Mapping):
-            needed = plain.get("required") or ()
+            required_keys = plain.get("required") or ()
             properties = plain["properties"].items()
-            fields = {key: _shape(child, root, key, key in needed, seen) for key, child in properties}
+            fields = {key: _shape(child, root, key, key in required_keys, seen) for key, child in properties}
             others = plain.get(OTHER_NAMES)
             return replace(shape, kind="group", fields=fields, other_names=others if isinstance(others, dict) else {})
         case None if "anyOf" in plain:
-            made = _numeric(plain["anyOf"], shape)
-            return replace(made, limits={}) if CONVERTED in plain else made  # they hold after the conversion
+            numeric = _numeric_shape(plain["anyOf"], shape)
+            return replace(numeric, limits={}) if CONVERTED in plain else numeric  # the limits apply after conversion
         case _:
             return shape
 
 
-def _numeric(variants: Sequence[Any], shape: Shape) -> Shape:
-    """``int | float``, or a Decimal: a number or a text. Its digits survive as text, not as a JSON number."""
+def _numeric_shape(variants: Sequence[Any], shape: Shape) -> Shape:
+    """Return the shape of ``int | float``, or of a Decimal: a number or text, since only text keeps its digits."""
     by_type = {str(one.get("type")): one for one in variants if isinstance(one, Mapping)}
     if len(variants) == 2 and by_type.keys() == {"integer", "number"}:
-        return replace(shape, kind="number", hints=_limits_of(by_type["number"]))
+        return replace(shape, kind="number", hints=_number_hints(by_type["number"]))
     if len(variants) != 2 or by_type.keys() != {"number", "string"} or by_type["string"].keys() - {"type", "pattern"}:
         return shape
     number = by_type["number"]
     is_decimal = DECIMAL in number or "pattern" in by_type["string"]
-    hints = ("A decimal number" if is_decimal else "A number, or text", *_limits_of(number))
+    hints = ("A decimal number" if is_decimal else "A number, or text", *_number_hints(number))
     return replace(shape, kind="decimal", hints=hints, limits=number, takes_text=not is_decimal)
 
 
-def _text(plain: Mapping[str, Any], shape: Shape, alone: bool) -> Shape:
-    form, most = str(plain.get("format")), plain.get("maxLength")
-    hints = _sizes(plain, "minLength", "maxLength", "characters")
-    if form in _FORMAT_HINTS:
-        hints += (_FORMAT_HINTS[form],)
-    # Few people read patterns. Where the field is described in words, the pattern comes with the error only.
+def _text_shape(plain: Mapping[str, Any], shape: Shape, is_root: bool) -> Shape:
+    string_format, max_length = str(plain.get("format")), plain.get("maxLength")
+    hints = _size_hints(plain, "minLength", "maxLength", "characters")
+    if string_format in _FORMAT_HINTS:
+        hints += (_FORMAT_HINTS[string_format],)
+    # Few people can read patterns. If the field has a description, show the pattern only with the error.
     if plain.get("pattern") and not shape.help:
         hints += (f"Must match {plain['pattern']}",)
     has_lines = isinstance(shape.default, str) and "\n" in shape.default
-    is_long = alone if most is None else most > _LONG_TEXT
-    plain_kind = "area" if is_long or has_lines or form in _LONG_FORMATS else "text"
-    return replace(shape, kind=_KINDS_BY_FORMAT.get(form, plain_kind), hints=hints)
+    is_long = is_root if max_length is None else max_length > _MAX_ONE_LINE_CHARACTERS
+    plain_kind = "area" if is_long or has_lines or string_format in _LONG_FORMATS else "text"
+    return replace(shape, kind=_KINDS_BY_FORMAT.get(string_format, plain_kind), hints=hints)
 
 
-def _list(plain: Mapping[str, Any], shape: Shape, root: Mapping[str, Any], name: str, seen: tuple[str, ...]) -> Shape:
-    shape = replace(shape, hints=_sizes(plain, "minItems", "maxItems", "items"))
+def _list_shape(
+    plain: Mapping[str, Any], shape: Shape, root: Mapping[str, Any], name: str, seen: tuple[str, ...]
+) -> Shape:
+    shape = replace(shape, hints=_size_hints(plain, "minItems", "maxItems", "items"))
     item = _shape(plain["items"], root, singular(name), True, seen)
     if item.kind in ("radios", "select") and item.options != _YES_OR_NO and not item.nullable:
         return replace(shape, kind="checkboxes", options=item.options)
-    most = plain.get("maxItems")
-    least = int(plain.get("minItems") or 0)
-    return replace(shape, kind="rows", item=item, least=least, most=most if isinstance(most, int) else None)
+    max_items = plain.get("maxItems")
+    min_items = int(plain.get("minItems") or 0)
+    return replace(
+        shape, kind="rows", item=item, min_items=min_items, max_items=max_items if isinstance(max_items, int) else None
+    )
 
 
 def singular(name: str) -> str:
-    """What one item of a list is called."""
+    """Return the name for one item of a list."""
     if name.endswith("ies"):
         return name[:-3] + "y"
     if name.endswith("s") and not name.endswith("ss") and len(name) > 3:
@@ -267,17 +273,17 @@ def singular(name: str) -> str:
     return "item" if name in ("Answer", "Input") else name
 
 
-# ------------------------------------------------------------------------------------------- limits in words
+# ----------------------------------------------------------------------------------------------- limit hints
 
 
-def _limits_of(plain: Mapping[str, Any], what: str = "") -> tuple[str, ...]:
-    """What a number has to be like, in a sentence; nothing when any number will do."""
-    given = {key: _number_text(plain[key]) for key, _ in _BOUNDS if plain.get(key) is not None}
-    if "minimum" in given and "maximum" in given:
-        what = f"{what} from {given.pop('minimum')} to {given.pop('maximum')}".lstrip()
-    bounds = [words.format(given[key]) for key, words in _BOUNDS if key in given]
-    told = ", ".join(part for part in (what, " and ".join(bounds)) if part)
-    return (humanized(told),) if told else ()
+def _number_hints(plain: Mapping[str, Any], noun: str = "") -> tuple[str, ...]:
+    """Return a number's constraints as one hint; none if any number is valid."""
+    bound_by_keyword = {key: _number_text(plain[key]) for key, _ in _BOUNDS if plain.get(key) is not None}
+    if "minimum" in bound_by_keyword and "maximum" in bound_by_keyword:
+        noun = f"{noun} from {bound_by_keyword.pop('minimum')} to {bound_by_keyword.pop('maximum')}".lstrip()
+    bounds = [template.format(bound_by_keyword[key]) for key, template in _BOUNDS if key in bound_by_keyword]
+    hint = ", ".join(part for part in (noun, " and ".join(bounds)) if part)
+    return (humanized(hint),) if hint else ()
 
 
 def _number_text(value: Any) -> str:
@@ -286,8 +292,8 @@ def _number_text(value: Any) -> str:
     return unambiguous(f"{value:,}" if isinstance(value, int) and not isinstance(value, bool) else _label(value))
 
 
-def _sizes(plain: Mapping[str, Any], least: str, most: str, unit: str) -> tuple[str, ...]:
-    low, high = plain.get(least), plain.get(most)
+def _size_hints(plain: Mapping[str, Any], min_keyword: str, max_keyword: str, unit: str) -> tuple[str, ...]:
+    low, high = plain.get(min_keyword), plain.get(max_keyword)
     low = None if unit == "characters" and low == 1 else low
     unit = unit.removesuffix("s") if (high if high is not None else low) == 1 else unit
     if low and high:

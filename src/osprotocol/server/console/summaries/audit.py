@@ -1,4 +1,4 @@
-"""Records of the audit log as sentences: who did what to which run. Pure."""
+"""Audit log entries as sentences: who did what to which run. Pure."""
 
 from __future__ import annotations
 
@@ -13,22 +13,22 @@ from osprotocol.protocol.http import AuditEntry
 
 @dataclass(frozen=True, slots=True)
 class Sentence:
-    """What follows the name of the person.
+    """The part of a sentence that follows the actor's name.
 
     Attributes:
-        verb: what they did.
-        thing: to what, where that is no run.
-        more: in which way.
-        reason: as they wrote it.
+        verb: what the actor did.
+        target: the object of the action, unless that is a run.
+        more: a qualifier, such as ``without cleanup``.
+        reason: the reason that the actor gave.
     """
 
     verb: str
-    thing: str = ""
+    target: str = ""
     more: str = ""
     reason: str = ""
 
 
-_THINGS = {
+_VERB_AND_TARGET_BY_ACTION = {
     "message.send": ("sent message", "name"),
     "schedule.set": ("set schedule", "schedule"),
     "schedule.pause": ("paused schedule", "schedule"),
@@ -57,7 +57,7 @@ _THINGS = {
     "webhook.delete": ("deleted webhook", "webhook"),
     "worker.evict": ("took all runs away from worker", "worker"),
 }
-_VERBS = {
+_VERB_BY_ACTION = {
     "run.start": "started",
     "run.pause": "paused",
     "run.resume": "resumed",
@@ -73,30 +73,30 @@ _VERBS = {
     "session.close": "signed out",
     "session.fail": "could not sign in: the password was wrong",
 }
-ACTIONS = frozenset((*_THINGS, *_VERBS, "request.vote", "runs.prune"))
-"""Those that have a sentence; any other is said as the log has it."""
+ACTIONS = frozenset((*_VERB_AND_TARGET_BY_ACTION, *_VERB_BY_ACTION, "request.vote", "runs.prune"))
+"""The actions that have a sentence. Any other is shown by its name in the log."""
 
 
 def sentence_of(entry: AuditEntry) -> Sentence:
-    """A record in words. Its details say the rest."""
+    """Return the sentence for an audit entry. It need not cover all of the entry's details."""
     detail, reason = entry.detail, str(entry.detail.get("reason") or "")
     if entry.action == "link.add" and detail.get("request"):
         return Sentence("created a link for", f"{detail.get('user')} to answer")
-    if entry.action in _THINGS:
-        verb, name = _THINGS[entry.action]
-        return Sentence(verb, str(detail.get(name, "")), _more(entry.action, detail), reason)
-    verb = _VERBS.get(entry.action, entry.action)
+    if entry.action in _VERB_AND_TARGET_BY_ACTION:
+        verb, name = _VERB_AND_TARGET_BY_ACTION[entry.action]
+        return Sentence(verb, str(detail.get(name, "")), _qualifier(entry.action, detail), reason)
+    verb = _VERB_BY_ACTION.get(entry.action, entry.action)
     if entry.action == "request.vote":
         verb = "approved" if detail.get("approved") else "rejected"
         if changes := [FieldChange(one["field"], one["from"], one["to"]) for one in detail.get("changes", ())]:
-            more = f"{_more(entry.action, detail)} ({summary(changes)})".lstrip()
+            more = f"{_qualifier(entry.action, detail)} ({summary(changes)})".lstrip()
             return Sentence(f"changed and {verb}", more=more, reason=reason)
     elif entry.action == "runs.prune":
         return Sentence("deleted", count(detail.get("runs", 0), "old run"))
-    return Sentence(verb, more=_more(entry.action, detail), reason=reason)
+    return Sentence(verb, more=_qualifier(entry.action, detail), reason=reason)
 
 
-def _more(action: str, detail: Mapping[str, Any]) -> str:
+def _qualifier(action: str, detail: Mapping[str, Any]) -> str:
     match action:
         case "run.cancel" if detail.get("graceful") is False:
             return "without cleanup"

@@ -1,4 +1,4 @@
-"""A chart of columns over time, as numbers that a template draws: how many runs ended, and how. Pure."""
+"""The geometry of a column chart of ended runs over time, by status, for a template to draw. Pure."""
 
 from __future__ import annotations
 
@@ -10,23 +10,23 @@ from typing import Literal
 from osprotocol._text.format import count
 from osprotocol.protocol.failures import Histogram
 
-_LEAST = 2.0
-"""Pixels of what happened once, beside thousands."""
+_MIN_HEIGHT_PX = 2.0
+"""The minimum height of a part, so that a single run is visible beside thousands."""
 _MARGIN = 0.12
-"""Of a column's width, at each side."""
+"""The margin on each side of a column, as a share of its width."""
 _LABELS = 4
-_DAYS = timedelta(days=3)
-"""From here on labels name days, not hours."""
+_DAY_LABELS_AFTER = timedelta(days=3)
+"""A chart that spans more than this is labelled with days instead of hours."""
 
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """What is counted in one stretch of time.
+    """The run counts of one time interval.
 
     Attributes:
-        at: when the time begins.
-        href: leads to the runs of the column.
-        runs: how many, by status, from below to the top.
+        at: the start of the interval.
+        href: the URL that lists the column's runs.
+        runs: the counts by status, from bottom to top.
     """
 
     at: datetime
@@ -36,7 +36,7 @@ class Column:
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """The share of a status in a column, in pixels from the top."""
+    """The segment of a column for one status, in pixels from the top."""
 
     status: str
     top: float
@@ -45,28 +45,28 @@ class Part:
 
 @dataclass(frozen=True, slots=True)
 class DrawnColumn:
-    """A column with its place, in per cent of the chart's width; `words` say what it counts."""
+    """A column with its position in per cent of the chart's width. `label` describes its counts."""
 
     at: datetime
     href: str
-    words: str
+    label: str
     left: float
     width: float
     parts: tuple[Part, ...]
 
     @property
     def bar(self) -> tuple[float, float]:
-        """Left edge and width of what is drawn, which leaves a gap between columns."""
+        """The left edge and width of the drawn bar, which leaves a gap between columns."""
         return self.left + self.width * _MARGIN, self.width * (1 - 2 * _MARGIN)
 
 
 @dataclass(frozen=True, slots=True)
 class Chart:
-    """What the macros `chart` and `spark` draw.
+    """The input of the template macros `chart` and `spark`.
 
     Attributes:
-        labels: times below the columns, with their places in per cent.
-        form: whether the labels are times or days.
+        labels: the times below the columns, with their positions in per cent.
+        form: whether the labels show times or days.
     """
 
     height: int
@@ -75,44 +75,46 @@ class Chart:
     form: Literal["time", "day"]
 
 
-def columns_of(found: Histogram, address: Callable[[datetime, datetime], str]) -> list[Column]:
-    """What was counted, as columns; `address` gives that of the runs that ended between two instants."""
+def columns_of(histogram: Histogram, url_for: Callable[[datetime, datetime], str]) -> list[Column]:
+    """Return the columns of a histogram. `url_for` returns the URL of the runs that ended between two instants."""
     return [
         Column(
             one.start,
-            address(one.start, one.end),
+            url_for(one.start, one.end),
             {"completed": one.completed, "cancelled": one.cancelled, "failed": one.failed},
         )
-        for one in found.columns
+        for one in histogram.columns
     ]
 
 
 def chart(columns: Sequence[Column], height: int = 72) -> Chart:
-    """Give columns of equal lengths of time, the oldest first, their places.
+    """Lay out columns that cover equal intervals, oldest first.
 
-    The highest column reaches the top. Each part has at least two pixels, and an empty column keeps its place.
+    The tallest column reaches the top. Each part is at least two pixels tall, and an empty column keeps its position.
 
     Args:
-        columns: what to draw.
-        height: of the columns, in pixels.
+        columns: the columns to draw.
+        height: the height of the tallest column, in pixels.
     """
-    most = max((sum(column.runs.values()) for column in columns), default=0)
-    kinds = max((sum(map(bool, column.runs.values())) for column in columns), default=0)
-    scale = (height - _LEAST * kinds) / most if most else 0.0
+    max_runs = max((sum(column.runs.values()) for column in columns), default=0)
+    max_parts = max((sum(map(bool, column.runs.values())) for column in columns), default=0)
+    scale = (height - _MIN_HEIGHT_PX * max_parts) / max_runs if max_runs else 0.0
     width = 100 / max(1, len(columns))
-    drawn = tuple(_drawn(column, number * width, width, height, scale) for number, column in enumerate(columns))
+    drawn = tuple(
+        _lay_out_column(column, number * width, width, height, scale) for number, column in enumerate(columns)
+    )
     step = max(1, len(columns) // _LABELS)
     labels = tuple((column.at, column.left) for column in drawn[: step * _LABELS : step])
-    is_long = bool(columns) and columns[-1].at - columns[0].at > _DAYS
+    is_long = bool(columns) and columns[-1].at - columns[0].at > _DAY_LABELS_AFTER
     return Chart(height, drawn, labels, "day" if is_long else "time")
 
 
-def _drawn(column: Column, left: float, width: float, height: int, scale: float) -> DrawnColumn:
+def _lay_out_column(column: Column, left: float, width: float, height: int, scale: float) -> DrawnColumn:
     top, parts = float(height), list[Part]()
     for status, number in column.runs.items():
         if number:
-            tall = _LEAST + number * scale
-            top -= tall
-            parts.append(Part(status, top, tall))
-    words = ", ".join(f"{number:,} {status}" for status, number in column.runs.items() if number)
-    return DrawnColumn(column.at, column.href, words or count(0, "run"), left, width, tuple(parts))
+            part_height = _MIN_HEIGHT_PX + number * scale
+            top -= part_height
+            parts.append(Part(status, top, part_height))
+    label = ", ".join(f"{number:,} {status}" for status, number in column.runs.items() if number)
+    return DrawnColumn(column.at, column.href, label or count(0, "run"), left, width, tuple(parts))

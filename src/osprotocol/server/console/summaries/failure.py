@@ -1,4 +1,4 @@
-"""Why a run failed: the error, the step that it began in, and the line of code. Pure."""
+"""Why a run failed: the error, the step that raised it, and the line of code. Pure."""
 
 from __future__ import annotations
 
@@ -11,19 +11,19 @@ from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot
 from osprotocol.server.console.summaries.code_lines import CodeLine, raised_at
 from osprotocol.server.console.timelines.timeline import Bar, Timeline
 
-_AROUND = ("StepFailedError", "ChildFailedError")
-"""Errors of ours that only say which step or child run failed."""
+_WRAPPER_ERRORS = ("StepFailedError", "ChildFailedError")
+"""The osprotocol errors that only name the step or child run that failed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """What the page of a failed run says first.
+    """The summary at the top of a failed run's page.
 
     Attributes:
-        error: its type and text.
-        bar: the step or child run that ended the run; None if that was the workflow's own code.
-        done: how many steps are completed, so that a retry does not run them again.
-        line: where the exception was raised, if that is known.
+        error: the error's type and message.
+        bar: the step or child run that failed the run; None if the workflow's own code raised.
+        done: the number of completed steps, which a retry does not run again.
+        line: where the exception was raised, if known.
     """
 
     error: str
@@ -33,27 +33,27 @@ class Failure:
 
 
 def cause_of(run: RunSnapshot, timeline: Timeline) -> Bar | None:
-    """What ended a failed run; None if it did not fail, or if its own code raised."""
+    """Return the operation that failed the run; None if the run did not fail, or if its own code raised."""
     if run.status is not RunStatus.FAILED or run.error is None:
         return None
     position = run.error.details.get("position")
     return timeline.find(position) if isinstance(position, str) else None
 
 
-def failure_of(run: RunSnapshot, timeline: Timeline, told: dict[str, Any]) -> Failure | None:
-    """Why a run failed; None if it did not.
+def failure_of(run: RunSnapshot, timeline: Timeline, event_data: dict[str, Any]) -> Failure | None:
+    """Return why a run failed; None if it did not.
 
     Args:
-        run: as it stands.
-        timeline: what happened.
-        told: the data of the event that ended `cause_of`.
+        run: the run's current snapshot.
+        timeline: the run's history.
+        event_data: the data of the event that ended the operation that `cause_of` returns.
     """
     if run.status is not RunStatus.FAILED or run.error is None:
         return None
     bar = cause_of(run, timeline)
-    inner = told.get("error") if bar is not None and bar.kind == "child" else told
-    error = _error_in(inner, run.error) if run.error.type in _AROUND else run.error
-    traceback = told.get("traceback") or run.error.traceback
+    inner = event_data.get("error") if bar is not None and bar.kind == "child" else event_data
+    error = _error_in(inner, run.error) if run.error.type in _WRAPPER_ERRORS else run.error
+    traceback = event_data.get("traceback") or run.error.traceback
     return Failure(
         error=error_line(error.type, error.message.replace(f" (run {run.id})", "")),
         bar=bar,
@@ -62,14 +62,14 @@ def failure_of(run: RunSnapshot, timeline: Timeline, told: dict[str, Any]) -> Fa
     )
 
 
-def _error_in(told: Any, otherwise: ErrorInfo) -> ErrorInfo:
-    if isinstance(told, dict) and isinstance(told.get("type"), str) and isinstance(told.get("message"), str):
-        return ErrorInfo(type=told["type"], message=told["message"])
-    return otherwise
+def _error_in(data: Any, default: ErrorInfo) -> ErrorInfo:
+    if isinstance(data, dict) and isinstance(data.get("type"), str) and isinstance(data.get("message"), str):
+        return ErrorInfo(type=data["type"], message=data["message"])
+    return default
 
 
 def ended_by(run: RunSnapshot, position: str | None) -> bool:
-    """Whether a run failed because of what failed at a position, so that a retry does that again."""
+    """Return whether the failure at a position caused the run to fail, so that a retry repeats that operation."""
     if run.status is not RunStatus.FAILED or run.error is None:
         return False
     details = run.error.details or {}

@@ -1,4 +1,4 @@
-"""A run in words: what it is doing, who has to act, since when, and what happens if nobody does. Pure."""
+"""The headline of a run's page: what the run is doing, who must act, since when, and what happens on expiry. Pure."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from osprotocol.server.console.timelines.timeline import Timeline
 
 @dataclass(frozen=True, slots=True)
 class Headline:
-    """What stands over a run.
+    """The text at the top of a run's page.
 
     Attributes:
-        text: the sentence; "" where the page has more to say.
-        more: sentences below it.
+        text: the main sentence; "" if other parts of the page cover the run's state.
+        more: further sentences below it.
     """
 
     text: str
@@ -28,13 +28,13 @@ class Headline:
 
 
 def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, now: datetime) -> Headline:
-    """The run in words.
+    """Return the headline of a run.
 
     Args:
-        run: where it stands.
-        requests: its open requests.
-        timeline: what happened.
-        now: what "3 h" counts from.
+        run: the run's current snapshot.
+        requests: the run's open requests.
+        timeline: the run's history.
+        now: the reference time for durations such as "3 h".
     """
     if run.damaged:
         return Headline(f"Damaged: {run.damaged}")
@@ -42,8 +42,8 @@ def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, 
         by = f" by {run.cancelled_by}" if run.cancelled_by else ""
         return Headline(with_reason(f"Cancelled{by}", run.cancel_reason))
     if run.status.is_final:
-        return Headline("")  # a failure has a card, and the timeline says how long it took
-    more = _asked(run, requests, now)
+        return Headline("")  # a failure has its own card, and the timeline shows the duration
+    more = _waiting_sentences(run, requests, now)
     if run.cancelling:
         by = f", requested by {run.cancelled_by}" if run.cancelled_by else ""
         return Headline(with_reason(f"Cancelling{by}", run.cancel_reason), ("Its cleanup is running.",))
@@ -61,21 +61,21 @@ def headline(run: RunSnapshot, requests: Sequence[Request], timeline: Timeline, 
 
 def _pending(run: RunSnapshot, now: datetime) -> str:
     if run.start_at is not None:
-        return f"Starts {_in(run.start_at, now)}"
-    place = next((wait for wait in run.waiting_on if wait.kind == "place"), None)
-    what = "a worker" if place is None else awaited(place)
+        return f"Starts {_time_until(run.start_at, now)}"
+    slot_wait = next((wait for wait in run.waiting_on if wait.kind == "place"), None)
+    what = "a worker" if slot_wait is None else awaited(slot_wait)
     return f"Waiting for {what}, {rough(now - run.created_at)}"
 
 
 def _working(run: RunSnapshot, timeline: Timeline, now: datetime) -> str:
     span = timeline.attempts[-1] if timeline.attempts else None
     if span is not None and span.ended_at is not None:
-        return f"Waiting for attempt {run.attempt + 1}; attempt {span.name} failed: {span.why}"
+        return f"Waiting for attempt {run.attempt + 1}; attempt {span.name} failed: {span.reason}"
     sleeping = any(bar.kind == "sleep" and bar.ended_at is None for bar in timeline.bars[-50:])
     word = "Sleeping" if sleeping and run.worker is None else "Working"
     attempt = f", attempt {run.attempt}" if run.attempt > 1 else ""
     since = span.started_at if span is not None else run.created_at
-    steps = list(timeline.executing.values())
+    steps = list(timeline.running_steps.values())
     if steps:
         names = listed(list(dict.fromkeys(bar.name for bar in steps)))
         return f"Working on {names}{attempt}, {rough(now - min(bar.started_at for bar in steps))}"
@@ -89,47 +89,47 @@ def _paused(pause: Waiting, timeline: Timeline, more: tuple[str, ...], now: date
     return Headline(with_reason(f"{word}{by}, {rough(now - pause.since)}", pause.prompt), (*finishing, *more))
 
 
-def _asked(run: RunSnapshot, requests: Sequence[Request], now: datetime) -> tuple[str, ...]:
-    """Sentences about the open questions, the first one about what is missing."""
-    told: list[str] = []
+def _waiting_sentences(run: RunSnapshot, requests: Sequence[Request], now: datetime) -> tuple[str, ...]:
+    """Return sentences about the awaited messages and answers. The first one states what is missing."""
+    sentences: list[str] = []
     for wait in run.waiting_on:
         if wait.kind == "message" and wait.run_id is None:
-            told.append(f"Waiting for {awaited(wait)} with key {wait.key}, {rough(now - wait.since)}")
+            sentences.append(f"Waiting for {awaited(wait)} with key {wait.key}, {rough(now - wait.since)}")
             if wait.until is not None:
-                told.append(f"Expires {_in(wait.until, now)}. Without a message: an error in the run.")
-    below = [wait for wait in run.waiting_on if wait.run_id is not None and wait.kind not in ("paused", "place")]
+                sentences.append(f"Expires {_time_until(wait.until, now)}. Without a message: an error in the run.")
+    child_waits = [wait for wait in run.waiting_on if wait.run_id is not None and wait.kind not in ("paused", "place")]
     if len(requests) == 1:
-        told += [missing(requests[0], now), *if_nobody(requests[0], now)]
+        sentences += [missing(requests[0], now), *expiry_sentences(requests[0], now)]
     elif requests:
         oldest = min(request.opened_at for request in requests)
-        told.append(f"Waiting for {count(len(requests), 'answer')}, the oldest for {rough(now - oldest)}")
-        ends = [request.expires_at for request in requests if request.expires_at is not None]
-        if ends:
-            told.append(f"The first request expires {_in(min(ends), now)}.")
-    if below:
-        oldest = min(wait.since for wait in below)
-        runs = count(len({wait.run_id for wait in below}), "child run")
-        told.append(f"Waiting for {count(len(below), 'answer')} in {runs}, {rough(now - oldest)}")
-    return tuple(told)
+        sentences.append(f"Waiting for {count(len(requests), 'answer')}, the oldest for {rough(now - oldest)}")
+        expiries = [request.expires_at for request in requests if request.expires_at is not None]
+        if expiries:
+            sentences.append(f"The first request expires {_time_until(min(expiries), now)}.")
+    if child_waits:
+        oldest = min(wait.since for wait in child_waits)
+        runs = count(len({wait.run_id for wait in child_waits}), "child run")
+        sentences.append(f"Waiting for {count(len(child_waits), 'answer')} in {runs}, {rough(now - oldest)}")
+    return tuple(sentences)
 
 
 def missing(request: Request, now: datetime) -> str:
-    """What a request lacks: ``Waiting for 1 more approval, 3 h``."""
+    """Return what a request is waiting for: ``Waiting for 1 more approval, 3 h``."""
     if request.kind == "attention":
         return f"Stopped: {NEEDS_DEVELOPER}, {rough(now - request.opened_at)}"
     return f"Waiting for {missing_answers(request)}, {rough(now - request.opened_at)}"
 
 
-def if_nobody(request: Request, now: datetime) -> tuple[str, ...]:
-    """What happens if nobody answers; nothing is said of a request that waits for ever."""
+def expiry_sentences(request: Request, now: datetime) -> tuple[str, ...]:
+    """Return the sentence on what happens when a request expires; none if it never expires."""
     if request.expires_at is None:
         return ()
     if request.kind == "approval":
-        end = "approved" if request.auto_approve_on_timeout else "rejected"
+        verdict = "approved" if request.auto_approve_on_timeout else "rejected"
     else:
-        end = "an error in the run"
-    return (f"Expires {_in(request.expires_at, now)}. Without an answer: {end}.",)
+        verdict = "an error in the run"
+    return (f"Expires {_time_until(request.expires_at, now)}. Without an answer: {verdict}.",)
 
 
-def _in(moment: datetime, now: datetime) -> str:
+def _time_until(moment: datetime, now: datetime) -> str:
     return f"in {rough(moment - now, NEARLY)}" if moment > now else "now"

@@ -1,4 +1,4 @@
-"""Today in sentences: what needs somebody, the most urgent first. Pure."""
+"""The sentences of the Today page: what needs attention, most urgent first. Pure."""
 
 from __future__ import annotations
 
@@ -15,24 +15,24 @@ from osprotocol.protocol.statistics import Statistics
 
 @dataclass(frozen=True, slots=True)
 class Overview:
-    """How everything stands.
+    """The state of the whole installation.
 
     Attributes:
-        workers: number of running workers.
-        orphans: number of runs that cannot continue because no running worker has their workflow, by its name.
-        deadlocks: number of cycles of runs that wait for each other's places.
-        period: in which runs ended and failed, in words: ``24 hours``.
-        ended: number of runs that ended.
+        workers: the number of running workers.
+        orphans: by workflow, the number of runs that cannot continue because no running worker has that workflow.
+        deadlocks: the number of cycles of runs that wait for each other's concurrency slots.
+        period: the period that `ended` and `failed` cover, as text: ``24 hours``.
+        ended: the number of runs that ended.
         failed: how many of them failed.
         alike: how many failed for the most frequent reason.
-        stopped: number of runs that a developer must look at.
-        asked: number of open requests to people.
-        stopped_more, asked_more: whether there may be more of them.
-        mine: how many of them this person can answer.
-        oldest: when the oldest was opened.
-        working: number of runs in progress.
+        stopped: the number of runs that need a developer.
+        asked: the number of open requests to people.
+        stopped_more, asked_more: whether these two counts are only lower bounds.
+        mine: how many of the open requests the current user can answer.
+        oldest: when the oldest request was opened.
+        working: the number of runs in progress.
         unhealthy: the running workers that execute nothing.
-        schedules: those that start no runs although they are not paused.
+        schedules: the schedules that start no runs although they are not paused.
     """
 
     workers: int = 1
@@ -54,37 +54,42 @@ class Overview:
 
     @property
     def is_down(self) -> bool:
-        """Whether runs do not continue."""
-        is_held_up = bool(self.orphans or self.deadlocks or self.unhealthy)
-        return not self.workers or is_held_up or any(one.problem for one in self.schedules)
+        """Whether something prevents runs from starting or continuing."""
+        is_blocked = bool(self.orphans or self.deadlocks or self.unhealthy)
+        return not self.workers or is_blocked or any(one.problem for one in self.schedules)
 
 
-def orphans_of(statistics: Statistics, living: Iterable[WorkerInfo]) -> dict[str, int]:
-    """How many runs of each workflow wait for a worker that has it."""
-    known = {name for worker in living for name in worker.workflows}
+def orphans_of(statistics: Statistics, workers: Iterable[WorkerInfo]) -> dict[str, int]:
+    """Return, by workflow, the number of pending and in-progress runs whose workflow no live worker has."""
+    served = {name for worker in workers for name in worker.workflows}
     waiting = {
         one.workflow: one.runs.get(RunStatus.PENDING, 0) + one.runs.get(RunStatus.IN_PROGRESS, 0)
         for one in statistics.workflows
     }
-    return {name: runs for name, runs in waiting.items() if runs and name not in known}
+    return {name: runs for name, runs in waiting.items() if runs and name not in served}
 
 
 def sentences(overview: Overview, now: datetime) -> tuple[str, ...]:
-    """What there is to say, the most urgent first."""
-    told = [*_stopped(overview), *_schedules(overview), *_failed(overview), *_asked(overview, now)]
-    if not told:
-        told.append("Nothing needs you.")
+    """Return the sentences that summarize the overview, most urgent first."""
+    lines = [
+        *_outage_sentences(overview),
+        *_schedule_sentences(overview),
+        *_failure_sentences(overview),
+        *_request_sentences(overview, now),
+    ]
+    if not lines:
+        lines.append("Nothing needs you.")
         if overview.ended:
-            told.append(f"{count(overview.ended, 'run')} ended in {overview.period}, and none failed.")
+            lines.append(f"{count(overview.ended, 'run')} ended in {overview.period}, and none failed.")
     if overview.workers and not overview.unhealthy:
         workers = count(overview.workers, "worker")
         is_one = overview.working == 1
         runs = f"{count(overview.working, 'run')} {'is' if is_one else 'are'} in progress on {workers}."
-        told.append(runs if overview.working else f"{workers} {'is' if overview.workers == 1 else 'are'} ready.")
-    return tuple(told)
+        lines.append(runs if overview.working else f"{workers} {'is' if overview.workers == 1 else 'are'} ready.")
+    return tuple(lines)
 
 
-def _stopped(overview: Overview) -> Iterable[str]:
+def _outage_sentences(overview: Overview) -> Iterable[str]:
     if not overview.workers:
         yield "No worker is running, so no run continues. Start one with 'osp worker'."
     elif overview.orphans:
@@ -99,14 +104,14 @@ def _stopped(overview: Overview) -> Iterable[str]:
         yield f"{count(len(overview.unhealthy), 'worker')} are blocked."
 
 
-def _schedules(overview: Overview) -> Iterable[str]:
+def _schedule_sentences(overview: Overview) -> Iterable[str]:
     if len(overview.schedules) == 1:
         yield f"Schedule {overview.schedules[0].name} starts no runs."
     elif overview.schedules:
         yield f"{count(len(overview.schedules), 'schedule')} start no runs."
 
 
-def _failed(overview: Overview) -> Iterable[str]:
+def _failure_sentences(overview: Overview) -> Iterable[str]:
     if overview.failed:
         alike = f"{overview.alike:,} of them" if overview.alike < overview.failed else "all"
         reason = f", {alike} for one reason" if overview.alike > 1 else ""
@@ -116,7 +121,7 @@ def _failed(overview: Overview) -> Iterable[str]:
         yield f"{number} {'run stopped and needs' if number == '1' else 'runs stopped and need'} a developer."
 
 
-def _asked(overview: Overview, now: datetime) -> Iterable[str]:
+def _request_sentences(overview: Overview, now: datetime) -> Iterable[str]:
     if overview.asked:
         number = f"{overview.asked}{'+' if overview.asked_more else ''}"
         waits = "request waits" if number == "1" else "requests wait"

@@ -1,4 +1,4 @@
-"""What matters of a run now, for its line in a list. Pure."""
+"""The status detail of a run, for its row in a list. Pure."""
 
 from __future__ import annotations
 
@@ -11,30 +11,30 @@ from osprotocol._text.status import NEEDS_DEVELOPER, awaited, error_text, with_r
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 
-_STEP = re.compile(r"""step (['"]).*?\1 failed(?: after \S+ attempts?)?: (?:TerminalError: )?""")
-"""With which the error of a failed step begins."""
-_PEOPLE = ("approval", "input", "attention")
+_STEP_PREFIX = re.compile(r"""step (['"]).*?\1 failed(?: after \S+ attempts?)?: (?:TerminalError: )?""")
+"""The prefix of a failed step's error message."""
+_REQUEST_KINDS = ("approval", "input", "attention")
 
 
 @dataclass(frozen=True, slots=True)
 class Matter:
-    """What a line says besides what the run is about.
+    """The detail that a row shows beside the run's title.
 
     Attributes:
-        text: in a few words; empty where the progress says enough.
-        is_bad: whether something is wrong that the status does not say.
-        since: since when, or from when on.
-        is_asking: whether a person has to do something.
+        text: a few words; empty if the progress is enough.
+        is_bad: whether there is a problem that the status does not show.
+        since: when the wait began, or when a delayed run starts.
+        needs_person: whether a person must act.
     """
 
     text: str = ""
     is_bad: bool = False
     since: datetime | None = None
-    is_asking: bool = False
+    needs_person: bool = False
 
 
 def matter_of(run: RunSnapshot) -> Matter:
-    """Why it failed, what it asks, or why it does not continue."""
+    """Return why a run failed, what it requests, or why it does not continue."""
     if run.damaged:
         return Matter(f"Damaged: {run.damaged}", is_bad=True)
     if run.status is RunStatus.FAILED:
@@ -47,19 +47,19 @@ def matter_of(run: RunSnapshot) -> Matter:
         return Matter("starts", since=run.start_at)
     if not run.waiting_on:
         return Matter()
-    asking = [wait for wait in run.waiting_on if wait.kind in _PEOPLE]
+    requests = [wait for wait in run.waiting_on if wait.kind in _REQUEST_KINDS]
     paused = [wait for wait in run.waiting_on if wait.kind == "paused"]
-    first = min(paused or asking or run.waiting_on, key=lambda wait: wait.since)
-    more = f" and {count(len(asking) - 1, 'other request')}" if len(asking) > 1 and not paused else ""
-    return Matter(_said(first) + more, since=first.since, is_asking=bool(asking) and not paused)
+    first = min(paused or requests or run.waiting_on, key=lambda wait: wait.since)
+    more = f" and {count(len(requests) - 1, 'other request')}" if len(requests) > 1 and not paused else ""
+    return Matter(_wait_text(first) + more, since=first.since, needs_person=bool(requests) and not paused)
 
 
 def cause_in(text: str) -> str:
-    """The line of an error from its cause on: a list has no place for the step before it."""
-    return _STEP.sub("", text, count=1) if _STEP.match(text) else text
+    """Return an error line without its step prefix, for which a list has no space."""
+    return _STEP_PREFIX.sub("", text, count=1) if _STEP_PREFIX.match(text) else text
 
 
-def _said(wait: Waiting) -> str:
+def _wait_text(wait: Waiting) -> str:
     match wait.kind:
         case "attention":
             return NEEDS_DEVELOPER

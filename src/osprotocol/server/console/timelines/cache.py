@@ -1,6 +1,6 @@
-"""Timelines of the runs that people look at now: kept, so that a page only reads the events that are new.
+"""A cache of the timelines of recently viewed runs, so that a page reads only new events.
 
-Reading ten thousand events takes half a second, and the page of a living run is drawn again with each of them.
+Reading ten thousand events takes half a second, and the page of an active run is rendered again after each event.
 """
 
 from __future__ import annotations
@@ -11,16 +11,16 @@ from datetime import datetime
 from osprotocol.engine import Engine
 from osprotocol.server.console.timelines.timeline import Timeline
 
-_RUNS = 64
-_BARS = 200_000
-_EVENTS_AT_ONCE = 1_000
+_MAX_TIMELINES = 64
+_MAX_BARS = 200_000
+_EVENTS_PER_READ = 1_000
 
 
 class Histories:
-    """Reads timelines and remembers the newest ones, bounded by number and size."""
+    """Loads timelines and caches the most recently used ones, bounded by their number and their total bars."""
 
     def __init__(self) -> None:
-        self._known: OrderedDict[tuple[str, datetime, bool, frozenset[str] | None], Timeline] = OrderedDict()
+        self._timeline_by_key: OrderedDict[tuple[str, datetime, bool, frozenset[str] | None], Timeline] = OrderedDict()
 
     async def read(
         self,
@@ -32,25 +32,25 @@ class Histories:
         fully: bool = False,
         workflows: frozenset[str] | None = None,
     ) -> Timeline:
-        """The timeline of a run's chapter, up to now.
+        """Return the up-to-date timeline of a run's chapter.
 
         Args:
-            engine: where its events are.
-            run_id: the whole id.
-            created_at: of the run; another one means another run of the same id.
-            after: number of the event before the one with which the chapter began.
-            fully: the engine blacks out secrets as for somebody who may only look.
-            workflows: the engine leaves out the child runs of all others.
+            engine: the engine to read the events from.
+            run_id: the full id.
+            created_at: when the run was created; it distinguishes runs that reuse an id.
+            after: the number of the last event before the chapter.
+            fully: whether `engine` redacts fully, as it does for viewers.
+            workflows: the workflows whose child runs `engine` includes; None for all.
         """
         key = run_id, created_at, fully, workflows
-        timeline = self._known.get(key)
+        timeline = self._timeline_by_key.get(key)
         if timeline is None or timeline.event < after:
-            timeline = self._known[key] = Timeline(after)
-        self._known.move_to_end(key)
-        while heads := await engine.read_heads(run_id, timeline.event, _EVENTS_AT_ONCE):
+            timeline = self._timeline_by_key[key] = Timeline(after)
+        self._timeline_by_key.move_to_end(key)
+        while heads := await engine.read_heads(run_id, timeline.event, _EVENTS_PER_READ):
             timeline.feed(heads)
-        while len(self._known) > _RUNS or (
-            len(self._known) > 1 and sum(len(one.bars) for one in self._known.values()) > _BARS
+        while len(self._timeline_by_key) > _MAX_TIMELINES or (
+            len(self._timeline_by_key) > 1 and sum(len(one.bars) for one in self._timeline_by_key.values()) > _MAX_BARS
         ):
-            self._known.popitem(last=False)
+            self._timeline_by_key.popitem(last=False)
         return timeline

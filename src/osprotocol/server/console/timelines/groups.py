@@ -1,6 +1,6 @@
-"""Which rows a timeline has: many operations of one name are a group, of which those that need somebody stay in sight.
+"""Selects the rows of a timeline. Pure.
 
-Pure.
+Many operations with the same name collapse into a group. Its failed and awaiting members stay visible.
 """
 
 from __future__ import annotations
@@ -12,25 +12,25 @@ from datetime import datetime
 
 from osprotocol.server.console.timelines.timeline import Bar
 
-MOST_ALONE = 5
-"""So many operations of one name have a row each; more are a group."""
+MAX_UNGROUPED = 5
+"""Up to this many operations with the same name get a row each; more form a group."""
 MEMBERS = 20
-"""Rows of a group, until somebody asks for more."""
+"""The default number of rows in a group."""
 ENTRIES = 100
-"""Rows and groups of a timeline, until somebody asks for more."""
-MOST = 5_000
+"""The default number of rows and groups in a timeline."""
+MAX_ROWS = 5_000
 _URGENT = ("failed", "awaiting")
 
 
 @dataclass(frozen=True, slots=True)
 class Wish:
-    """What somebody wants to see of a timeline.
+    """The user's view options for a timeline.
 
     Attributes:
-        only: ``failed``, ``all`` for a row for each operation, or "" for groups.
-        group: key of the group that is open; "" for the timeline itself.
-        rows: how many rows that has, if more than usual.
-        selected: has a row in any case.
+        only: ``failed`` for failures only, ``all`` for one row per operation, or "" for the grouped view.
+        group: the key of the expanded group; "" if there is none.
+        rows: the number of rows of that group, or else of the timeline, if it exceeds the default.
+        selected: the bar that always gets a row.
     """
 
     only: str = ""
@@ -41,13 +41,14 @@ class Wish:
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """Operations of one name, in one branch or in the branches of one gather or map.
+    """Operations with the same name, in one branch or in the branches of one gather or map.
 
     Attributes:
-        bars: all of them, in the order in which they began.
-        shown: those with a row of their own. What failed or waits comes first, then what a later attempt does again.
-        counts: how many are in which state, without what a later attempt does again.
-        is_open: whether those are there that need nobody.
+        bars: all members, in start order.
+        shown: the members that have a row. Failed and awaiting ones come first, and among those, the ones that a later
+        attempt repeats come last.
+        counts: the number of members by state, excluding those that a later attempt repeats.
+        is_open: whether the group is expanded to also show members that need no attention.
     """
 
     bars: list[Bar]
@@ -57,44 +58,44 @@ class Group:
 
     @property
     def key(self) -> str:
-        """Names it in addresses."""
+        """The group's identifier in URLs."""
         return self.bars[0].key
 
     @property
     def hidden(self) -> int:
-        """How many have no row."""
+        """The number of members without a row."""
         return len(self.bars) - len(self.shown)
 
 
 def entries(bars: Sequence[Bar], wish: Wish) -> tuple[list[Bar | Group], int]:
-    """The rows and groups of a timeline in the order in which they began, and how many earlier ones are left out.
+    """Return the rows and groups of a timeline in start order, and the number of earlier ones that are omitted.
 
     Args:
-        bars: in the order in which they began.
-        wish: what somebody wants to see.
+        bars: the timeline's bars, in start order.
+        wish: the view options.
     """
     if wish.only == "failed":
         bars = [bar for bar in bars if bar.state == "failed" or bar is wish.selected]
-    found: list[Bar | Group] = []
+    all_entries: list[Bar | Group] = []
     if wish.only == "all":
-        found += bars
+        all_entries += bars
     else:
-        by_name: dict[tuple[str, str, str], list[Bar]] = {}
+        bars_by_name: dict[tuple[str, str, str], list[Bar]] = {}
         for bar in bars:
-            by_name.setdefault((_place(bar.position), bar.kind, bar.name), []).append(bar)
-        for members in by_name.values():
-            found += members if len(members) <= MOST_ALONE else [_group(members, wish)]
-        found.sort(key=_began)
-    usual = MOST if wish.only == "all" else ENTRIES
-    return _newest(found, min(max(usual, 0 if wish.group else wish.rows), MOST), wish)
+            bars_by_name.setdefault((_branch_key(bar.position), bar.kind, bar.name), []).append(bar)
+        for members in bars_by_name.values():
+            all_entries += members if len(members) <= MAX_UNGROUPED else [_group(members, wish)]
+        all_entries.sort(key=_started_at)
+    default_limit = MAX_ROWS if wish.only == "all" else ENTRIES
+    return _newest(all_entries, min(max(default_limit, 0 if wish.group else wish.rows), MAX_ROWS), wish)
 
 
-def _place(position: str | None) -> str:
-    """The branch of an operation; those of one gather or map are the same."""
+def _branch_key(position: str | None) -> str:
+    """Return the key of an operation's branch. All branches of one gather or map share a key."""
     return "" if position is None or "." not in position else ".".join(position.split(".")[:-1:2])
 
 
-def _began(entry: Bar | Group) -> datetime:
+def _started_at(entry: Bar | Group) -> datetime:
     return entry.bars[0].started_at if isinstance(entry, Group) else entry.started_at
 
 
@@ -106,19 +107,19 @@ def _group(bars: list[Bar], wish: Wish) -> Group:
     is_hidden = selected is not None and selected not in shown and selected in bars
     is_open = is_hidden or wish.group == bars[0].key
     if is_open:
-        most = min(max(len(shown) + MEMBERS, wish.rows if wish.group == bars[0].key else 0), MOST)
-        shown = [*urgent, *(bar for bar in bars if bar.state not in _URGENT)][:most]
+        limit = min(max(len(shown) + MEMBERS, wish.rows if wish.group == bars[0].key else 0), MAX_ROWS)
+        shown = [*urgent, *(bar for bar in bars if bar.state not in _URGENT)][:limit]
         shown += [selected] if selected is not None and is_hidden and selected not in shown else []
     counts = Counter(state for bar, state in zip(bars, states, strict=True) if not bar.is_forgotten)
     return Group(bars, shown, counts, is_open)
 
 
-def _newest(found: list[Bar | Group], most: int, wish: Wish) -> tuple[list[Bar | Group], int]:
-    """The last entries, and those before that need somebody or are being looked at."""
-    earlier = found[:-most]
+def _newest(all_entries: list[Bar | Group], limit: int, wish: Wish) -> tuple[list[Bar | Group], int]:
+    """Return the last entries plus earlier ones that are urgent, selected or expanded, and the number omitted."""
+    earlier = all_entries[:-limit]
     urgent = {id(one) for one in [one for one in earlier if _is_urgent(one)][-MEMBERS:]}
     kept = [one for one in earlier if id(one) in urgent or one is wish.selected or _is_open(one)]
-    return [*kept, *found[-most:]], len(earlier) - len(kept)
+    return [*kept, *all_entries[-limit:]], len(earlier) - len(kept)
 
 
 def _is_open(entry: Bar | Group) -> bool:

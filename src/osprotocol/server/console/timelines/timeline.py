@@ -1,4 +1,4 @@
-"""What happened to a run, read from its events: bars, attempts, pauses and how long it was in which status. Pure."""
+"""A run's history, built from its events: bars, attempts, pauses and the time spent in each status. Pure."""
 
 from __future__ import annotations
 
@@ -12,19 +12,19 @@ from osprotocol.engine import EventHead
 from osprotocol.protocol.events import STEPS_OVER, Event
 from osprotocol.protocol.snapshot import ExecutionProgress
 
-_BEGIN = frozenset(("step.started", "step.retrying", "sleep.started", "child.started"))
-_END = frozenset(("step.completed", "step.failed", "sleep.completed", "child.completed"))
+_START_EVENTS = frozenset(("step.started", "step.retrying", "sleep.started", "child.started"))
+_END_EVENTS = frozenset(("step.completed", "step.failed", "sleep.completed", "child.completed"))
 _FINAL = frozenset(("completed", "failed", "cancelled"))
 _UNFINISHED = ("in-progress", "awaiting", "pending")
-_STATES = {
+_STATE_BY_OUTCOME = {
     **dict.fromkeys(("completed", "approved", "answered"), "completed"),
     **dict.fromkeys(("failed", "rejected", "expired"), "failed"),
 }
-_ABOUT_CHARACTERS = 60
+_CAPTION_CHARACTERS = 60
 
 
 class FailedTry(NamedTuple):
-    """When a step failed before it was tried again, and the type and text of the error."""
+    """A failed try of a step that is retried: when it failed, and the error's type and message."""
 
     at: datetime
     error: str
@@ -32,26 +32,26 @@ class FailedTry(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class Bar:
-    """One operation of the run, or one question to a person.
+    """One operation of the run, or one request to a person.
 
     Attributes:
-        key: its position in the code, for questions the request's id.
+        key: the operation's position in the journal, or the request's id.
         kind: ``step``, ``sleep``, ``child``, ``approval``, ``input`` or ``attention``.
-        position: in the code; None for a gate that was put on the run from outside.
-        started_at: for a step that failed and is tried again before its outcome is known, its first failure.
-        outcome: ``completed``, ``failed``, or how a request closed; "" while it goes on.
-        attempt: of the run, in which it began.
-        failures: the failed tries of a step that is tried again.
-        tries: so far.
-        last_try_at: when the newest try began, where that is known.
-        is_forgotten: a new attempt of the run does it again.
-        is_taken_over: it comes from the run that this one was made from.
-        event: number of the event that holds its result, or its question.
-        run_id: of the child run.
-        by: who closed a request.
-        progress: how far a step that executes says it is.
-        title: what a step is about, if its function says so.
-        arguments: what a step that failed was given.
+        position: the position in the journal; None for a request that was added to the run from outside.
+        started_at: the start time; for a step that is retried before its outcome is known, that of its first failure.
+        outcome: ``completed``, ``failed``, or how a request closed; "" while it is unfinished.
+        attempt: the attempt of the run in which it started.
+        failures: the failed tries of a step that is retried.
+        tries: the number of tries so far.
+        last_try_at: when the latest try started, if known.
+        is_forgotten: whether a later attempt of the run repeats it.
+        is_inherited: whether it was copied from the run that this one retries or forks.
+        event: the number of the event that holds its result or its request.
+        run_id: the id of the child run.
+        by: who closed the request.
+        progress: the progress that a running step reports.
+        title: the step's title, if its function provides one.
+        arguments: the arguments of a failed step.
     """
 
     key: str
@@ -66,7 +66,7 @@ class Bar:
     tries: int = 1
     last_try_at: datetime | None = None
     is_forgotten: bool = False
-    is_taken_over: bool = False
+    is_inherited: bool = False
     event: int = 0
     run_id: str | None = None
     by: str | None = None
@@ -76,63 +76,63 @@ class Bar:
 
     @property
     def is_human(self) -> bool:
-        """A person was asked."""
+        """Whether the bar is a request to a person."""
         return self.kind in ("approval", "input", "attention")
 
     @property
-    def address(self) -> str:
-        """Names it in addresses: what a later attempt does again has the same key."""
+    def url_key(self) -> str:
+        """The bar's identifier in URLs. It includes the attempt if a later attempt repeats the key."""
         return f"{self.key}@{self.attempt}" if self.is_forgotten else self.key
 
     @property
     def state(self) -> str:
-        """How it stands, as the status of a run that stands so."""
+        """The bar's state, expressed as the matching run status."""
         if self.ended_at is None:
             return "awaiting" if self.is_human else "in-progress"
-        return _STATES.get(self.outcome, "cancelled")
+        return _STATE_BY_OUTCOME.get(self.outcome, "cancelled")
 
     @property
-    def about(self) -> str:
-        """What tells it from others of its name: its title, short values that it was given, or its position."""
+    def caption(self) -> str:
+        """Text that distinguishes the bar from others of its name: its title, scalar arguments or position."""
         if self.title:
             return self.title
-        given = (self.arguments or {}).values()
-        text = ", ".join(str(one) for one in given if isinstance(one, str | int | float) and not isinstance(one, bool))
-        text = text if len(text) <= _ABOUT_CHARACTERS else f"{text[: _ABOUT_CHARACTERS - 1]}…"
+        values = (self.arguments or {}).values()
+        text = ", ".join(str(one) for one in values if isinstance(one, str | int | float) and not isinstance(one, bool))
+        text = text if len(text) <= _CAPTION_CHARACTERS else f"{text[: _CAPTION_CHARACTERS - 1]}…"
         return text or self.position or ""
 
 
 @dataclass(slots=True)
 class Span:
-    """A stretch of time: an attempt, a pause, a time in one status.
+    """A time interval: an attempt, a pause, or a period in one status.
 
     Attributes:
-        name: number of the attempt, who paused, the status.
-        why: reason of a pause, error that ended an attempt.
+        name: the attempt's number, who paused the run, or the status.
+        reason: the reason for a pause, or the error that ended an attempt.
     """
 
     name: str
     started_at: datetime
     ended_at: datetime | None = None
-    why: str | None = None
+    reason: str | None = None
 
     def length(self, now: datetime) -> timedelta:
-        """How long it was, or is so far."""
+        """Return the duration, up to `now` if the span has not ended."""
         return max(timedelta(0), (self.ended_at or now) - self.started_at)
 
 
 class Timeline:
-    """Reads a run's events, in order, as they come.
+    """Builds a run's history incrementally from its events, in order.
 
     Args:
-        after: number of the event before the first that it will be given.
+        after: the number of the event before the first one to be fed.
 
     Attributes:
-        event: number of the last event read.
-        chapter: number of the run's chapter, if it is not the first. Nothing is kept of those before it.
-        bars: in the order in which they became known; `rows` has them by time.
-        executing: steps that have taken a while so far, by their key.
-        created_at, ended_at: of the run.
+        event: the number of the last event applied.
+        chapter: the number of the run's chapter; None for the first. Earlier chapters are discarded.
+        bars: the bars in order of their first event; `rows` sorts them by start time.
+        running_steps: the steps reported as long-running, by key.
+        created_at, ended_at: when the run started and ended.
     """
 
     def __init__(self, after: int = 0) -> None:
@@ -145,52 +145,52 @@ class Timeline:
         self.created_at: datetime | None = None
         self.ended_at: datetime | None = None
         self.latest_at: datetime | None = None
-        self.executing: dict[str, Bar] = {}
-        self._living: dict[str, Bar] = {}
-        self._offered: dict[str, Bar] = {}
-        self._asked: dict[str, Bar] = {}
+        self.running_steps: dict[str, Bar] = {}
+        self._current_bars: dict[str, Bar] = {}
+        self._reusable_bars: dict[str, Bar] = {}
+        self._bar_by_request_id: dict[str, Bar] = {}
         self._rows: list[Bar] | None = None
 
     def feed(self, events: Iterable[Event | EventHead]) -> None:
-        """Read more events; those that were read before are skipped."""
+        """Apply events, skipping those that were already applied."""
         for event in events:
             if event.number > self.event:
-                self._read(event)
+                self._apply(event)
                 self.event = event.number
                 self._rows = None
 
     def rows(self) -> list[Bar]:
-        """All bars by when they began."""
+        """Return all bars, sorted by start time."""
         if self._rows is None:
             self._rows = sorted(self.bars, key=lambda bar: bar.started_at)
         return self._rows
 
-    def find(self, address: str) -> Bar | None:
-        """The bar of that address, or the newest of that key; a request is also found by its position."""
+    def find(self, url_key: str) -> Bar | None:
+        """Return the bar with this URL key, or the latest with this key. A request also matches by its position."""
         for bar in reversed(self.bars):
-            if address in (bar.key, bar.address):
+            if url_key in (bar.key, bar.url_key):
                 return bar
-        return next((bar for bar in reversed(self.bars) if bar.position == address), None)
+        return next((bar for bar in reversed(self.bars) if bar.position == url_key), None)
 
     @property
     def attempt(self) -> int:
-        """Number of the current attempt; 0 before the first."""
+        """The number of the current attempt; 0 before the first."""
         return len(self.attempts)
 
     @property
     def pause(self) -> Span | None:
-        """The pause that is on."""
+        """The current pause, if any."""
         return self.pauses[-1] if self.pauses and self.pauses[-1].ended_at is None else None
 
-    # ---------------------------------------------------------------- reading
+    # ---------------------------------------------------------- applying events
 
-    def _read(self, event: Event | EventHead) -> None:
+    def _apply(self, event: Event | EventHead) -> None:
         self.latest_at = event.at
         if event.status is not None:
-            self._enter(event.status.value, event.at)
+            self._enter_status(event.status.value, event.at)
         data: dict[str, Any] = event.data if isinstance(event.data, dict) else {}
         if event.type in STEPS_OVER:
-            self._interrupt(event.at)
+            self._abandon_running_steps(event.at)
         match event.type:
             case "run.started":
                 self.created_at = event.at
@@ -199,7 +199,7 @@ class Timeline:
             case "run.claimed" if int(data.get("attempt", 0)) > self.attempt:
                 self.attempts.append(Span(str(data["attempt"]), event.at))
             case "run.retrying":
-                self._try_again(event.at, data)
+                self._apply_retry(event.at, data)
             case "run.offered":
                 self._set_aside(data)
             case "run.paused":
@@ -207,38 +207,40 @@ class Timeline:
             case "run.resumed" | "run.cancelling" if self.pause is not None:
                 self.pause.ended_at = event.at
             case "steps.running":
-                self._execute(event, data)
+                self._apply_running_steps(event, data)
             case "request.opened" | "request.reopened" | "request.reused":
-                self._ask(event, data)
+                self._apply_request(event, data)
             case "request.closed":
-                bar = self._asked.get(str(data.get("requestId")))
+                bar = self._bar_by_request_id.get(str(data.get("requestId")))
                 if bar is not None and bar.ended_at is None:
                     bar.ended_at, bar.outcome, bar.by = event.at, str(data.get("outcome") or "closed"), data.get("by")
             case "request.completed":
-                # The code has the answer. In a run made from another this is all that tells of the closing.
-                bar = self._living.get(f"?{event.key}")
+                # The code received the answer. A retried or forked run has no other event for the closing.
+                bar = self._current_bars.get(f"?{event.key}")
                 if bar is not None and bar.ended_at is None:
                     bar.ended_at, bar.outcome = event.at, "answered"
-            case kind if event.key is not None and kind in _BEGIN | _END and not self._is_given(event, data):
-                self._operate(event, event.key, data)
+            case kind if (
+                event.key is not None and kind in _START_EVENTS | _END_EVENTS and not self._try_reuse(event, data)
+            ):
+                self._apply_operation(event, event.key, data)
 
     def _begin_chapter(self, event: Event | EventHead) -> None:
         status, pause = self.statuses[-1].name if self.statuses else "in-progress", self.pause
         self.__dict__.update(vars(Timeline(self.event)))
         self.chapter, self.created_at, self.latest_at = event.name, event.at, event.at
-        self._enter(status, event.at)
+        self._enter_status(status, event.at)
         if pause is not None:
-            self.pauses.append(Span(pause.name, event.at, None, pause.why))
+            self.pauses.append(Span(pause.name, event.at, None, pause.reason))
 
-    def _is_given(self, event: Event | EventHead, data: dict[str, Any]) -> bool:
-        """Whether the event only tells that the code was given what it did before the run was tried again."""
-        bar = self._offered.pop(event.key or "", None)
-        if bar is None or event.type not in _END or "startedAt" in data or bar.name != event.name:
+    def _try_reuse(self, event: Event | EventHead, data: dict[str, Any]) -> bool:
+        """Return whether the event only reuses a record from before a retry; if so, make its bar current again."""
+        bar = self._reusable_bars.pop(event.key or "", None)
+        if bar is None or event.type not in _END_EVENTS or "startedAt" in data or bar.name != event.name:
             return False
-        self._living[bar.key] = bar
+        self._current_bars[bar.key] = bar
         return True
 
-    def _enter(self, status: str, at: datetime) -> None:
+    def _enter_status(self, status: str, at: datetime) -> None:
         if self.statuses:
             self.statuses[-1].ended_at = at
         self.statuses.append(Span(status, at))
@@ -247,99 +249,105 @@ class Timeline:
         self.ended_at = self.statuses[-1].ended_at = at
         for span in (*self.attempts[-1:], *self.pauses[-1:]):
             span.ended_at = span.ended_at or at
-        for bar in self._living.values():
+        for bar in self._current_bars.values():
             if bar.ended_at is None:
                 bar.ended_at, bar.outcome = at, "cancelled" if status == "cancelled" else "abandoned"
 
-    def _try_again(self, at: datetime, data: dict[str, Any]) -> None:
+    def _apply_retry(self, at: datetime, data: dict[str, Any]) -> None:
         if self.attempts:
-            self.attempts[-1].ended_at, self.attempts[-1].why = at, _said(data)
+            self.attempts[-1].ended_at, self.attempts[-1].reason = at, _error_text(data)
         self._set_aside(data)
         for position in data.get("forgotten", ()):
             for key in (position, f"?{position}"):
-                bar = self._living.pop(key, None)
+                bar = self._current_bars.pop(key, None)
                 if bar is not None:
                     bar.is_forgotten = True
                     bar.ended_at, bar.outcome = bar.ended_at or at, bar.outcome or "abandoned"
 
     def _set_aside(self, data: dict[str, Any]) -> None:
-        """What the code did is given to it if it asks for the same again."""
-        there = [position for position in data.get("offered", ()) if position in self._living]
-        self._offered |= {position: self._living.pop(position) for position in there}
+        """Set aside the bars of reusable records, in case the code repeats the same operations."""
+        positions = [position for position in data.get("offered", ()) if position in self._current_bars]
+        self._reusable_bars |= {position: self._current_bars.pop(position) for position in positions}
 
-    def _new(self, living: str, key: str, kind: str, name: str, position: str | None, began: datetime) -> Bar:
-        bar = Bar(key, kind, name, position, began, self.attempt, is_taken_over=not self.attempts)
+    def _add_bar(
+        self, current_key: str, key: str, kind: str, name: str, position: str | None, started_at: datetime
+    ) -> Bar:
+        bar = Bar(key, kind, name, position, started_at, self.attempt, is_inherited=not self.attempts)
         self.bars.append(bar)
-        self._living[living] = bar
+        self._current_bars[current_key] = bar
         return bar
 
-    def _began(self, event: Event | EventHead, data: dict[str, Any]) -> datetime:
-        told = data.get("startedAt")
-        began = datetime.fromisoformat(told) if isinstance(told, str) else told or event.at
-        return max(began, self.created_at) if self.created_at is not None else began
+    def _started_at(self, event: Event | EventHead, data: dict[str, Any]) -> datetime:
+        reported = data.get("startedAt")
+        started_at = datetime.fromisoformat(reported) if isinstance(reported, str) else reported or event.at
+        return max(started_at, self.created_at) if self.created_at is not None else started_at
 
-    def _execute(self, event: Event | EventHead, data: dict[str, Any]) -> None:
-        for told in data.get("steps", ()):
-            key, progress = str(told["key"]), told.get("progress")
-            bar = self._living.get(key) or self._new(key, key, "step", told["name"], key, self._began(event, told))
-            bar.tries, bar.ended_at, bar.outcome = int(told["attempt"]), None, ""
+    def _apply_running_steps(self, event: Event | EventHead, data: dict[str, Any]) -> None:
+        for step in data.get("steps", ()):
+            key, progress = str(step["key"]), step.get("progress")
+            bar = self._current_bars.get(key) or self._add_bar(
+                key, key, "step", step["name"], key, self._started_at(event, step)
+            )
+            bar.tries, bar.ended_at, bar.outcome = int(step["attempt"]), None, ""
             bar.progress = None if progress is None else ExecutionProgress(**progress)
-            bar.title = told.get("title")
-            self.executing[key] = bar
+            bar.title = step.get("title")
+            self.running_steps[key] = bar
 
-    def _interrupt(self, at: datetime) -> None:
-        """What executed does not any more: its worker died, or the run has ended."""
-        for bar in self.executing.values():
+    def _abandon_running_steps(self, at: datetime) -> None:
+        """Mark the running steps as abandoned: their worker died, or the run ended."""
+        for bar in self.running_steps.values():
             bar.ended_at, bar.outcome = bar.ended_at or at, bar.outcome or "abandoned"
-        self.executing.clear()
+        self.running_steps.clear()
 
-    def _operate(self, event: Event | EventHead, key: str, data: dict[str, Any]) -> None:
-        """A step, a sleep or a child run begins, is tried again or ends."""
-        kind, _, what = event.type.partition(".")
-        began = self._began(event, data)
-        bar = self._living.get(key) or self._new(key, key, kind, event.name or kind, key, began)
-        self.executing.pop(key, None)
+    def _apply_operation(self, event: Event | EventHead, key: str, data: dict[str, Any]) -> None:
+        """Apply the start, retry or end of a step, a sleep or a child run."""
+        kind, _, phase = event.type.partition(".")
+        started_at = self._started_at(event, data)
+        bar = self._current_bars.get(key) or self._add_bar(key, key, kind, event.name or kind, key, started_at)
+        self.running_steps.pop(key, None)
         bar.event = event.number
         bar.title = data.get("title")
         bar.run_id = data.get("runId") if event.type == "child.started" else bar.run_id
-        if what in ("retrying", "failed"):
+        if phase in ("retrying", "failed"):
             bar.arguments = data.get("arguments", bar.arguments)
-        if what == "retrying":
-            bar.failures.append(FailedTry(event.at, _said(data)[: _limits.ERROR_CHARACTERS]))
+        if phase == "retrying":
+            bar.failures.append(FailedTry(event.at, _error_text(data)[: _limits.ERROR_CHARACTERS]))
             bar.tries += 1
-        if event.type in _END:
-            bar.ended_at, bar.last_try_at = event.at, began
-            bar.outcome = str(data.get("status") or what) if kind == "child" else what
-            bar.tries = int(data.get("attempts", bar.tries)) if what == "failed" else bar.tries
+        if event.type in _END_EVENTS:
+            bar.ended_at, bar.last_try_at = event.at, started_at
+            bar.outcome = str(data.get("status") or phase) if kind == "child" else phase
+            bar.tries = int(data.get("attempts", bar.tries)) if phase == "failed" else bar.tries
 
-    def _ask(self, event: Event | EventHead, data: dict[str, Any]) -> None:
+    def _apply_request(self, event: Event | EventHead, data: dict[str, Any]) -> None:
         request_id = str(data.get("requestId"))
-        known = self._asked.get(request_id)
-        if known is not None:
-            known.ended_at, known.outcome = None, ""  # the answer was refused: it is open again
+        existing = self._bar_by_request_id.get(request_id)
+        if existing is not None:
+            existing.ended_at, existing.outcome = None, ""  # the answer was rejected, so the request reopens
             return
         name, kind = str(data.get("prompt") or event.name or "question"), str(data.get("kind") or event.name)
-        living = request_id if event.key is None else f"?{event.key}"
-        bar = self._asked[request_id] = self._new(living, request_id, kind, name, event.key, event.at)
+        current_key = request_id if event.key is None else f"?{event.key}"
+        bar = self._bar_by_request_id[request_id] = self._add_bar(
+            current_key, request_id, kind, name, event.key, event.at
+        )
         bar.event = event.number
 
 
-def _said(data: dict[str, Any]) -> str:
+def _error_text(data: dict[str, Any]) -> str:
     error = data.get("error") or {}
     return f"{error.get('type', 'Error')}: {error.get('message', '')}"
 
 
 @dataclass(frozen=True, slots=True)
 class Clocks:
-    """Where a run's time went.
+    """A breakdown of a run's elapsed time.
 
     Attributes:
-        active: it was in progress; the delays between attempts do not count.
-        waiting: a person had to act, pauses not counted.
-        paused: somebody held it.
-        queued: accepted, no worker had it yet.
-        between: it had failed, and the next attempt had yet to begin.
-        total: from its start to its end, or until now.
+        active: time in progress, excluding the delays between attempts.
+        waiting: time waiting for a person, excluding pauses.
+        paused: time paused.
+        queued: time accepted but not yet claimed by a worker.
+        between: time between a failed attempt and the next one.
+        total: time from the start to the end, or until now.
     """
 
     active: timedelta
@@ -351,26 +359,26 @@ class Clocks:
 
 
 def clocks(timeline: Timeline, now: datetime) -> Clocks:
-    """Where the run's time went."""
-    nothing = timedelta(0)
-    spent, paused = dict.fromkeys(_UNFINISHED, nothing), dict.fromkeys(_UNFINISHED, nothing)
+    """Return the breakdown of the run's elapsed time."""
+    zero = timedelta(0)
+    spent, paused = dict.fromkeys(_UNFINISHED, zero), dict.fromkeys(_UNFINISHED, zero)
     for span in timeline.statuses:
         if span.name in spent:
             spent[span.name] += span.length(now)
             for pause in timeline.pauses:
-                both = Span(
+                overlap = Span(
                     "", max(span.started_at, pause.started_at), min(span.ended_at or now, pause.ended_at or now)
                 )
-                paused[span.name] += both.length(now)
+                paused[span.name] += overlap.length(now)
     until = timeline.ended_at or now
-    following = [*(attempt.started_at for attempt in timeline.attempts[1:]), until]
+    next_starts = [*(attempt.started_at for attempt in timeline.attempts[1:]), until]
     ended = [attempt.ended_at for attempt in timeline.attempts]
-    delays = sum((max(nothing, next - end) for end, next in zip(ended, following, strict=False) if end), nothing)
+    delays = sum((max(zero, next - end) for end, next in zip(ended, next_starts, strict=False) if end), zero)
     return Clocks(
-        active=max(nothing, spent["in-progress"] - delays),
+        active=max(zero, spent["in-progress"] - delays),
         waiting=spent["awaiting"] - paused["awaiting"],
         paused=paused["awaiting"] + paused["pending"],
         queued=spent["pending"] - paused["pending"],
         between=delays,
-        total=nothing if timeline.created_at is None else max(nothing, until - timeline.created_at),
+        total=zero if timeline.created_at is None else max(zero, until - timeline.created_at),
     )

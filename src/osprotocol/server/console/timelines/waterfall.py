@@ -1,7 +1,7 @@
-"""The geometry of a run's waterfall: where each bar lies, in per cent of the width. Pure.
+"""The geometry of a run's waterfall chart: the position of each bar, in per cent of the width. Pure.
 
-Hours of waiting would leave no room for seconds of work, so stretches in which nothing worked can be folded: they get
-a fixed width, with a mark where time is cut out.
+Hours of waiting would leave no space for seconds of work, so idle intervals can be folded: each gets a fixed width,
+and a mark that shows where time is cut out.
 """
 
 from __future__ import annotations
@@ -16,47 +16,47 @@ from osprotocol._text.format import duration, rough
 from osprotocol.server.console.timelines.groups import Group, Wish, entries
 from osprotocol.server.console.timelines.timeline import Bar, Span, Timeline
 
-_FOLDED = 12.0
-_FOLDS = 5
-_IDLE_SHARE = 0.6
-_LEAST_WIDTH = 0.35
-_WORTH_SEEING = timedelta(seconds=1)
-_WORTH_SHARE = 0.05
+_FOLD_WIDTH = 12.0
+_MAX_FOLDS = 5
+_MIN_IDLE_SHARE = 0.6
+_MIN_WIDTH = 0.35
+_MIN_UNFOLDED = timedelta(seconds=1)
+_MIN_UNFOLDED_SHARE = 0.05
 _TICK_WIDTH = 15.0
 _GAP = 0.25
-"""Members of a group that lie closer together are drawn as one."""
-_PAUSES = 20
-_TICKS = 400
+"""Members of a group that are closer together than this, in per cent, are drawn as one piece."""
+_MAX_PAUSES = 20
+_MAX_FAILURE_TICKS = 400
 
 
 class Piece(NamedTuple):
-    """A rectangle of a row, or a band behind all rows; `left` and `width` are per cent.
+    """A rectangle in a row, or a band behind all rows. `left` and `width` are in per cent.
 
     Attributes:
         style: ``work``, ``delay``, ``wait``, ``sleep``, ``child``, ``pause``, ``attempt``, ``fold``.
-        words: what it says to those who do not see it.
-        state: of the operation, as `Bar.state`.
+        label: the text that describes it, also for screen readers.
+        state: the operation's `Bar.state`.
     """
 
     left: float
     width: float
     style: str
-    words: str = ""
+    label: str = ""
     state: str = ""
 
     @property
     def right(self) -> float:
-        """Where it ends."""
+        """The right edge, in per cent."""
         return self.left + self.width
 
 
 class Row(NamedTuple):
-    """A bar, or a group, which its first bar stands for.
+    """The row of a bar, or of a group, which is represented by its first bar.
 
     Attributes:
-        ticks: where a try failed.
+        ticks: the positions of failed tries, in per cent.
         members: the rows of a group.
-        took: how long something of a group worked.
+        busy_time: how long at least one member of a group was active.
     """
 
     bar: Bar
@@ -64,26 +64,26 @@ class Row(NamedTuple):
     ticks: Sequence[float] = ()
     group: Group | None = None
     members: Sequence[Row] = ()
-    took: timedelta = timedelta(0)
+    busy_time: timedelta = timedelta(0)
 
 
 class Tick(NamedTuple):
-    """A mark of the axis; `align` is start, middle or end."""
+    """A mark on the time axis. `align` is ``start``, ``middle`` or ``end``."""
 
     left: float
-    words: str
+    label: str
     align: str
 
 
 @dataclass(frozen=True, slots=True)
 class Waterfall:
-    """What is drawn of a timeline.
+    """A timeline, laid out for drawing.
 
     Attributes:
-        folds: stretches of time that are cut short.
+        folds: the idle intervals that are folded.
         can_fold: whether folding would change anything.
-        total: how many operations there are.
-        hidden: how many earlier rows and groups are left out.
+        total: the number of operations.
+        hidden: the number of earlier rows and groups that are omitted.
     """
 
     rows: list[Row]
@@ -97,29 +97,29 @@ class Waterfall:
 
     @property
     def has_failures(self) -> bool:
-        """Whether something that is shown has failed."""
+        """Whether any displayed operation or group has a failure."""
         return any(row.bar.state == "failed" if row.group is None else row.group.counts["failed"] for row in self.rows)
 
 
 class Scale:
-    """From instants to per cent: straight, or with folded stretches."""
+    """Maps instants to per cent: linearly, or piecewise if there are folds."""
 
     def __init__(self, start: datetime, end: datetime, folds: Sequence[tuple[datetime, datetime]] = ()) -> None:
         self._start = start
-        whole = max((end - start).total_seconds(), 0.001)
-        cut = [((began - start).total_seconds(), (over - start).total_seconds()) for began, over in folds]
-        worked = max(whole - sum(over - began for began, over in cut), 0.001)
-        share = (100.0 - _FOLDED * len(cut)) / worked
-        self.gap = timedelta(seconds=_GAP / share)
-        self._marks = [(0.0, 0.0)]  # seconds and per cent where the scale changes
-        for began, over in cut:
-            second, place = self._marks[-1]
-            place += (began - second) * share
-            self._marks += [(began, place), (over, place + _FOLDED)]
-        self._marks.append((whole, 100.0))
+        total_s = max((end - start).total_seconds(), 0.001)
+        cut = [((started - start).total_seconds(), (ended - start).total_seconds()) for started, ended in folds]
+        unfolded_s = max(total_s - sum(ended - started for started, ended in cut), 0.001)
+        percent_per_s = (100.0 - _FOLD_WIDTH * len(cut)) / unfolded_s
+        self.gap = timedelta(seconds=_GAP / percent_per_s)
+        self._marks = [(0.0, 0.0)]  # (seconds, per cent) at which the slope changes
+        for started, ended in cut:
+            second, percent = self._marks[-1]
+            percent += (started - second) * percent_per_s
+            self._marks += [(started, percent), (ended, percent + _FOLD_WIDTH)]
+        self._marks.append((total_s, 100.0))
 
     def at(self, moment: datetime) -> float:
-        """Where an instant lies; what is outside lies at the border."""
+        """Return the position of an instant, clamped to the edges."""
         second = (moment - self._start).total_seconds()
         if second <= 0:
             return 0.0
@@ -128,15 +128,15 @@ class Scale:
                 return round(left + (right - left) * (second - before) / (after - before), 3)
         return 100.0
 
-    def piece(self, start: datetime, end: datetime | None, style: str, words: str = "", state: str = "") -> Piece:
-        """A rectangle from one instant to another, or to the border; never too thin to be seen."""
-        left = min(self.at(start), 100.0 - _LEAST_WIDTH)
+    def piece(self, start: datetime, end: datetime | None, style: str, label: str = "", state: str = "") -> Piece:
+        """Return a rectangle from `start` to `end`, or to the right edge. It is always wide enough to be visible."""
+        left = min(self.at(start), 100.0 - _MIN_WIDTH)
         right = 100.0 if end is None else self.at(end)
-        return Piece(left, round(max(right - left, _LEAST_WIDTH), 3), style, words, state)
+        return Piece(left, round(max(right - left, _MIN_WIDTH), 3), style, label, state)
 
 
 def idle_stretches(timeline: Timeline, start: datetime, end: datetime) -> list[tuple[datetime, datetime]]:
-    """The longest stretches in which no step worked, in order; none when they leave enough room for the work."""
+    """Return the longest intervals in which no step ran, in time order; none if the work has enough space anyway."""
     busy: list[tuple[datetime, datetime]] = [(start, start)]
     for bar in timeline.bars:
         if bar.kind == "step":
@@ -147,54 +147,54 @@ def idle_stretches(timeline: Timeline, start: datetime, end: datetime) -> list[t
     for span in (*timeline.attempts, *timeline.pauses):
         busy += [(span.started_at, span.started_at), (span.ended_at or end, span.ended_at or end)]
     busy.append((end, end))
-    whole, gaps, reached = end - start, [], start
-    for began, over in sorted(stretch for stretch in busy if stretch[0] <= end):
-        if began > reached:
-            gaps.append((reached, began))
-        reached = max(reached, over)
-    worth = [gap for gap in gaps if gap[1] - gap[0] > whole * 0.15 and gap[1] - gap[0] > timedelta(seconds=2)]
-    chosen = sorted(sorted(worth, key=lambda gap: gap[0] - gap[1])[:_FOLDS])
-    idle = sum(((over - began) for began, over in chosen), timedelta(0))
-    return chosen if idle > whole * _IDLE_SHARE else []
+    total, gaps, reached = end - start, [], start
+    for started, ended in sorted(stretch for stretch in busy if stretch[0] <= end):
+        if started > reached:
+            gaps.append((reached, started))
+        reached = max(reached, ended)
+    long_gaps = [gap for gap in gaps if gap[1] - gap[0] > total * 0.15 and gap[1] - gap[0] > timedelta(seconds=2)]
+    chosen = sorted(sorted(long_gaps, key=lambda gap: gap[0] - gap[1])[:_MAX_FOLDS])
+    idle = sum(((ended - started) for started, ended in chosen), timedelta(0))
+    return chosen if idle > total * _MIN_IDLE_SHARE else []
 
 
 def waterfall(timeline: Timeline, now: datetime, wish: Wish | None = None, *, folded: bool | None = None) -> Waterfall:
-    """What is drawn of a run's timeline.
+    """Lay out a run's timeline.
 
     Args:
-        timeline: what happened.
-        now: where bars end that go on.
-        wish: what somebody wants to see of it.
-        folded: whether long stretches without work are cut short; None: when enough remains to be looked at, since
-            milliseconds that are drawn as wide as minutes look like long work.
+        timeline: the run's history.
+        now: where unfinished bars end.
+        wish: the view options.
+        folded: whether to fold long idle intervals. None folds them only if enough time remains, because milliseconds
+        that are drawn as wide as minutes look like long work.
     """
     created = timeline.created_at or now
     until = max(timeline.ended_at or now, timeline.latest_at or created, created + timedelta(milliseconds=1))
     bars = timeline.rows()
     shown, hidden = entries(bars, wish or Wish())
     start = created
-    if hidden:  # what is left out leaves its time to the others
+    if hidden:  # the displayed rows get the width of the omitted ones
         first = shown[0]
         start = min(first.bars[0].started_at if isinstance(first, Group) else first.started_at, until)
     folds = idle_stretches(timeline, start, until)
     if folded is None:
-        remains = until - start - sum((over - began for began, over in folds), timedelta(0))
-        folded = remains >= min(_WORTH_SEEING, (until - start) * _WORTH_SHARE)
+        remains = until - start - sum((ended - started for started, ended in folds), timedelta(0))
+        folded = remains >= min(_MIN_UNFOLDED, (until - start) * _MIN_UNFOLDED_SHARE)
     cut = folds if folded else []
     scale = Scale(start, until, cut)
 
-    def bands(spans: Sequence[Span], style: str, words: Callable[[Span], str]) -> list[Piece]:
-        there = [span for span in spans if (span.ended_at or until) >= start]
-        return [scale.piece(span.started_at, span.ended_at, style, words(span)) for span in there]
+    def bands(spans: Sequence[Span], style: str, label: Callable[[Span], str]) -> list[Piece]:
+        visible = [span for span in spans if (span.ended_at or until) >= start]
+        return [scale.piece(span.started_at, span.ended_at, style, label(span)) for span in visible]
 
-    def paused(span: Span) -> str:
+    def pause_label(span: Span) -> str:
         return f"Paused by {span.name} for {duration(span.length(until))}"
 
     return Waterfall(
         rows=[_group_row(one, scale, until) if isinstance(one, Group) else _row(one, scale) for one in shown],
         attempts=bands(timeline.attempts, "attempt", lambda span: f"Attempt {span.name}"),
-        pauses=bands(timeline.pauses[-_PAUSES:], "pause", paused),
-        folds=[scale.piece(began, over, "fold", rough(over - began)) for began, over in cut],
+        pauses=bands(timeline.pauses[-_MAX_PAUSES:], "pause", pause_label),
+        folds=[scale.piece(started, ended, "fold", rough(ended - started)) for started, ended in cut],
         ticks=_ticks(scale, created, start, until, cut),
         can_fold=bool(folds),
         total=len(bars),
@@ -218,30 +218,30 @@ def _row(bar: Bar, scale: Scale) -> Row:
 
 
 def _group_row(group: Group, scale: Scale, until: datetime) -> Row:
-    """A group with the time that its members take together, and where some of them failed."""
-    style, stretches = _style(group.bars[0]), _together(group.bars, scale.gap, until)
-    pieces = [scale.piece(began, over, style, state="completed") for began, over in stretches]
+    """Return a group's row: the intervals that its members cover, with a tick where one failed."""
+    style, stretches = _style(group.bars[0]), _merged_intervals(group.bars, scale.gap, until)
+    pieces = [scale.piece(started, ended, style, state="completed") for started, ended in stretches]
     failed = {scale.at(bar.ended_at) for bar in group.bars if bar.state == "failed" and bar.ended_at is not None}
     members = [_row(bar, scale) for bar in group.shown]
-    took = sum((over - began for began, over in stretches), timedelta(0))
-    return Row(group.bars[0], pieces, sorted(failed)[:_TICKS], group, members, took)
+    busy_time = sum((ended - started for started, ended in stretches), timedelta(0))
+    return Row(group.bars[0], pieces, sorted(failed)[:_MAX_FAILURE_TICKS], group, members, busy_time)
 
 
-def _together(bars: Sequence[Bar], gap: timedelta, until: datetime) -> list[tuple[datetime, datetime]]:
-    """The stretches of time that bars cover, without gaps that nobody would see."""
-    found: list[tuple[datetime, datetime]] = []
+def _merged_intervals(bars: Sequence[Bar], gap: timedelta, until: datetime) -> list[tuple[datetime, datetime]]:
+    """Return the intervals that the bars cover, merged across gaps that are too small to see."""
+    merged: list[tuple[datetime, datetime]] = []
     for bar in bars:
-        over = bar.ended_at or until
-        if found and bar.started_at - found[-1][1] <= gap:
-            if over > found[-1][1]:
-                found[-1] = found[-1][0], over
+        ended = bar.ended_at or until
+        if merged and bar.started_at - merged[-1][1] <= gap:
+            if ended > merged[-1][1]:
+                merged[-1] = merged[-1][0], ended
         else:
-            found.append((bar.started_at, over))
-    return found
+            merged.append((bar.started_at, ended))
+    return merged
 
 
-def _offset(offset: timedelta, shown: timedelta) -> str:
-    """Time since the run was accepted, as exactly as the part that is shown needs."""
+def _offset_label(offset: timedelta, shown: timedelta) -> str:
+    """Format the time since the run was accepted, with the precision that the displayed range needs."""
     seconds = max(0.0, offset.total_seconds())
     if not seconds:
         return "0"
@@ -254,7 +254,7 @@ def _offset(offset: timedelta, shown: timedelta) -> str:
 def _ticks(
     scale: Scale, created: datetime, start: datetime, end: datetime, folds: Sequence[tuple[datetime, datetime]]
 ) -> list[Tick]:
-    """Marks of time since the run was accepted: evenly, or with folds where those begin and end."""
+    """Return the axis marks, in time since the run was accepted: evenly spaced, or at the edges of the folds."""
     between = [moment for gap in folds for moment in gap] or [start + (end - start) * part / 4 for part in (1, 2, 3)]
     ticks: list[Tick] = []
     for moment in sorted({start, end, *between}):
@@ -265,5 +265,5 @@ def _ticks(
             if len(ticks) > 1:
                 ticks.pop()
         align = "end" if is_last else "middle" if ticks else "start"
-        ticks.append(Tick(left, _offset(moment - created, end - start), align))
+        ticks.append(Tick(left, _offset_label(moment - created, end - start), align))
     return ticks
