@@ -37,16 +37,16 @@ async def test_who_signs_in_at_one_is_known_at_the_other(url: str) -> None:
     later = datetime.now(UTC) + timedelta(days=1)
     async with connect(url, worker=False) as here, connect(url, worker=False) as there:
         first, second = services_of(here), services_of(there)
-        await first.add_user("ann", ["admin"], by="root")
-        session = await first.open_session("ann", later)
-        token, secret = await second.add_token("ann", "ci", ["admin"], by="ann")
-        assert (found := await second.find_session(session)) is not None
+        await first.users.add("ann", ["admin"], by="root")
+        session = await first.sessions.open("ann", later)
+        token, secret = await second.tokens.add("ann", "ci", ["admin"], by="ann")
+        assert (found := await second.sessions.find(session)) is not None
         assert found.user.name == "ann"
-        assert await first.find_token(secret) is not None
-        await first.revoke_token(token.id, by="ann")
-        assert await second.find_token(secret) is None
-        await second.change_user("ann", disabled=True, by="root")
-        assert await first.find_session(session) is None
+        assert await first.tokens.find(secret) is not None
+        await first.tokens.revoke(token.id, by="ann")
+        assert await second.tokens.find(secret) is None
+        await second.users.change("ann", disabled=True, by="root")
+        assert await first.sessions.find(session) is None
 
 
 async def test_a_company_account_that_signs_in_at_both_is_one_person(url: str) -> None:
@@ -60,18 +60,20 @@ async def test_a_company_account_that_signs_in_at_both_is_one_person(url: str) -
         assert [(user.name, user.roles, user.groups) for user in found] == [
             ("ann@example.org", ("approver",), ("finance",))
         ] * 2
-        assert [user.name for user in await both[0].users()] == ["ann@example.org"]
+        assert [user.name for user in await both[0].users.all()] == ["ann@example.org"]
         with pytest.raises(NotPermittedError, match="another user has this name"):
-            await both[1].admit(account._replace(subject="b2"), {"approver": True}, via="sso")
+            await both[1].sso.sign_in(account._replace(subject="b2"), {"approver": True}, via="sso")
 
 
 async def test_the_audit_log_is_one_chain(url: str) -> None:
     """Servers that write at the same moment do not break it."""
     async with connect(url, worker=False) as here, connect(url, worker=False) as there:
         both = services_of(here), services_of(there)
-        await asyncio.gather(*(both[number % 2].note("sign-in", f"{number}", "session") for number in range(40)))
-        assert (await both[0].audit_head())[0] == 40
-        assert await both[1].verify_audit() is None
+        await asyncio.gather(
+            *(both[number % 2].audit_log.record("sign-in", f"{number}", "session") for number in range(40))
+        )
+        assert (await both[0].audit_log.head())[0] == 40
+        assert await both[1].audit_log.verify() is None
 
 
 async def test_a_stream_that_is_cut_at_one_server_continues_at_another(url: str) -> None:

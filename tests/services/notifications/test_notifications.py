@@ -345,7 +345,7 @@ async def test_two_servers_send_one_message() -> None:
         await it.client.clock.advance(MINUTE)
         servers, have_looked = [it.new_notifier() for _ in range(2)], asyncio.Event()
         # No message is recorded as sent before each server has either sent one or been denied the address.
-        commit, have_tried = servers[0]._commit, asyncio.Barrier(2)
+        commit, have_tried = servers[0]._database.commit, asyncio.Barrier(2)
 
         async def commit_late(change: Callable[[Transaction], Any]) -> Any:
             await have_looked.wait()
@@ -359,7 +359,7 @@ async def test_two_servers_send_one_message() -> None:
             await have_tried.wait()
 
         for server in servers:
-            server._commit, server._tell = commit_late, tell_slowly
+            server._database.commit, server._send = commit_late, tell_slowly
             await server.work()
         have_looked.set()
         for server in servers:
