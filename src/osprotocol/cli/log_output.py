@@ -1,4 +1,4 @@
-"""What the standard `logging` module says while a command works on runs: on standard error, without configuration."""
+"""Prints `logging` records to standard error while a command executes runs, without any logging configuration."""
 
 from __future__ import annotations
 
@@ -10,54 +10,54 @@ from typing import Self
 from osprotocol.cli.output import clean, say
 
 
-class _Terminal(logging.Handler):
-    """Writes records to whatever standard error is at the moment; a progress bar puts something else there."""
+class _StderrHandler(logging.Handler):
+    """Writes records to the current standard error, which a progress bar may have replaced."""
 
-    def __init__(self, form: str) -> None:
+    def __init__(self, log_format: str) -> None:
         super().__init__(logging.WARNING)
-        self.setFormatter(logging.Formatter(form))
+        self.setFormatter(logging.Formatter(log_format))
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Write it."""
+        """Write the record."""
         with suppress(OSError, ValueError):  # standard error is closed
             say(clean(self.format(record), lines=True))
 
 
 def show_warnings() -> logging.Handler:
-    """Write warnings and worse with their time, unless the program that was loaded has its own way of logging."""
-    handler = _Terminal("%(asctime)s %(message)s")
+    """Print warnings and errors with a timestamp, unless the loaded program configured logging. Return the handler."""
+    handler = _StderrHandler("%(asctime)s %(message)s")
     if not logging.getLogger().handlers:
         logging.getLogger().addHandler(handler)
     return handler
 
 
-class Beside(_Terminal):
-    """Writes what is said beside the run that a command follows; of that run the command tells itself.
+class BackgroundLogHandler(_StderrHandler):
+    """Prints the records that are not about the followed run. The command displays that run's log itself.
 
-    Used with ``with``. Before the run has an id nobody knows what is about it, so that waits.
+    Use it as a context manager. Records are buffered until the run has an id, because they cannot be filtered before.
     """
 
     def __init__(self) -> None:
         super().__init__("%(message)s")
         self._run_id: str | None = None
-        self._waiting: list[tuple[str | None, logging.LogRecord]] = []
+        self._buffer: list[tuple[str | None, logging.LogRecord]] = []
 
     def follow(self, run_id: str | None) -> None:
-        """This is the run."""
+        """Set the followed run, and print the buffered records that are not about it."""
         self._run_id = run_id or ""
-        waiting, self._waiting = self._waiting, []
-        for about, record in waiting:
-            if about != run_id:
+        buffered, self._buffer = self._buffer, []
+        for record_run_id, record in buffered:
+            if record_run_id != run_id:
                 super().emit(record)
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Write it if it is not about the run."""
+        """Write the record unless it is about the followed run, or buffer it if that run is not known yet."""
         from osprotocol._engine.worker.log_capture import run_of
 
-        about = run_of(record)
+        record_run_id = run_of(record)
         if self._run_id is None:
-            self._waiting.append((about, record))
-        elif about != self._run_id:
+            self._buffer.append((record_run_id, record))
+        elif record_run_id != self._run_id:
             super().emit(record)
 
     def __enter__(self) -> Self:

@@ -1,4 +1,4 @@
-"""How a function becomes a command: every one gets `--db` and `--json`, before or after its name."""
+"""Registers functions as commands. Every command accepts `--db` and `--json`, before or after its name."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ Db = Annotated[
 Json = Annotated[bool, typer.Option("--json", help="Print JSON: one object, or one object per line.")]
 
 
-class Chosen(dict[str, Any]):
-    """The runs that a command is about, as `Client.list` takes them.
+class RunFilter(dict[str, Any]):
+    """The filter that selects the runs of a command, as keyword arguments of `Client.runs`.
 
     A command that has a parameter of this type gets the options --status, --workflow, --label and --text for it.
     """
 
 
-def _choose(
+def _filter_from_options(
     status: Annotated[
         list[str] | None,
         typer.Option("--status", "-s", metavar="STATUS", help="Only runs with this status. Repeatable."),
@@ -56,9 +56,9 @@ def _choose(
             help="Only runs with this text in the id, title, workflow, message, error or labels.",
         ),
     ] = None,
-) -> Chosen:
-    given = {"status": status, "workflow": workflow, "label": label, "text": text}
-    return Chosen({name: value for name, value in given.items() if value})
+) -> RunFilter:
+    options = {"status": status, "workflow": workflow, "label": label, "text": text}
+    return RunFilter({name: value for name, value in options.items() if value})
 
 
 app = typer.Typer(
@@ -90,35 +90,35 @@ def settings(
     ] = False,
 ) -> None:
     """Start, watch and control durable workflow runs."""
-    context.obj = Session(_one(db), json)
+    context.obj = Session(_single_address(db), json)
 
 
-def _one(places: list[str] | None) -> str | None:
-    """The place that was named; `--db` and `--url` are two words for the same.
+def _single_address(addresses: list[str] | None) -> str | None:
+    """Return the one database or server that was named, if any. `--db` and `--url` are aliases.
 
     Raises:
-        CommandError: several were named, so that one of them would be ignored.
+        CommandError: different values were passed, so one of them would be ignored.
     """
-    named = list(dict.fromkeys(places or ()))
-    if len(named) > 1:
-        raise CommandError(f"--db and --url are the same option; use only one of {', '.join(named)}")
-    return named[0] if named else None
+    distinct = list(dict.fromkeys(addresses or ()))
+    if len(distinct) > 1:
+        raise CommandError(f"--db and --url are the same option; use only one of {', '.join(distinct)}")
+    return distinct[0] if distinct else None
 
 
 def group(name: str, help: str) -> typer.Typer:
-    """A command that has commands: `command` takes it as `within`."""
-    made = typer.Typer(
+    """Register a group of subcommands and return it. Pass it to `command` as `within`."""
+    subcommands = typer.Typer(
         help=help,
         no_args_is_help=True,
         rich_markup_mode=None,
         context_settings={"help_option_names": ["-h", "--help"]},
     )
-    app.add_typer(made, name=name)
-    return made
+    app.add_typer(subcommands, name=name)
+    return subcommands
 
 
-async def _then_exit(work: Awaitable[int | None]) -> int | None:
-    """Do the work of a command. Threads that its steps left behind must not keep the process alive after it."""
+async def _run_with_exit_deadline(work: Awaitable[int | None]) -> int | None:
+    """Await a command, and keep threads that its steps abandoned from holding the process open afterwards."""
     code: int | None = ExitCode.ENGINE
     try:
         code = await work
@@ -130,31 +130,31 @@ async def _then_exit(work: Awaitable[int | None]) -> int | None:
 
 
 def command(name: str, within: typer.Typer = app) -> Callable[[F], F]:
-    """Make a function, whose first parameter is the `Session`, the command of that name. It may be async."""
+    """Register a function, sync or async, as the command `name`. Its first parameter is the `Session`."""
 
     def decorate(function: F) -> F:
-        own = list(inspect.signature(function, eval_str=True).parameters.values())[1:]
-        choosing = inspect.signature(_choose, eval_str=True).parameters
-        chosen = next((parameter.name for parameter in own if parameter.annotation is Chosen), None)
+        declared = list(inspect.signature(function, eval_str=True).parameters.values())[1:]
+        filter_options = inspect.signature(_filter_from_options, eval_str=True).parameters
+        filter_name = next((parameter.name for parameter in declared if parameter.annotation is RunFilter), None)
         parameters = [inspect.Parameter("context", inspect.Parameter.KEYWORD_ONLY, annotation=typer.Context)]
-        for parameter in own:
-            parameters += choosing.values() if parameter.name == chosen else [parameter]
+        for parameter in declared:
+            parameters += filter_options.values() if parameter.name == filter_name else [parameter]
         parameters.append(inspect.Parameter("db", inspect.Parameter.KEYWORD_ONLY, default=None, annotation=Db))
         parameters.append(inspect.Parameter("json", inspect.Parameter.KEYWORD_ONLY, default=False, annotation=Json))
         signature = inspect.Signature([one.replace(kind=inspect.Parameter.KEYWORD_ONLY) for one in parameters])
 
         @functools.wraps(function)
         def invoke(context: typer.Context, db: list[str] | None, json: bool, **values: Any) -> Any:
-            given: Session = context.obj
-            session = Session(_one(db) or given.url, json or given.json)
-            if chosen is not None:
-                values[chosen] = _choose(**{name: values.pop(name) for name in choosing})
+            root_session: Session = context.obj
+            session = Session(_single_address(db) or root_session.url, json or root_session.json)
+            if filter_name is not None:
+                values[filter_name] = _filter_from_options(**{name: values.pop(name) for name in filter_options})
             try:
                 if inspect.iscoroutinefunction(function):
-                    return asyncio.run(_then_exit(function(session, **values)))
+                    return asyncio.run(_run_with_exit_deadline(function(session, **values)))
                 return function(session, **values)
             except BrokenPipeError:
-                raise PipeClosedError from None  # Typer would make exit code 1 of it, a failed run
+                raise PipeClosedError from None  # Typer would exit with code 1, which means a failed run
 
         invoke.__signature__ = signature  # type: ignore[attr-defined]
         invoke.__annotations__ = {name: one.annotation for name, one in signature.parameters.items()}

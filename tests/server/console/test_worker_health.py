@@ -57,7 +57,9 @@ def pass_time(made, seconds):
 
 
 async def findings(made):
-    return [(one.level, one.message) async for one in doctor._inhabitants(made.client) if one.check == "workers"][1:]
+    return [
+        (one.level, one.message) async for one in doctor._check_workers_and_runs(made.client) if one.check == "workers"
+    ][1:]
 
 
 async def metric(made, name):

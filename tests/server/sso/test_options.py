@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from osprotocol.cli.commands.sso import company_settings
+from osprotocol.cli.commands.sso import sso_settings
 from osprotocol.cli.exits import CommandError
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.settings import ProviderSettings, ProxySettings, ServerSettings
@@ -27,7 +27,7 @@ def read(
     user: str | None = None,
     source: list[str] | None = None,
 ) -> ServerSettings:
-    return ServerSettings(**company_settings(sso, client, "groups", role, user, None, source))
+    return ServerSettings(**sso_settings(sso, client, "groups", role, user, None, source))
 
 
 def test_options_become_settings(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

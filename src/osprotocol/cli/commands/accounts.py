@@ -1,4 +1,4 @@
-"""Commands about people: who may use a server, their tokens, and what everybody did."""
+"""Commands for the users of a server, their tokens and absences, and the audit log."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ from osprotocol.protocol.http import AuditEntry, TokenInfo, UserInfo
 if TYPE_CHECKING:
     pass
 
-_LINE_CHARACTERS = 1_024
-_LINK = timedelta(days=1)
+_MAX_PASSWORD_LINE_CHARACTERS = 1_024
+_LINK_LIFETIME = timedelta(days=1)
 
 users = group("user", "Manage the users of a server.")
 tokens = group("token", "Manage the tokens that programs sign in with.")
@@ -67,7 +67,7 @@ def _password_hash() -> str:
 
     if sys.stdin is None:
         raise CommandError("standard input is closed")
-    return hash_password(sys.stdin.readline(_LINE_CHARACTERS).removesuffix("\n").removesuffix("\r"))
+    return hash_password(sys.stdin.readline(_MAX_PASSWORD_LINE_CHARACTERS).removesuffix("\n").removesuffix("\r"))
 
 
 # ------------------------------------------------------------------------- user
@@ -140,7 +140,7 @@ async def user_link(
         raise CommandError(f"--address {address!r} is not valid; use an address such as https://runs.example.org")
     from osprotocol._store.callback_urls import ADDRESS
 
-    expires = to_datetime(SystemClock().now()) + _LINK
+    expires = to_datetime(SystemClock().now()) + _LINK_LIFETIME
     async with session.services() as services:
         user = await services.users.find(name)
         if user is None:
@@ -166,9 +166,9 @@ async def user_list(session: Session) -> None:
 
 def _user_row(user: UserInfo) -> tuple[object, ...]:
     disabled = "disabled" if user.disabled else ""
-    ways = ", ".join(way for way in ("password" if user.has_password else None, user.account) if way)
+    methods = ", ".join(method for method in ("password" if user.has_password else None, user.account) if method)
     workflows = ", ".join(user.workflows or ("all",))
-    return user.name, ", ".join(user.roles), ", ".join(user.groups), disabled, ways, when(user.created_at), workflows
+    return user.name, ", ".join(user.roles), ", ".join(user.groups), disabled, methods, when(user.created_at), workflows
 
 
 @command("change", users)
@@ -215,7 +215,7 @@ async def user_change(
 
 
 def _write_changed(session: Session, user: UserInfo, text: str) -> None:
-    """The user, and below that the requests that nobody can decide without them."""
+    """Print the changed user, then the requests that are stranded because nobody else can decide them."""
     session.write(user, text)
     if user.stranded and not session.json:
         for one in user.stranded:
@@ -257,19 +257,19 @@ async def away(
     """
     if back != (deputy is None and until is None) or (deputy is None) != (until is None):
         raise CommandError("use --deputy NAME and --until TIME, or --back")
-    ends = None if until is None else ending(until, "--until")
+    ends_at = None if until is None else ending(until, "--until")
     async with session.services() as services:
         person = by or operating_system_user()
         if by is None and await services.users.find(person) is None:
             raise CommandError(f"{person!r}, your name on this machine, is not a user; add --by NAME")
-        user = await services.users.set_away(person, ends, deputy, by=person)
-        other = None if user.away is None else await services.users.find(user.away.deputy)
-    told = f"{user.name} is back"
+        user = await services.users.set_away(person, ends_at, deputy, by=person)
+        deputy_user = None if user.away is None else await services.users.find(user.away.deputy)
+    text = f"{user.name} is back"
     if user.away is not None:
-        told = f"{user.away.deputy} answers for {user.name} until {instant(user.away.until)}"
-    if other is not None and other.workflows is not None:
-        told += f", only in {', '.join(filter(user.sees, other.workflows))}"
-    session.write(user, told)
+        text = f"{user.away.deputy} answers for {user.name} until {instant(user.away.until)}"
+    if deputy_user is not None and deputy_user.workflows is not None:
+        text += f", only in {', '.join(filter(user.sees, deputy_user.workflows))}"
+    session.write(user, text)
 
 
 # ------------------------------------------------------------------------ token
@@ -293,14 +293,14 @@ async def token_create(
 
     Without --role, the token has the roles that its user has now. Save it now: it cannot be shown again.
     """
-    ends = None if expires is None else to_datetime(SystemClock().now()) + duration(expires, "--expires")
+    expires_at = None if expires is None else to_datetime(SystemClock().now()) + duration(expires, "--expires")
     async with session.services() as services:
         token, secret = await services.tokens.add(
             user,
             label,
             role or None,
             workflows=workflow or None,
-            expires_at=ends,
+            expires_at=expires_at,
             by=operating_system_user(),
         )
         owner = await services.users.find(token.user)
@@ -325,11 +325,11 @@ async def token_list(
 
 
 def _token_row(token: TokenInfo) -> tuple[object, ...]:
-    ends = "revoked" if token.revoked_at is not None else when(token.expires_at)
+    expiry = "revoked" if token.revoked_at is not None else when(token.expires_at)
     if token.expires_at is not None and token.expires_at <= to_datetime(SystemClock().now()):
-        ends = "expired"
+        expiry = "expired"
     workflows = "all" if token.workflows is None else ", ".join(token.workflows)
-    return token.id, token.user, token.label, ", ".join(token.roles), workflows, when(token.used_at), ends
+    return token.id, token.user, token.label, ", ".join(token.roles), workflows, when(token.used_at), expiry
 
 
 @command("revoke", tokens)
@@ -386,25 +386,25 @@ async def audit_verify(
     The exit code is 1 if one was. To also detect a log that was cut off or replaced, save the output of
     'osp audit head' elsewhere and pass it as --head.
     """
-    noted = None if head is None else _head_of(head)
+    saved_head = None if head is None else _parse_head(head)
     async with session.services() as services:
-        broken = await services.audit_log.verify(noted)
+        broken = await services.audit_log.verify(saved_head)
         number, newest = await services.audit_log.head()
-    told = f"{number} records, none changed; head {number}:{newest}"
+    text = f"{number} records, none changed; head {number}:{newest}"
     if broken is not None:
-        told = f"record {broken} was changed or removed"
+        text = f"record {broken} was changed or removed"
         if broken > number:
             reason = "the log was cut off, or it is another log"
-            told = f"record {broken} is missing, the last one is {number}: {reason}"
-    session.write({"records": number, "broken": broken, "head": f"{number}:{newest}"}, told)
+            text = f"record {broken} is missing, the last one is {number}: {reason}"
+    session.write({"records": number, "broken": broken, "head": f"{number}:{newest}"}, text)
     return ExitCode.SUCCESS if broken is None else ExitCode.FAILED
 
 
-def _head_of(text: str) -> tuple[int, str]:
-    number, sign, noted = text.partition(":")
+def _parse_head(text: str) -> tuple[int, str]:
+    number, sign, digest = text.partition(":")
     if not sign or not (number.isascii() and number.isdigit()) or len(number) > 18:
         raise CommandError(f"--head: {text!r} must have the form NUMBER:HASH")
-    return int(number), noted
+    return int(number), digest
 
 
 @command("head", audit)

@@ -1,4 +1,4 @@
-"""``osp audit export``: what people decided in a period, from a database or a server."""
+"""`osp audit export`: exports the decisions of a period from a database or a server."""
 
 from __future__ import annotations
 
@@ -54,21 +54,21 @@ async def audit_export(
         raise CommandError("--delimiter must be ',' or ';', and needs --format csv")
     if session.json and format == "csv":
         raise CommandError("--json and --format csv contradict each other; use one of them")
-    start, end = _bound(since, "--since"), _bound(until, "--until")
+    start, end = _parse_bound(since, "--since"), _parse_bound(until, "--until")
     if start is not None and end is not None and start >= end:
         raise CommandError("--since must be before --until")
-    number = 0
+    count = 0
 
     async def counted(found: AsyncIterator[Decision]) -> AsyncIterator[Decision]:
-        nonlocal number
+        nonlocal count
         async for decision in found:
-            number += 1
+            count += 1
             yield decision
 
     async with session.connect() as client:
         found = counted(await _decisions(client, start, end))
         async for chunk in as_csv(found, delimiter or ",", None) if format == "csv" else as_ndjson(found):
-            sys.stdout.buffer.write(chunk)  # as it is, whatever the encoding and line ends of this system
+            sys.stdout.buffer.write(chunk)  # bytes, to bypass the platform's encoding and newline translation
     sys.stdout.buffer.flush()
     if not session.json:
         period = "".join(
@@ -76,10 +76,10 @@ async def audit_export(
             for word, at in (("from", start), ("before", end))
             if at
         )
-        say(f"exported {number} {'request' if number == 1 else 'requests'}{period}")
+        say(f"exported {count} {'request' if count == 1 else 'requests'}{period}")
 
 
-def _bound(text: str | None, option: str) -> datetime | None:
+def _parse_bound(text: str | None, option: str) -> datetime | None:
     from osprotocol._text.audit_files import read_bound
 
     if text is None:

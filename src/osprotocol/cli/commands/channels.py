@@ -1,4 +1,4 @@
-"""Channels for notifications, as `osp serve` finds them in the environment, and the addresses that people choose."""
+"""Reads notification channels from the environment, and parses and formats notification addresses."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ if TYPE_CHECKING:
     from osprotocol.server.settings import ChannelSettings, SlackSettings
 
 _VARIABLE = re.compile(r"OSP_CHANNEL_([A-Za-z0-9_]+?)(_FILE)?")
-_SLACK = {"OSP_SLACK_BOT": "xoxb-", "OSP_SLACK_APP": "xapp-"}
+_SLACK_PREFIX_BY_VARIABLE = {"OSP_SLACK_BOT": "xoxb-", "OSP_SLACK_APP": "xapp-"}
 
 
 def channel_settings() -> tuple[ChannelSettings | SlackSettings, ...]:
-    """The channels of the environment, such as ``OSP_CHANNEL_MAIL=smtps://...``.
+    """Return the channels that the environment configures, such as ``OSP_CHANNEL_MAIL=smtps://...``.
 
     Raises:
-        CommandError: a file cannot be read, or something is no URL. It is not repeated, because it may have secrets.
+        CommandError: a file cannot be read, or a value is not a URL. The value is not shown: it may be secret.
     """
     from osprotocol.server.settings import ChannelSettings
 
@@ -37,7 +37,7 @@ def channel_settings() -> tuple[ChannelSettings | SlackSettings, ...]:
         parts = _VARIABLE.fullmatch(variable)
         if parts is None or not value:
             continue
-        name, url = parts[1].lower().replace("_", "-"), (_read(variable, value) if parts[2] else value).strip()
+        name, url = parts[1].lower().replace("_", "-"), (_read_file(variable, value) if parts[2] else value).strip()
         if name in found:
             raise CommandError(f"{found[name].source} and {variable} configure the same channel; unset one of them")
         if "://" not in url or not url.isprintable():
@@ -47,28 +47,30 @@ def channel_settings() -> tuple[ChannelSettings | SlackSettings, ...]:
 
 
 def _slack_settings() -> SlackSettings | None:
-    """The app in Slack; None if the environment has none."""
+    """Return the settings of the Slack app, or None if the environment configures none."""
     from osprotocol.server.settings import SlackSettings
 
     tokens = dict[str, str]()
-    for name, beginning in _SLACK.items():
+    for name, prefix in _SLACK_PREFIX_BY_VARIABLE.items():
         values = {one: os.environ.get(one, "") for one in (name, f"{name}_FILE")}
         if all(values.values()):
             raise CommandError(f"{name} and {name}_FILE are both set; unset one of them")
         file = values[f"{name}_FILE"]
-        token = (_read(f"{name}_FILE", file) if file else values[name]).strip()
-        if token and not (token.startswith(beginning) and token.isascii() and token.isprintable()):
-            raise CommandError(f"{name} is not a token that begins with {beginning}")
+        token = (_read_file(f"{name}_FILE", file) if file else values[name]).strip()
+        if token and not (token.startswith(prefix) and token.isascii() and token.isprintable()):
+            raise CommandError(f"{name} is not a token that begins with {prefix}")
         tokens[name] = token
     if not any(tokens.values()):
         return None
     for name, token in tokens.items():
         if not token:
-            raise CommandError(f"votes in Slack also need {name}, the token that begins with {_SLACK[name]}")
+            raise CommandError(
+                f"votes in Slack also need {name}, the token that begins with {_SLACK_PREFIX_BY_VARIABLE[name]}"
+            )
     return SlackSettings(*tokens.values())
 
 
-def _read(variable: str, file: str) -> str:
+def _read_file(variable: str, file: str) -> str:
     try:
         return Path(file).read_text(encoding="utf-8")
     except (OSError, UnicodeError) as error:
@@ -77,27 +79,27 @@ def _read(variable: str, file: str) -> str:
 
 
 async def read_addresses(services: Services, words: Iterable[str], *, outcomes: bool = False) -> list[Address]:
-    """The addresses that words such as ``mail=ann@example.org:10m`` name.
+    """Parse and validate arguments such as ``mail=ann@example.org:10m``, and return the addresses.
 
     Raises:
-        CommandError: a delay is none.
-        InvalidOptionError: there is no such channel, or the address cannot be one.
+        CommandError: a delay is not a valid duration.
+        InvalidOptionError: the channel does not exist, or the address is not valid for it.
     """
     addresses = []
     for word in words:
-        place, colon, delay = word.partition(":")
-        channel, _, to = place.partition("=")
+        destination, colon, delay = word.partition(":")
+        channel, _, to = destination.partition("=")
         after_ms = round(read_duration(delay, word).total_seconds() * 1_000) if colon else 0
         addresses.append(Address(channel=channel, to=to, after_ms=after_ms, outcomes=outcomes))
     if addresses:
-        # The server may be yet to start with the same environment.
+        # Register the channels now: the server may not have started with this environment yet.
         await services.addresses.set_channels({one.name: one.kind for one in channel_settings()})
         await services.addresses.check(addresses)
     return addresses
 
 
-def word_of(address: Address) -> str:
-    """An address as `read_addresses` takes it."""
-    place = f"{address.channel}={address.to}" if address.to else address.channel
+def address_text(address: Address) -> str:
+    """Format an address in the syntax that `read_addresses` parses."""
+    destination = f"{address.channel}={address.to}" if address.to else address.channel
     delay = duration(timedelta(milliseconds=address.after_ms)).replace(" ", "")
-    return f"{place}:{delay}" if address.after_ms else place
+    return f"{destination}:{delay}" if address.after_ms else destination

@@ -1,4 +1,4 @@
-"""The command `check`: whether unfinished runs would go on with changed code, tried on a copy."""
+"""`osp check`: replays unfinished runs on a copy of the database, to see whether they can continue with new code."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ from osprotocol.errors import NotSupportedError
 if TYPE_CHECKING:
     from osprotocol._sqlite.replay_check import Rehearsed
 
-_NAMED = 3
-_PROBLEMS = 20
+_MAX_LISTED_RUNS = 3
+_MAX_LISTED_PROBLEMS = 20
 
 
 @command("check")
@@ -46,20 +46,20 @@ async def check(
     if session.is_remote:
         raise NotSupportedError("check", session.scheme, "use --db on the server's machine, or with a backup")
     found: dict[str, list[Rehearsed]] = defaultdict(list)
-    async with _file(session) as path:
+    async with _database_file(session) as path:
         load_workflows(targets)
         async for one in rehearse(path, workflow):
             found[one.workflow].append(one)
     for name in sorted(found):
-        _tell(session, name, found[name])
+        _write_report(session, name, found[name])
     if not found and not session.json:
         write("no unfinished runs")
     return ExitCode.FAILED if any(one.problem for runs in found.values() for one in runs) else ExitCode.SUCCESS
 
 
 @asynccontextmanager
-async def _file(session: Session) -> AsyncIterator[Path]:
-    """The database; one that is no file, as a copy."""
+async def _database_file(session: Session) -> AsyncIterator[Path]:
+    """Yield the path of the database file, or of a temporary SQLite copy of a PostgreSQL database."""
     path = session.database()
     if path is None:
         require_extra("postgres", "a PostgreSQL database")
@@ -68,7 +68,7 @@ async def _file(session: Session) -> AsyncIterator[Path]:
 
         with tempfile.TemporaryDirectory(prefix="osp-check-") as folder:
             path = Path(folder) / "runs.db"
-            # Not through a client, which would upgrade the schema.
+            # Bypass the client, which would upgrade the schema.
             await asyncio.to_thread(save, read_address(session.address or ""), path, SystemClock().now())
             yield path
     elif path.exists():
@@ -77,28 +77,28 @@ async def _file(session: Session) -> AsyncIterator[Path]:
         raise CommandError(f"no database at {path}; choose another one with --db", "no-database", ExitCode.NOT_FOUND)
 
 
-def _tell(session: Session, name: str, runs: list[Rehearsed]) -> None:
+def _write_report(session: Session, name: str, runs: list[Rehearsed]) -> None:
     stopped = [one for one in runs if one.problem is not None]
-    anew = sum(one.asks_anew for one in runs if one.problem is None)
+    replacing = sum(one.asks_anew for one in runs if one.problem is None)
     if session.json:
-        told = {"workflow": name, "runs": len(runs), "goOn": len(runs) - len(stopped), "askAnew": anew}
-        write(to_json({**told, "stop": [_wire(one) for one in stopped]}))
+        totals = {"workflow": name, "runs": len(runs), "goOn": len(runs) - len(stopped), "askAnew": replacing}
+        write(to_json({**totals, "stop": [_problem_to_wire(one) for one in stopped]}))
         return
     line = f"{clean(name)}: {len(runs) - len(stopped)} of {len(runs)} runs would continue"
-    write(line + (f", {anew} of them after a new question" if anew else ""))
+    write(line + (f", {replacing} of them after a new question" if replacing else ""))
     by_problem: dict[str, list[str]] = defaultdict(list)
     for one in stopped:
         by_problem[one.problem or ""].append(one.run_id)
-    most_first = sorted(by_problem.items(), key=lambda item: -len(item[1]))
-    for problem, ids in most_first[:_PROBLEMS]:
-        more = f" and {len(ids) - _NAMED} more" if len(ids) > _NAMED else ""
+    by_frequency = sorted(by_problem.items(), key=lambda item: -len(item[1]))
+    for problem, ids in by_frequency[:_MAX_LISTED_PROBLEMS]:
+        more = f" and {len(ids) - _MAX_LISTED_RUNS} more" if len(ids) > _MAX_LISTED_RUNS else ""
         write(f"  {len(ids)} would stop: {clean(problem)}")
-        write(f"    {', '.join(ids[:_NAMED])}{more}")
-    if len(most_first) > _PROBLEMS:
-        write(f"  and {len(most_first) - _PROBLEMS} more reasons; --json lists all")
+        write(f"    {', '.join(ids[:_MAX_LISTED_RUNS])}{more}")
+    if len(by_frequency) > _MAX_LISTED_PROBLEMS:
+        write(f"  and {len(by_frequency) - _MAX_LISTED_PROBLEMS} more reasons; --json lists all")
 
 
-def _wire(one: Rehearsed) -> dict[str, Any]:
+def _problem_to_wire(one: Rehearsed) -> dict[str, Any]:
     difference = one.difference
     sides = {} if difference is None else {"key": difference.key, "recorded": difference.recorded}
     asked = {} if difference is None else {"asked": difference.asked}

@@ -1,4 +1,4 @@
-"""Commands that steer runs: pause, resume, cancel, retry, fork, delete."""
+"""Commands that control runs: pause, resume, cancel, retry, fork, delete."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from osprotocol.cli.commands.requests import By, Reason
 from osprotocol.cli.commands.runs import EndedSince, FailureId, RunId, all_requests, ended
 from osprotocol.cli.exits import CommandError, ExitCode, exit_code_of
 from osprotocol.cli.output import clean, say, to_json, write
-from osprotocol.cli.registry import Chosen, command
+from osprotocol.cli.registry import RunFilter, command
 from osprotocol.cli.session import Session
 from osprotocol.client import Client, filter_of
 from osprotocol.engine import runs_of, to_retry
@@ -27,14 +27,14 @@ RunIds = Annotated[
     list[str] | None, typer.Argument(metavar="[RUN]...", help="Run ids. Without them, use a filter such as --label.")
 ]
 Act = Callable[[Execution[Any]], Awaitable[str]]
-"""Does something to a run, and says what is so now."""
-Find = Callable[[Client, Chosen], AsyncIterator[RunSnapshot]]
-"""The runs that a filter means."""
+"""Applies an action to a run, and returns a description of the result."""
+Find = Callable[[Client, RunFilter], AsyncIterator[RunSnapshot]]
+"""Yields the runs that match a filter."""
 
 
 @command("pause")
 async def pause(
-    session: Session, runs: RunIds = None, reason: Reason = None, by: By = None, *, chosen: Chosen
+    session: Session, runs: RunIds = None, reason: Reason = None, by: By = None, *, chosen: RunFilter
 ) -> ExitCode:
     """Pause runs. Running steps finish, and nothing new starts."""
 
@@ -43,7 +43,7 @@ async def pause(
         waits = [wait for wait in execution.waiting_on if wait.kind == "paused"]
         return "paused" if all(wait.settled for wait in waits) else "pausing; running steps finish first"
 
-    return await _each(session, runs, chosen, act)
+    return await _apply(session, runs, chosen, act)
 
 
 @command("resume")
@@ -52,7 +52,7 @@ async def resume(
     runs: RunIds = None,
     by: By = None,
     *,
-    chosen: Chosen,
+    chosen: RunFilter,
     restored: Annotated[
         bool, typer.Option("--restored", help="Continue all runs that wait because the database is a restored backup.")
     ] = False,
@@ -67,19 +67,19 @@ async def resume(
         await execution.resume(by=by)
         return "resumed"
 
-    return await _each(session, runs, chosen, act, in_order=True)
+    return await _apply(session, runs, chosen, act, in_order=True)
 
 
 async def _resume_restored(session: Session, by: str | None) -> ExitCode:
     async with session.connect() as client:
-        asked = [one for one in await all_requests(client, kind="attention") if isinstance(one.payload, dict)]
-        held = {one.run_id: one for one in asked if one.payload.get("reason") == "restored"}
+        requests = [one for one in await all_requests(client, kind="attention") if isinstance(one.payload, dict)]
+        request_by_run_id = {one.run_id: one for one in requests if one.payload.get("reason") == "restored"}
 
         async def act(execution: Execution[Any]) -> str:
-            await held[execution.id].respond("retry", by=by)
+            await request_by_run_id[execution.id].respond("retry", by=by)
             return "resumed"
 
-        return await _each_of(session, client, list(held), act)
+        return await _apply_to_each(session, client, list(request_by_run_id), act)
 
 
 @command("cancel")
@@ -90,7 +90,7 @@ async def cancel(
     by: By = None,
     force: Annotated[bool, typer.Option("--force", help="Cancel immediately, without cleanup.")] = False,
     *,
-    chosen: Chosen,
+    chosen: RunFilter,
 ) -> ExitCode:
     """Cancel runs. Their cleanup code runs first, unless you use --force."""
 
@@ -98,7 +98,7 @@ async def cancel(
         outcome = await execution.cancel(reason, by=by, graceful=False if force else None)
         return outcome if outcome == "cancelled" else CANCELLING
 
-    return await _each(session, runs, chosen, act)
+    return await _apply(session, runs, chosen, act)
 
 
 @command("delete")
@@ -111,7 +111,7 @@ async def delete(
         await engine_of(execution).delete(execution.id)
         return "deleted"
 
-    return await _each(session, runs, Chosen(), act)
+    return await _apply(session, runs, RunFilter(), act)
 
 
 @command("retry")
@@ -121,7 +121,7 @@ async def retry(
     again: Annotated[bool, typer.Option("--again", help="Retry a run that already continues as another run.")] = False,
     by: By = None,
     *,
-    chosen: Chosen,
+    chosen: RunFilter,
     failure: FailureId = None,
     ended_since: EndedSince = None,
 ) -> ExitCode:
@@ -134,16 +134,16 @@ async def retry(
     if runs and len(runs) == 1 and not chosen:
         async with session.connect() as client:
             old = await client.get(runs[0])
-            _tell_new(session, await old.retry(again=again, by=by), f"retry of {old.id}")
+            _write_new_run(session, await old.retry(again=again, by=by), f"retry of {old.id}")
         return ExitCode.SUCCESS
 
     async def act(execution: Execution[Any]) -> str:
         return f"retried as run {(await execution.retry(again=again, by=by)).id}"
 
-    def find(client: Client, chosen: Chosen) -> AsyncIterator[RunSnapshot]:
-        return runs_of(engine_of(client), to_retry(filter_of(**chosen), again))
+    def find(client: Client, run_filter: RunFilter) -> AsyncIterator[RunSnapshot]:
+        return runs_of(engine_of(client), to_retry(filter_of(**run_filter), again))
 
-    return await _each(session, runs, chosen, act, find, in_order=True)
+    return await _apply(session, runs, chosen, act, find, in_order=True)
 
 
 @command("fork")
@@ -162,62 +162,62 @@ async def fork(
     """
     async with session.connect() as client:
         old = await client.get(run)
-        _tell_new(session, await old.fork(after, by=by), f"fork of {old.id}")
+        _write_new_run(session, await old.fork(after, by=by), f"fork of {old.id}")
 
 
-def _tell_new(session: Session, execution: Execution[Any], what: str) -> None:
+def _write_new_run(session: Session, execution: Execution[Any], what: str) -> None:
     snapshot = execution.snapshot
     session.write(snapshot, snapshot.id)
     if not session.json:
         say(f"started a {what}" + (f"; {clean(snapshot.stuck)}" if snapshot.stuck else ""))
 
 
-def _unfinished(client: Client, chosen: Chosen) -> AsyncIterator[RunSnapshot]:
-    """The runs that a filter finds; if it names no status, those that have not ended."""
+def _unfinished(client: Client, run_filter: RunFilter) -> AsyncIterator[RunSnapshot]:
+    """Return the runs that match a filter. Without a status in the filter, only unfinished runs match."""
     unfinished = [one for one in RunStatus if not one.is_final]
-    return aiter(client.runs(**{"status": unfinished, **chosen}))
+    return aiter(client.runs(**{"status": unfinished, **run_filter}))
 
 
-async def _each(
+async def _apply(
     session: Session,
     runs: Sequence[str] | None,
-    chosen: Chosen,
+    run_filter: RunFilter,
     act: Act,
     find: Find = _unfinished,
     *,
     in_order: bool = False,
 ) -> ExitCode:
-    """Act on each run that is named, or on all that the filter finds; with `in_order`, oldest first."""
-    if bool(runs) == bool(chosen):
+    """Apply `act` to the named runs, or to all that match the filter. With `in_order`, start with the oldest."""
+    if bool(runs) == bool(run_filter):
         raise CommandError("use run ids or a filter such as --label NAME=VALUE" + (", not both" if runs else ""))
     async with session.connect() as client:
         if not runs:
-            found = find(client, chosen)
+            found = find(client, run_filter)
             ids = await oldest_first(found) if in_order else [run.id async for run in found]
-            return await _each_of(session, client, ids, act)
+            return await _apply_to_each(session, client, ids, act)
         if len(runs) > 1:
             named = await named_oldest_first(engine_of(client), runs) if in_order else runs
-            return await _each_of(session, client, named, act)
+            return await _apply_to_each(session, client, named, act)
         execution = await client.get(runs[0])
-        told = await act(execution)
-        session.write(execution.snapshot, f"{execution.id} {told}")
+        message = await act(execution)
+        session.write(execution.snapshot, f"{execution.id} {message}")
         return ExitCode.SUCCESS
 
 
-async def _each_of(session: Session, client: Client, runs: Sequence[str], act: Act) -> ExitCode:
-    """Several runs: an error is told and the next one has its turn; the worst exit code counts."""
+async def _apply_to_each(session: Session, client: Client, runs: Sequence[str], act: Act) -> ExitCode:
+    """Apply `act` to each run, printing errors and continuing after them. Return the highest exit code."""
     worst = ExitCode.SUCCESS
     for run in runs:
         try:
             execution = await client.get(run)
-            told = await act(execution)
+            message = await act(execution)
         except OSProtocolError as error:
             worst = max(worst, exit_code_of(error))
             result = BulkResult(run_id=run, ok=False, code=error.code, message=str(error))
             write(to_json(result)) if session.json else say(f"osp: {clean(error)}")
         else:
-            result = BulkResult(run_id=execution.id, ok=True, status=execution.status, message=told)
-            session.write(result, f"{execution.id} {told}")
+            result = BulkResult(run_id=execution.id, ok=True, status=execution.status, message=message)
+            session.write(result, f"{execution.id} {message}")
     if not runs:
         say("no matching runs")
     return worst

@@ -1,4 +1,4 @@
-"""What `osp doctor` checks: the database by itself, then what lives on it."""
+"""The checks of `osp doctor`: first the database itself, then its workers, runs and services."""
 
 from __future__ import annotations
 
@@ -25,36 +25,36 @@ if TYPE_CHECKING:
     from osprotocol._services.services import Services
     from osprotocol._store.quorum import Problem
 
-_NAMED = 5
+_MAX_LISTED = 5
 _QUORUM_ADVICE = "; add approvers, or use 'osp reassign OLD NEW'"
-_BEHIND = timedelta(minutes=1)
-_OPEN = tuple(status for status in RunStatus if status not in FINAL_STATUSES)
+_MAX_DELIVERY_LAG = timedelta(minutes=1)
+_UNFINISHED_STATUSES = tuple(status for status in RunStatus if status not in FINAL_STATUSES)
 
 
 async def check_everything(session: Session) -> list[Finding]:
-    """All findings, in order; what cannot be checked because of an earlier one is left out."""
-    findings = await asyncio.to_thread(lambda: list(_examined(session)))
+    """Run all checks and return the findings in order. Skip the checks that an earlier finding rules out."""
+    findings = await asyncio.to_thread(lambda: list(_check_database(session)))
     is_current = any(one.check == "schema" and one.level == "good" for one in findings)
     if not is_current or any(one.level == "bad" for one in findings):
-        return findings  # opening a database of an older version would bring it up to date
+        return findings  # connecting would migrate an older database
     try:
         async with session.connect() as client:
             services = services_of(client)
-            if session.is_shared:  # where it is a file, that was looked at in it
-                findings.append(await _audit(services))
-            findings += [one async for one in _inhabitants(client)]
-            findings += _schedules([one.info for one in await client.schedules()])
-            findings += [_webhook(one) for one in await services.webhooks.all()]
-            findings += [one async for one in _notifications(services)]
-            findings += await _approvers(services)
+            if session.is_shared:  # the SQLite checks have already verified the audit log
+                findings.append(await _check_audit_log(services))
+            findings += [one async for one in _check_workers_and_runs(client)]
+            findings += _check_schedules([one.info for one in await client.schedules()])
+            findings += [_check_webhook(one) for one in await services.webhooks.all()]
+            findings += [one async for one in _check_notifications(services)]
+            findings += await _check_approvers(services)
             findings += _request_problems(await services.open_requests.problems())
     except OSProtocolError as error:
         findings.append(Finding("opening", "bad", str(error)))
     return findings
 
 
-def _examined(session: Session) -> Iterator[Finding]:
-    """The database by itself."""
+def _check_database(session: Session) -> Iterator[Finding]:
+    """Check the database itself, without connecting a client."""
     if session.is_shared:
         require_extra("postgres", "a PostgreSQL database")
         from osprotocol._postgres.doctor import examine as examine_server
@@ -68,7 +68,7 @@ def _examined(session: Session) -> Iterator[Finding]:
     return examine(path)
 
 
-async def _audit(services: Services) -> Finding:
+async def _check_audit_log(services: Services) -> Finding:
     broken = await services.audit_log.verify()
     if broken is not None:
         return Finding("audit", "bad", f"record {broken} of the audit log was changed or removed")
@@ -76,8 +76,8 @@ async def _audit(services: Services) -> Finding:
     return Finding("audit", "good", f"{number} records, none changed")
 
 
-def _schedules(schedules: list[ScheduleInfo]) -> list[Finding]:
-    """The schedules that start no runs. Skipping is what ``overlap="skip"`` asks for, so it is only a note."""
+def _check_schedules(schedules: list[ScheduleInfo]) -> list[Finding]:
+    """Report the schedules that start no runs. Skipping is intended with ``overlap="skip"``, so it is only a note."""
     findings = [
         Finding("schedules", "note" if one.is_blocked else "bad", clean(f"{one.name} {one.warning}"))
         for one in schedules
@@ -89,21 +89,21 @@ def _schedules(schedules: list[ScheduleInfo]) -> list[Finding]:
     return findings
 
 
-def _webhook(info: WebhookInfo) -> Finding:
-    """Whether a webhook works."""
+def _check_webhook(info: WebhookInfo) -> Finding:
+    """Report whether a webhook's messages are being delivered."""
     name = clean(info.name)
     since = "" if info.oldest_at is None else f"; messages wait for {duration(so_far(info.oldest_at))}"
     if info.off_at is not None:
         return Finding("webhook", "bad", f"{name}: {clean(info.off_reason)}{since}; 'osp webhook on {name}'")
     if info.failing_since is not None and info.failed:
         return Finding("webhook", "bad", f"{name}: {clean(info.failed[0].problem)}{since}; it is tried again")
-    if info.oldest_at is not None and so_far(info.oldest_at) > _BEHIND:
+    if info.oldest_at is not None and so_far(info.oldest_at) > _MAX_DELIVERY_LAG:
         return Finding("webhook", "bad", f"{name}{since}; start 'osp serve', which sends the messages")
     return Finding("webhook", "good", f"{name}: everything is delivered")
 
 
-async def _notifications(services: Services) -> AsyncIterator[Finding]:
-    """Who gets none, and where none arrive."""
+async def _check_notifications(services: Services) -> AsyncIterator[Finding]:
+    """Report failing notification addresses, and approvers who have no address."""
     for reach in await services.addresses.all():
         for one in reach.failing:
             who, since = clean(reach.owner), duration(so_far(one.since))
@@ -111,20 +111,20 @@ async def _notifications(services: Services) -> AsyncIterator[Finding]:
             yield Finding("addresses", "bad", f"{problem}; 'osp reach {who} --test' tries again")
     missing = await services.addresses.unreached_approvers()
     if missing:
-        names = _few(["requests without approvers (*)" if one == EVERYBODY else one for one in missing])
+        names = _abbreviated(["requests without approvers (*)" if one == EVERYBODY else one for one in missing])
         yield Finding("addresses", "note", f"no address for {names}; 'osp reach WHO mail=ADDRESS' adds one")
 
 
-async def _approvers(services: Services) -> list[Finding]:
-    """Whom requests ask in vain, for example because a name is misspelled."""
+async def _check_approvers(services: Services) -> list[Finding]:
+    """Report the approvers of open requests for whom no user can answer, such as misspelled names."""
     unknown = await services.addresses.unknown_approvers()
     advice = "check the names, or add users with 'osp user add'"
-    problem = f"open requests name {_few(unknown)}, but no user can answer for them; {advice}"
+    problem = f"open requests name {_abbreviated(unknown)}, but no user can answer for them; {advice}"
     return [Finding("approvers", "note", problem)] if unknown else []
 
 
 def _request_problems(problems: list[tuple[str, Problem]]) -> list[Finding]:
-    """Quorums that cannot be reached, and guards that exclude nobody; the oldest few of each kind."""
+    """Report unreachable quorums, and guards that exclude nobody. List only the oldest few of each kind."""
     findings = []
     for kind in dict.fromkeys(problem.kind for _, problem in problems):
         ids_by_text: dict[str, list[str]] = {}
@@ -134,21 +134,23 @@ def _request_problems(problems: list[tuple[str, Problem]]) -> list[Finding]:
         level: Level = "bad" if kind == "quorum" else "note"
         check, advice = ("guards", "") if kind in ("four_eyes", "not_by") else ("quorum", _QUORUM_ADVICE)
         groups = list(ids_by_text.items())
-        findings += [Finding(check, level, f"{_few(ids)}: {clean(text)}{advice}") for text, ids in groups[:_NAMED]]
-        if rest := sum(len(ids) for _, ids in groups[_NAMED:]):
+        findings += [
+            Finding(check, level, f"{_abbreviated(ids)}: {clean(text)}{advice}") for text, ids in groups[:_MAX_LISTED]
+        ]
+        if rest := sum(len(ids) for _, ids in groups[_MAX_LISTED:]):
             findings.append(Finding(check, level, f"and {rest} more requests like these"))
     return findings
 
 
-def _few(names: list[str]) -> str:
-    more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
-    return ", ".join(map(clean, names[:_NAMED])) + more
+def _abbreviated(names: list[str]) -> str:
+    more = f" and {len(names) - _MAX_LISTED} more" if len(names) > _MAX_LISTED else ""
+    return ", ".join(map(clean, names[:_MAX_LISTED])) + more
 
 
-async def _inhabitants(client: Client) -> AsyncIterator[Finding]:
+async def _check_workers_and_runs(client: Client) -> AsyncIterator[Finding]:
     workers = await client.workers()
     alive = [one for one in workers if one.status == "alive"]
-    names = ", ".join(f"{one.id} ({one.runs} runs)" for one in alive[:_NAMED])
+    names = ", ".join(f"{one.id} ({one.runs} runs)" for one in alive[:_MAX_LISTED])
     yield Finding("workers", "good" if alive else "note", f"{len(alive)} alive{f': {names}' if names else ''}")
     for one in alive:
         if one.problem is not None:
@@ -156,22 +158,22 @@ async def _inhabitants(client: Client) -> AsyncIterator[Finding]:
         elif one.abandoned_threads:
             threads = f"abandoned threads: {one.abandoned_threads}; its log names the steps that they still execute"
             yield Finding("workers", "note", clean(f"{one.id} ({one.name}) has {threads}"))
-    by_status, stuck = Counter[str](), list[RunSnapshot]()
-    async for run in client.runs(status=_OPEN):
-        by_status[run.status.value] += 1
+    count_by_status, stuck = Counter[str](), list[RunSnapshot]()
+    async for run in client.runs(status=_UNFINISHED_STATUSES):
+        count_by_status[run.status.value] += 1
         if run.stuck or run.damaged:
             stuck.append(run)
-    counts = ", ".join(f"{count} {status}" for status, count in by_status.items())
-    yield Finding("runs", "good", f"{by_status.total()} unfinished{f': {counts}' if counts else ''}")
+    counts = ", ".join(f"{count} {status}" for status, count in count_by_status.items())
+    yield Finding("runs", "good", f"{count_by_status.total()} unfinished{f': {counts}' if counts else ''}")
     if stuck:
-        reasons = "; ".join(f"{run.id}: {run.stuck or run.damaged}" for run in stuck[:_NAMED])
-        more = f"; and {len(stuck) - _NAMED} more" if len(stuck) > _NAMED else ""
+        reasons = "; ".join(f"{run.id}: {run.stuck or run.damaged}" for run in stuck[:_MAX_LISTED])
+        more = f"; and {len(stuck) - _MAX_LISTED} more" if len(stuck) > _MAX_LISTED else ""
         yield Finding("stuck", "bad", f"{len(stuck)} stuck runs: {reasons}{more}")
     else:
         yield Finding("stuck", "good", "no stuck runs")
-    counted = Counter[str]()
+    count_by_kind = Counter[str]()
     async for request in client.requests():
-        counted[request.kind] += 1
-    level: Level = "note" if counted["attention"] else "good"
-    told = ", ".join(f"{counted[kind]} {kind}" for kind in get_args(RequestKind))
-    yield Finding("requests", level, f"open: {told}; 'osp inbox' lists them")
+        count_by_kind[request.kind] += 1
+    level: Level = "note" if count_by_kind["attention"] else "good"
+    summary = ", ".join(f"{count_by_kind[kind]} {kind}" for kind in get_args(RequestKind))
+    yield Finding("requests", level, f"open: {summary}; 'osp inbox' lists them")

@@ -1,4 +1,4 @@
-"""``osp download``: saves the files of a request."""
+"""`osp download`: saves the files of a request."""
 
 from __future__ import annotations
 
@@ -35,13 +35,13 @@ async def download(
     write(to_json(saved) if session.json else "\n".join(saved))
 
 
-def _save(data: bytes, wanted: Path) -> Path:
-    numbered = (wanted.with_name(f"{wanted.stem} ({number}){wanted.suffix}") for number in count(2))
+def _save(data: bytes, preferred: Path) -> Path:
+    numbered = (preferred.with_name(f"{preferred.stem} ({number}){preferred.suffix}") for number in count(2))
     try:
-        path = next(path for path in chain([wanted], numbered) if not os.path.lexists(path))
+        path = next(path for path in chain([preferred], numbered) if not os.path.lexists(path))
         path.parent.mkdir(parents=True, exist_ok=True)
         with path.open("xb") as file:
             file.write(data)
     except OSError as error:
-        raise CommandError(f"cannot save {wanted}: {error.strerror}") from None
+        raise CommandError(f"cannot save {preferred}: {error.strerror}") from None
     return path

@@ -1,4 +1,4 @@
-"""`osp failures`: why runs failed."""
+"""`osp failures`: lists failed runs, grouped by cause."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.protocol.failures import Failure
 
-_DAY = "24h"
-_ERROR_CHARACTERS = 200
+_DEFAULT_PERIOD = "24h"
+_MAX_ERROR_CHARACTERS = 200
 
 
 @command("failures")
@@ -27,13 +27,13 @@ async def failures(
         list[str] | None,
         typer.Option("--label", "-l", metavar="NAME=VALUE", help="Only runs with this label. Repeatable."),
     ] = None,
-    ended_since: EndedSince = _DAY,
+    ended_since: EndedSince = _DEFAULT_PERIOD,
 ) -> None:
     """List why runs failed, and how many for each reason.
 
     Runs that already continue as another run, and child runs, do not count.
     """
-    since = ended_since or _DAY
+    since = ended_since or _DEFAULT_PERIOD
     async with session.connect() as client:
         found = await client.failures(workflow=workflow, label=label, **ended(None, since))
     session.write_list(found.items, ("FAILURE", "RUNS", "LAST", "WORKFLOW", "ERROR"), _row, "no failures")
@@ -44,4 +44,4 @@ async def failures(
 
 
 def _row(one: Failure) -> tuple[object, ...]:
-    return one.id, one.runs, when(one.last_at), one.workflow, short(f"{one.type}: {one.message}", _ERROR_CHARACTERS)
+    return one.id, one.runs, when(one.last_at), one.workflow, short(f"{one.type}: {one.message}", _MAX_ERROR_CHARACTERS)

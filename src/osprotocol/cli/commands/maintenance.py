@@ -1,4 +1,4 @@
-"""Commands about the whole database: backup, move, prune, migrate, doctor."""
+"""Commands for the whole database: backup, move, prune, migrate, doctor."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ async def move(
 
     address = read_address(target)
     async with replace(session, url=str(source)).connect():
-        pass  # brings an older file up to date, and gives back what dead workers held
+        pass  # connecting migrates an older file, and releases the runs of dead workers
     count = await asyncio.to_thread(move_all, source, address)
     session.write({"runs": count, "to": address.shown}, f"{count} runs moved; set --db or OSP_URL to the new database")
 

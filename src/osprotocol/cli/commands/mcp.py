@@ -1,4 +1,4 @@
-"""`osp mcp`: the tools of MCP clients on standard input and output."""
+"""`osp mcp`: an MCP server on standard input and output."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from osprotocol.cli.target import load_selection
 if TYPE_CHECKING:
     from osprotocol.client import Client
 
-_BYTES = 65_536
+_CHUNK_BYTES = 65_536
 
 
 @command("mcp")
@@ -38,69 +38,72 @@ async def mcp(session: Session, targets: Targets = None, concurrency: Concurrenc
         raise CommandError("a server has its own workflows; leave out TARGET")
     if session.interactive:
         say("waiting for an MCP client, which should start this command itself; press Ctrl-C to stop")
-    reading, writing = _take_wire()
+    input_fd, output_fd = _reserve_stdio()
     selected = load_selection(targets or [])
-    import_module("osprotocol.server.agents.mcp")  # before the worker starts, whose runs would stand still meanwhile
+    import_module("osprotocol.server.agents.mcp")  # before the worker starts: the import would block its runs
     show_warnings()
     with Interrupts() as interrupts:
         async with session.connect(
             worker=bool(targets), create=True, concurrency=concurrency, selected=selected
         ) as client:
             address = (session.address or "").rstrip("/") if session.is_remote else None
-            serving = asyncio.create_task(_serve(client, address, reading, writing))
-            stopping = asyncio.create_task(interrupts.came.wait())
+            server_task = asyncio.create_task(_serve(client, address, input_fd, output_fd))
+            interrupt_task = asyncio.create_task(interrupts.came.wait())
             try:
-                await asyncio.wait((serving, stopping), return_when=asyncio.FIRST_COMPLETED)
-                if serving.done():
-                    serving.result()
+                await asyncio.wait((server_task, interrupt_task), return_when=asyncio.FIRST_COMPLETED)
+                if server_task.done():
+                    server_task.result()
             finally:
-                await cancel_all(serving, stopping)
+                await cancel_all(server_task, interrupt_task)
     return ExitCode.SUCCESS
 
 
-def _take_wire() -> tuple[int, int]:
-    """Keep standard input and output for the client: what workflows print goes to standard error."""
-    wire = os.dup(0), os.dup(1)
-    nothing = os.open(os.devnull, os.O_RDONLY)
-    os.dup2(nothing, 0)
-    os.close(nothing)
+def _reserve_stdio() -> tuple[int, int]:
+    """Reserve standard input and output for the MCP client, and return their new descriptors.
+
+    Anything that workflows print goes to standard error instead.
+    """
+    descriptors = os.dup(0), os.dup(1)
+    null_fd = os.open(os.devnull, os.O_RDONLY)
+    os.dup2(null_fd, 0)
+    os.close(null_fd)
     os.dup2(2, 1)
-    return wire
+    return descriptors
 
 
-async def _serve(client: Client, address: str | None, reading: int, writing: int) -> None:
-    """Answer until the client closes its end."""
+async def _serve(client: Client, address: str | None, input_fd: int, output_fd: int) -> None:
+    """Serve MCP requests until the client closes the input."""
     import anyio
     from mcp.server.stdio import stdio_server
 
     from osprotocol.server.agents.gateway import Desk
     from osprotocol.server.agents.mcp import mcp_server
 
-    desk = Desk(client, "mcp", address)
+    gateway = Desk(client, "mcp", address)
 
-    def desk_of(ctx: Any) -> Desk:
-        return desk
+    def gateway_of(ctx: Any) -> Desk:
+        return gateway
 
-    server, lines = mcp_server(desk_of), _lines(reading)
-    written = anyio.wrap_file(os.fdopen(writing, "w", encoding="utf-8"))
-    async with stdio_server(lines, written) as (received, sent):  # type: ignore[arg-type]
+    server, lines = mcp_server(gateway_of), _read_lines(input_fd)
+    output = anyio.wrap_file(os.fdopen(output_fd, "w", encoding="utf-8"))
+    async with stdio_server(lines, output) as (received, sent):  # type: ignore[arg-type]
         await server.run(received, sent, server.create_initialization_options())
 
 
-async def _lines(descriptor: int) -> AsyncIterator[str]:
-    """The lines that come in. A thread reads them that ends with the process, since reading cannot be cancelled."""
+async def _read_lines(descriptor: int) -> AsyncIterator[str]:
+    """Yield the input lines. A daemon thread reads them, because a blocking read cannot be cancelled."""
     loop, queue = asyncio.get_running_loop(), asyncio.Queue[bytes]()
 
     def read() -> None:
         while not loop.is_closed():
-            part = os.read(descriptor, _BYTES)
-            loop.call_soon_threadsafe(queue.put_nowait, part)
-            if not part:
+            chunk = os.read(descriptor, _CHUNK_BYTES)
+            loop.call_soon_threadsafe(queue.put_nowait, chunk)
+            if not chunk:
                 return
 
     threading.Thread(target=read, name="osp-mcp-input", daemon=True).start()
     rest = b""
-    while part := await queue.get():
-        *whole, rest = (rest + part).split(b"\n")
-        for line in whole:
+    while chunk := await queue.get():
+        *complete, rest = (rest + chunk).split(b"\n")
+        for line in complete:
             yield line.decode("utf-8", "replace")

@@ -1,4 +1,4 @@
-"""`osp send`."""
+"""`osp send`: sends a message to runs."""
 
 from __future__ import annotations
 

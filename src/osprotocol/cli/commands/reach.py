@@ -1,4 +1,4 @@
-"""The command `reach`: where people get notifications."""
+"""`osp reach`: sets, lists and tests notification addresses."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from osprotocol.cli.commands.channels import channel_settings, read_addresses, word_of
+from osprotocol.cli.commands.channels import address_text, channel_settings, read_addresses
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import say
 from osprotocol.cli.registry import command
@@ -57,35 +57,37 @@ async def reach(
             session.write_list(found, ("WHO", "ADDRESSES", "STATE"), _row, "no addresses; 'osp reach WHO mail=ADDRESS'")
             return ExitCode.SUCCESS
         if addresses or remove:
-            chosen = await read_addresses(services, addresses or (), outcomes=outcomes)
-            await services.addresses.set(who, chosen, by=operating_system_user())
-        now = await services.addresses.get(who)
+            new_addresses = await read_addresses(services, addresses or (), outcomes=outcomes)
+            await services.addresses.set(who, new_addresses, by=operating_system_user())
+        current = await services.addresses.get(who)
         if test:
-            return await _test(session, services, now)
-    where = ", ".join(map(word_of, now.addresses))
-    what = "notifications and results of runs" if any(one.outcomes for one in now.addresses) else "notifications"
-    session.write(now, f"{now.owner} gets {what} at {where}" if where else f"{now.owner} gets no notifications")
-    if now.unconfirmed and not session.json:
-        say(f"to vote in Slack, {now.owner} confirms {', '.join(now.unconfirmed)} at the first click there")
+            return await _send_test(session, services, current)
+    where = ", ".join(map(address_text, current.addresses))
+    what = "notifications and results of runs" if any(one.outcomes for one in current.addresses) else "notifications"
+    session.write(
+        current, f"{current.owner} gets {what} at {where}" if where else f"{current.owner} gets no notifications"
+    )
+    if current.unconfirmed and not session.json:
+        say(f"to vote in Slack, {current.owner} confirms {', '.join(current.unconfirmed)} at the first click there")
     return ExitCode.SUCCESS
 
 
 def _row(found: Reach) -> tuple[object, ...]:
     problems = [f"{one.channel}: {one.problem}" for one in found.failing]
     problems += [f"slack: {member} is not confirmed" for member in found.unconfirmed]
-    return found.owner, ", ".join(map(word_of, found.addresses)), "; ".join(problems)
+    return found.owner, ", ".join(map(address_text, found.addresses)), "; ".join(problems)
 
 
-async def _test(session: Session, services: Services, found: Reach) -> ExitCode:
+async def _send_test(session: Session, services: Services, found: Reach) -> ExitCode:
     from osprotocol._store.callback_urls import ADDRESS
     from osprotocol.server.channels.channels import Channels
 
     channels = Channels(channel_settings(), services)
     channels.address = await services.settings.get(ADDRESS) or "http://127.0.0.1:8321"
     results = await channels.test(found.addresses)
-    session.write_list(results, ("CHANNEL", "ADDRESS", "RESULT"), _result, f"{found.owner} has no addresses")
+    session.write_list(results, ("CHANNEL", "ADDRESS", "RESULT"), _test_row, f"{found.owner} has no addresses")
     return ExitCode.SUCCESS if results and all(one.ok for one in results) else ExitCode.FAILED
 
 
-def _result(one: ReachTest) -> tuple[object, ...]:
+def _test_row(one: ReachTest) -> tuple[object, ...]:
     return one.channel, one.to, one.problem or "sent"

@@ -1,4 +1,4 @@
-"""`osp reassign`: another person takes over what somebody is asked."""
+"""`osp reassign`: transfers the open requests of one person to another."""
 
 from __future__ import annotations
 
@@ -42,12 +42,12 @@ async def reassign(
             request = (found or only_open(execution, ("approval", "input"))).id
         results = await _reassign(client, old, new, request, reason)
     for one in results:
-        told = f"{new} answers for {old}" if one.problem is None else f"not reassigned: {one.problem}"
-        session.write(one, f"{one.request_id}: {told}")
+        text = f"{new} answers for {old}" if one.problem is None else f"not reassigned: {one.problem}"
+        session.write(one, f"{one.request_id}: {text}")
     if not results:
         say(f"no open request waits for {old}")
-    if refused := sum(one.outcome == "refused" for one in results):
-        problem = f"{refused} of {len(results)} requests could not be reassigned; choose another person for them"
+    if rejected := sum(one.outcome == "refused" for one in results):
+        problem = f"{rejected} of {len(results)} requests could not be reassigned; choose another person for them"
         raise CommandError(problem, "not-reassigned", ExitCode.CONFLICT)
 
 
@@ -56,6 +56,6 @@ async def _reassign(client: Client, old: str, new: str, request: str | None, rea
     if not isinstance(engine, HttpEngine):
         return await services_of(client).reassignment.reassign(old, new, request, reason, by=client.person)
     body = ReassignBody.model_validate({"from": old, "to": new, "requestId": request, "reason": reason})
-    answer = await engine.calls.post("/requests/reassign", body_of(body))
+    response = await engine.calls.post("/requests/reassign", body_of(body))
     with as_promised():
-        return [load(Reassignment, one) for one in answer["items"]]
+        return [load(Reassignment, one) for one in response["items"]]

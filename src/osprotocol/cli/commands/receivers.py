@@ -1,4 +1,4 @@
-"""Commands about receivers, where webhooks of other services come in: add, list, remove."""
+"""Commands for receivers, which accept webhooks from other services: add, list, remove."""
 
 from __future__ import annotations
 
@@ -68,16 +68,16 @@ async def receiver_add(
     added = Receiver(name, scheme, secret, key, workflow)
     async with session.services(create=True, alternative=None) as services:
         await services.receivers.set(added, by=operating_system_user())
-    session.write(_told(added), f"/webhooks/{name} {_does(added)}")
+    session.write(_public_fields(added), f"/webhooks/{name} {_action_text(added)}")
 
 
-def _told(receiver: Receiver) -> dict[str, str | None]:
-    """A receiver without its secret."""
-    known = receiver._asdict()
-    return {"name": receiver.name, "scheme": receiver.scheme, "key": known["key_path"], "workflow": receiver.workflow}
+def _public_fields(receiver: Receiver) -> dict[str, str | None]:
+    """Return a receiver's fields for JSON output, without its secret."""
+    fields = receiver._asdict()
+    return {"name": receiver.name, "scheme": receiver.scheme, "key": fields["key_path"], "workflow": receiver.workflow}
 
 
-def _does(receiver: Receiver) -> str:
+def _action_text(receiver: Receiver) -> str:
     if receiver.workflow is not None:
         return f"starts runs of {receiver.workflow}"
     return f"sends message {receiver.name}, with the key at {receiver.key_path}"
@@ -89,12 +89,12 @@ async def receiver_list(session: Session) -> None:
     async with session.services(alternative=None) as services:
         found = await services.receivers.all()
     if session.json:
-        session.write_list([_told(one) for one in found], (), lambda one: (), "")
+        session.write_list([_public_fields(one) for one in found], (), lambda one: (), "")
         return
     session.write_list(
         found,
         ("RECEIVER", "ADDRESS", "SCHEME", "ACTION"),
-        lambda one: (one.name, f"/webhooks/{one.name}", one.scheme, _does(one)),
+        lambda one: (one.name, f"/webhooks/{one.name}", one.scheme, _action_text(one)),
         "no receivers; 'osp receiver add' adds one",
     )
 

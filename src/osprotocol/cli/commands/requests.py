@@ -1,4 +1,4 @@
-"""Commands for people who are asked: inbox, approve, reject, respond, delegate."""
+"""Commands that list and answer requests: inbox, approve, reject, respond, delegate."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from osprotocol.errors import AmbiguousRequestError, RequestClosedError, Request
 from osprotocol.execution import Execution
 from osprotocol.protocol.request import Request
 
-_ABOUT_CHARACTERS = 120
+_MAX_DETAIL_CHARACTERS = 120
 RequestId = Annotated[
     str,
     typer.Argument(metavar="REQUEST|RUN", help="Request id, or the id of a run with one open request of that kind."),
@@ -60,8 +60,8 @@ async def inbox(
         run_id = (await client.get(run)).id if run is not None else None
         requests = await all_requests(client, open=not closed, person=person, kind=kind, run_id=run_id)
     titles = ("REQUEST", "KIND", "WORKFLOW", "PROMPT", "WHO", "ASKED", "OUTCOME" if closed else "EXPIRES")
-    nothing = "no closed requests" if closed else "no open requests"
-    session.write_list(requests, titles, lambda request: _row(request, closed), nothing)
+    empty_text = "no closed requests" if closed else "no open requests"
+    session.write_list(requests, titles, lambda request: _row(request, closed), empty_text)
 
 
 def _row(request: Request, closed: bool) -> tuple[object, ...]:
@@ -69,16 +69,16 @@ def _row(request: Request, closed: bool) -> tuple[object, ...]:
     if request.required_approvals > 1:
         who = f"{who or 'anyone'} ({approvals_of(request)}/{request.required_approvals})"
     end = request.status if closed else when(request.expires_at)
-    return request.id, request.kind, request.workflow, _asked(request), who, when(request.opened_at), end
+    return request.id, request.kind, request.workflow, _prompt_text(request), who, when(request.opened_at), end
 
 
-def _asked(request: Request) -> str:
-    """What a request asks, with the facts that the prompt does not have."""
+def _prompt_text(request: Request) -> str:
+    """Return a request's prompt, followed by its changes or by the payload facts that the prompt lacks."""
     facts = [] if request.kind == "attention" else facts_in(request.payload, request.prompt, readers_mark())
-    about = ", ".join(f"{name}: {text}" if name else text for name, text in facts)
+    details = ", ".join(f"{name}: {text}" if name else text for name, text in facts)
     if changes := changes_of(request):
-        about = f"changed: {summary(changes)}"
-    return f"{short(request.prompt)} ({short(about, _ABOUT_CHARACTERS)})" if about else short(request.prompt)
+        details = f"changed: {summary(changes)}"
+    return f"{short(request.prompt)} ({short(details, _MAX_DETAIL_CHARACTERS)})" if details else short(request.prompt)
 
 
 @command("approve")
@@ -107,7 +107,7 @@ async def approve(
             changed = changed_payload(value, found, seen)
         request_id = found.id if found else None
         answered = await execution.approve(reason, value=changed, request_id=request_id, by=by, seen=seen)
-        await _tell(session, client, answered)
+        await _write_receipt(session, client, answered)
 
 
 @command("reject")
@@ -116,7 +116,7 @@ async def reject(session: Session, request: RequestId, reason: Reason = None, by
     async with session.connect() as client:
         execution, found = await find(client, request)
         answered = await execution.reject(reason, request_id=found.id if found else None, by=by, seen=seen)
-        await _tell(session, client, answered)
+        await _write_receipt(session, client, answered)
 
 
 @command("delegate")
@@ -133,8 +133,8 @@ async def delegate(
     """
     async with session.connect() as client:
         execution, found = await find(client, request)
-        asked = await execution.delegate(to, reason, request_id=found.id if found else None, by=by)
-        session.write(asked, f"{asked.id}: {to} can answer for {by or client.person}")
+        delegated = await execution.delegate(to, reason, request_id=found.id if found else None, by=by)
+        session.write(delegated, f"{delegated.id}: {to} can answer for {by or client.person}")
 
 
 @command("respond")
@@ -158,45 +158,45 @@ async def respond(
     """
     async with session.connect() as client:
         execution, found = await find(client, request)
-        asked = found or only_open(execution, ("input", "attention"))
-        answer = await _answer(session, asked, value)
-        others = await _alike(client, asked) if alike else []
-        await _tell(session, client, await execution.respond(answer, request_id=asked.id, by=by, seen=seen))
+        target = found or only_open(execution, ("input", "attention"))
+        answer = await _read_answer(session, target, value)
+        others = await _with_same_mismatch(client, target) if alike else []
+        await _write_receipt(session, client, await execution.respond(answer, request_id=target.id, by=by, seen=seen))
         for other in others:
-            with suppress(RequestClosedError):  # by somebody else meanwhile
-                await _tell(session, client, await other.respond(answer, by=by))
+            with suppress(RequestClosedError):  # another person answered it in the meantime
+                await _write_receipt(session, client, await other.respond(answer, by=by))
 
 
-async def _alike(client: Client, asked: Request) -> list[Request]:
-    """The other open questions about the same disagreement of code and journal."""
-    if _difference_of(asked) is None:
-        raise CommandError(f"--alike: request {asked.id} is not about changed code; answer it without --alike")
+async def _with_same_mismatch(client: Client, request: Request) -> list[Request]:
+    """Return the other open attention requests about the same mismatch between code and journal."""
+    if _mismatch_of(request) is None:
+        raise CommandError(f"--alike: request {request.id} is not about changed code; answer it without --alike")
     found = await all_requests(client, kind="attention")
-    return [one for one in found if one.id != asked.id and _difference_of(one) == _difference_of(asked)]
+    return [one for one in found if one.id != request.id and _mismatch_of(one) == _mismatch_of(request)]
 
 
-def _difference_of(request: Request) -> tuple[object, ...] | None:
-    about = request.payload if request.kind == "attention" and isinstance(request.payload, dict) else {}
-    if about.get("reason") != "mismatch":
+def _mismatch_of(request: Request) -> tuple[object, ...] | None:
+    details = request.payload if request.kind == "attention" and isinstance(request.payload, dict) else {}
+    if details.get("reason") != "mismatch":
         return None
-    return request.workflow, about.get("key"), about.get("recorded"), about.get("asked")
+    return request.workflow, details.get("key"), details.get("recorded"), details.get("asked")
 
 
 def only_open(execution: Execution[Any], kinds: tuple[str, ...]) -> Request:
-    """The only open request of these kinds of a run."""
-    asked = [request for request in execution.requests if request.kind in kinds]
-    if not asked:
+    """Return the run's only open request of these kinds. Raise if there is none, or more than one."""
+    matching = [request for request in execution.requests if request.kind in kinds]
+    if not matching:
         raise RequestNotFoundError(execution.id, "", kinds[0])
-    if len(asked) > 1:
-        raise AmbiguousRequestError(execution.id, "", kinds[0], tuple(request.id for request in asked))
-    return asked[0]
+    if len(matching) > 1:
+        raise AmbiguousRequestError(execution.id, "", kinds[0], tuple(request.id for request in matching))
+    return matching[0]
 
 
-async def _answer(session: Session, request: Request, word: str | None) -> Any:
+async def _read_answer(session: Session, request: Request, argument: str | None) -> Any:
     schema = request.schema_ or {}
-    if word is not None:
-        source = read_source(word)
-        return value_for(word if source is None else source.removesuffix("\n"), schema, "answer")
+    if argument is not None:
+        source = read_source(argument)
+        return value_for(argument if source is None else source.removesuffix("\n"), schema, "answer")
     if not session.interactive:
         raise CommandError(f"no answer to {short(request.prompt)!r}; use: osp respond {request.id} VALUE")
     say(clean(request.prompt, lines=True))
@@ -207,7 +207,7 @@ async def _answer(session: Session, request: Request, word: str | None) -> Any:
         raise CommandError("no answer; the request stays open") from None
 
 
-async def _tell(session: Session, client: Client, request: Request) -> None:
+async def _write_receipt(session: Session, client: Client, request: Request) -> None:
     if not session.json and (changes := changes_of(request)):
         say(clean(f"changed: {summary(changes)}"))
     if session.json:

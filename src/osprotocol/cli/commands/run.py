@@ -1,4 +1,4 @@
-"""`osp run`."""
+"""`osp run`: starts a run and follows it."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from osprotocol.cli.interactive.follow import Follower, LeftError
 from osprotocol.cli.interactive.forms import NobodyAnswersError, ask_missing
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.interrupt import Interrupts
-from osprotocol.cli.log_output import Beside
+from osprotocol.cli.log_output import BackgroundLogHandler
 from osprotocol.cli.output import clean, pretty, say, to_json, write
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
@@ -32,7 +32,7 @@ from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.protocol.timeout import Timeout
 from osprotocol.workflow import Workflow, served_workflow
 
-_ENDS = {
+_EXIT_CODE_BY_STATUS = {
     RunStatus.COMPLETED: ExitCode.SUCCESS,
     RunStatus.FAILED: ExitCode.FAILED,
     RunStatus.CANCELLED: ExitCode.CANCELLED,
@@ -102,36 +102,36 @@ async def run(
         idempotency_key=key,
         start_at=None if at is None else start_time(at, "--at"),
     )
-    given = Answers(answers) if answers is not None else None
+    scripted_answers = Answers(answers) if answers is not None else None
     workflow = workflow.with_options(options)
     if each is not None:
         return await start_each(session, workflow, each, words or [], target)
     args, kwargs = await input_from(session, workflow, schema, words or [])
     if detach:
         return await _detach(session, workflow, (args, kwargs), target)
-    works = not session.is_remote
-    with Interrupts(may_ask=session.interactive) as interrupts, Beside() as beside:
-        async with session.connect(worker=works, create=True) as client:
+    is_worker = not session.is_remote
+    with Interrupts(may_ask=session.interactive) as interrupts, BackgroundLogHandler() as background_log:
+        async with session.connect(worker=is_worker, create=True) as client:
             execution = await client.start(workflow, *args, **kwargs)
-            beside.follow(execution.id)
-            if not quiet and not session.json and works:
-                await _tell_company(client, execution)
-            if not quiet and not session.json and not works and execution.snapshot.stuck:
+            background_log.follow(execution.id)
+            if not quiet and not session.json and is_worker:
+                await _report_other_runs(client, execution)
+            if not quiet and not session.json and not is_worker and execution.snapshot.stuck:
                 say(f"run {execution.id} is waiting: {clean(execution.snapshot.stuck)}")
             display = Silence() if quiet or session.json else (Bar() if session.interactive else Lines())
-            follower = Follower(session, client, execution, interrupts, display, target, given, wait)
+            follower = Follower(session, client, execution, interrupts, display, target, scripted_answers, wait)
             try:
                 status = await follower.to_end()
-            except LeftError as left:
+            except LeftError as detached:
                 if session.json:
                     write(to_json(execution.snapshot))
-                return left.exit_code
-            await _print_end(session, workflow, execution)
-            return _ENDS[status]
+                return detached.exit_code
+            await _print_result(session, workflow, execution)
+            return _EXIT_CODE_BY_STATUS[status]
 
 
 async def find_target(session: Session, target: str) -> tuple[Workflow[..., Any], dict[str, Any] | None]:
-    """The workflow that a target names, and the schema of its input."""
+    """Return the workflow that a target names, and its input schema."""
     if session.is_remote:
         async with session.connect() as client:
             for info in client.workflows():
@@ -146,7 +146,7 @@ async def find_target(session: Session, target: str) -> tuple[Workflow[..., Any]
 async def input_from(
     session: Session, workflow: Workflow[..., Any], schema: dict[str, Any] | None, words: list[str]
 ) -> Arguments:
-    """The workflow's arguments: from the command line, and what is missing from the person."""
+    """Return the workflow's arguments from the command line. In an interactive session, prompt for missing ones."""
     what = f"input of workflow {workflow.name!r}"
     if schema is None:
         if words:
@@ -173,19 +173,21 @@ async def _detach(session: Session, workflow: Workflow[..., Any], arguments: Arg
     return ExitCode.SUCCESS
 
 
-async def _tell_company(client: Client, execution: Execution[Any]) -> None:
-    """Say that this process, a worker while it lasts, has taken over unfinished runs of the same file."""
-    held = await client.runs(status=[RunStatus.IN_PROGRESS])
-    ours = f":{os.getpid()}"  # a worker's name is host:process
+async def _report_other_runs(client: Client, execution: Execution[Any]) -> None:
+    """Print a notice if this process, a temporary worker, is also executing other unfinished runs."""
+    in_progress = await client.runs(status=[RunStatus.IN_PROGRESS])
+    pid_suffix = f":{os.getpid()}"  # a worker's name is host:process
     count = sum(
-        1 for one in held.items if (one.worker or "").endswith(ours) and execution.id not in (one.id, one.parent_id)
+        1
+        for one in in_progress.items
+        if (one.worker or "").endswith(pid_suffix) and execution.id not in (one.id, one.parent_id)
     )
     if count:
-        runs = f"{count}{'+' if held.next_cursor else ''} unfinished {'run' if count == 1 else 'runs'}"
+        runs = f"{count}{'+' if in_progress.next_cursor else ''} unfinished {'run' if count == 1 else 'runs'}"
         say(f"also continuing {runs} of this file until run {execution.id} ends")
 
 
-async def _print_end(session: Session, workflow: Workflow[..., Any], execution: Execution[Any]) -> None:
+async def _print_result(session: Session, workflow: Workflow[..., Any], execution: Execution[Any]) -> None:
     result, error = None, None
     try:
         result = json.loads(workflow.output.dump(await execution.result)[0])

@@ -1,4 +1,4 @@
-"""`osp run --each`: a run for each line of a file."""
+"""`osp run --each`: starts a run for each line of a file."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ from osprotocol.workflow import Workflow
 async def start_each(
     session: Session, workflow: Workflow[..., Any], file: str, words: Sequence[str], target: str
 ) -> ExitCode:
-    """Store a run for each line of a file, or of standard input, and print their ids. All lines are checked first."""
+    """Start a run for each line of a file or standard input, and print the ids. All lines are validated first."""
     if words:
         raise CommandError(f"--each reads the inputs from {file}; remove {words[0]!r}", "input")
-    inputs = _inputs(workflow, file)
+    inputs = _read_inputs(workflow, file)
     async with session.connect(create=True) as client:
         ids = await engine_of(client).start_many(workflow, inputs, workflow.run_options)
     if session.json:
@@ -37,11 +37,11 @@ async def start_each(
     return ExitCode.SUCCESS
 
 
-def _inputs(workflow: Workflow[..., Any], file: str) -> list[bytes]:
-    """The inputs that the lines of a file give.
+def _read_inputs(workflow: Workflow[..., Any], file: str) -> list[bytes]:
+    """Parse each non-blank line of a file, and return the encoded inputs.
 
     Raises:
-        InvalidValueError: one does not fit; it says which.
+        InvalidValueError: a line is not a valid input. The error names the line.
     """
     text = read_source("-" if file == "-" else f"@{file}")
     assert text is not None, "of a file or standard input"

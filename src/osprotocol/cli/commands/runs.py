@@ -1,4 +1,4 @@
-"""Commands that look: list, show, logs, events."""
+"""Commands that inspect runs: list, show, logs, events."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from osprotocol.cli.output import (
     write,
     write_table,
 )
-from osprotocol.cli.registry import Chosen, command
+from osprotocol.cli.registry import RunFilter, command
 from osprotocol.cli.session import Session
 from osprotocol.cli.values import moment
 from osprotocol.client import Client
@@ -48,7 +48,7 @@ from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot, Waiting
 
-_FOLLOW_S = 0.2
+_POLL_INTERVAL_S = 0.2
 
 RunId = Annotated[str, typer.Argument(metavar="RUN", help="Run id, or its first characters.")]
 FailureId = Annotated[
@@ -66,7 +66,7 @@ Follow = Annotated[bool, typer.Option("--follow", "-f", help="Keep printing unti
 async def list_runs(
     session: Session,
     *,
-    chosen: Chosen,
+    chosen: RunFilter,
     since: Annotated[
         str | None, typer.Option("--since", metavar="WHEN", help="Only runs created since: 2h, 7d or an ISO 8601 date.")
     ] = None,
@@ -85,7 +85,7 @@ async def list_runs(
     async with session.connect() as client:
         if parent is not None:
             chosen["parent"] = (await client.get(parent)).id
-        runs, more = await _pages(client, chosen, None if everything else limit)
+        runs, has_more = await _fetch_runs(client, chosen, None if everything else limit)
     has_titles = not on_terminal() or any(map(own_title, runs))
 
     def row(run: RunSnapshot) -> tuple[object, ...]:
@@ -95,22 +95,22 @@ async def list_runs(
 
     columns = ("RUN", "WORKFLOW", "STATUS", "PROGRESS", "CREATED", *(["TITLE"] * has_titles))
     session.write_list(runs, columns, row, "no runs")
-    if more and not session.json:
+    if has_more and not session.json:
         say("more runs exist; use --limit or --all")
 
 
 def ended(failure: str | None, since: str | None) -> dict[str, Any]:
-    """What the options about the end of runs add to a filter."""
-    given = {"failure": failure, "ended_after": None if since is None else moment(since, "--ended-since")}
-    return {name: value for name, value in given.items() if value is not None}
+    """Return the filter entries for the options --failure and --ended-since."""
+    entries = {"failure": failure, "ended_after": None if since is None else moment(since, "--ended-since")}
+    return {name: value for name, value in entries.items() if value is not None}
 
 
-async def _pages(client: Client, chosen: Chosen, limit: int | None) -> tuple[list[RunSnapshot], bool]:
+async def _fetch_runs(client: Client, run_filter: RunFilter, limit: int | None) -> tuple[list[RunSnapshot], bool]:
     runs: list[RunSnapshot] = []
     cursor: str | None = None
     while True:
         size = _limits.PAGE_SIZE if limit is None else min(limit - len(runs), _limits.PAGE_SIZE)
-        page = await client.runs(**chosen, limit=size, cursor=cursor)
+        page = await client.runs(**run_filter, limit=size, cursor=cursor)
         runs += page.items
         cursor = page.next_cursor
         if cursor is None or len(runs) == limit:
@@ -118,15 +118,15 @@ async def _pages(client: Client, chosen: Chosen, limit: int | None) -> tuple[lis
 
 
 async def all_requests(client: Client, **filter: Any) -> list[Request]:
-    """Every request that a filter of `Client.requests` lets through, oldest first."""
+    """Return all requests that match a filter of `Client.requests`, oldest first."""
     return [request async for request in client.requests(**filter)]
 
 
 async def find(client: Client, id: str) -> tuple[Execution[Any], Request | None]:
-    """A run by its id, or a request by its id and its run.
+    """Look up an id as a run, then as a request. Return the run, and the request if the id names one.
 
     Raises:
-        RunNotFoundError: neither has that id.
+        RunNotFoundError: no run or request has that id.
     """
     try:
         return await client.get(id), None
@@ -160,23 +160,23 @@ async def show(
         execution, request = await find(client, id)
         if request is not None:
             if value is not None:
-                found = await _answer(execution, request, value)
+                found = await _full_answer(execution, request, value)
                 write(to_json(found) if session.json else pretty(found))
             else:
                 write(to_json(request)) if session.json else _write_request(request)
             return
         engine = engine_of(client)
         if value is not None:
-            found = await _whole(engine, execution, value)
+            found = await _full_value(engine, execution, value)
             write(to_json(found) if session.json else pretty(found))
             return
         run = execution.snapshot
         steps = await (execution.steps() if session.json else engine.steps(execution.id))
-        given, large_input, chapter = await _input(engine, run)
+        run_input, large_input, chapter = await _chapter_input(engine, run)
         result, large = None, None
         if run.status is RunStatus.COMPLETED:
             if execution._value is None:
-                await execution.result  # says why there is none
+                await execution.result  # raises the reason why the result is missing
             result, large = preview(execution._value)
             if session.json and large is not None and large.size <= WHOLE_BYTES:
                 result = await execution.read_value(large)
@@ -184,15 +184,15 @@ async def show(
         children = (await client.runs(parent=run.id, limit=_limits.PAGE_SIZE)).items
     if session.json:
         parts: dict[str, Sequence[Wire]] = {"requests": requests, "steps": steps, "children": children}
-        lists = {name: [one.to_wire() for one in ones] for name, ones in parts.items()}
+        lists = {name: [one.to_wire() for one in items] for name, items in parts.items()}
         sizes = {"inputLarge": large_input and large_input.to_wire(), "large": large and large.to_wire()}
-        write(to_json({**run.to_wire(), "input": given, "result": result, **sizes, **lists}))
+        write(to_json({**run.to_wire(), "input": run_input, "result": result, **sizes, **lists}))
         return
-    _write_run(run, given, children, chapter)
-    for asked in requests:
-        say_to = f"  {asked.id}  {asked.kind}: {short(asked.prompt)}"
-        say_to += f" (changed: {clean(summary(changes))})" if (changes := changes_of(asked)) else ""
-        write("Open request:\n" + say_to)
+    _write_run(run, run_input, children, chapter)
+    for open_request in requests:
+        line = f"  {open_request.id}  {open_request.kind}: {short(open_request.prompt)}"
+        line += f" (changed: {clean(summary(changes))})" if (changes := changes_of(open_request)) else ""
+        write("Open request:\n" + line)
     if steps:
         write("Steps:")
         write_table(
@@ -204,30 +204,30 @@ async def show(
             write(f"Arguments of {clean(step.name)}:\n" + pretty(step.arguments))
     if result is not None:
         write("Result:\n" + pretty(result))
-    partial = {"input": large_input, "result": large, **{step.key: step.large for step in steps}}
-    for name, one in partial.items():
-        _say_cut(run.id, name, one)
+    large_by_name = {"input": large_input, "result": large, **{step.key: step.large for step in steps}}
+    for name, one in large_by_name.items():
+        _report_truncation(run.id, name, one)
 
 
-def _say_cut(id: str, name: str, large: LargeValue | None) -> None:
-    """Say how to get all of a value, if only its beginning was printed."""
+def _report_truncation(id: str, name: str, large: LargeValue | None) -> None:
+    """Print how to get the full value, if only its beginning was shown."""
     if large is not None:
         say(f"{name}: the beginning of {large.size:,} bytes; 'osp show {id} --value {name}' prints all of it")
 
 
-async def _answer(execution: Execution[Any], request: Request, name: str) -> Any:
-    """The answer to a request, however large it is.
+async def _full_answer(execution: Execution[Any], request: Request, name: str) -> Any:
+    """Return the full answer to a request, however large it is.
 
     Raises:
-        CommandError: it is not the answer that is wanted.
+        CommandError: `name` is not "answer".
     """
     if name != "answer":
         raise CommandError(f"--value: request {request.id} has no value {name!r}; use answer")
     return request.answer if request.large is None else await execution.read_value(request.large)
 
 
-async def _input(engine: Engine, run: RunSnapshot) -> tuple[Any, LargeValue | None, str | None]:
-    """What the chapter of a run began with, and which chapter that is, if it is not the first."""
+async def _chapter_input(engine: Engine, run: RunSnapshot) -> tuple[Any, LargeValue | None, str | None]:
+    """Return the current chapter's input, its large-value reference, and a description unless it is the first one."""
     found = await engine.read_events(run.id, run.chapter_event - 1, 1)
     if not found:
         return None, None, None
@@ -236,8 +236,8 @@ async def _input(engine: Engine, run: RunSnapshot) -> tuple[Any, LargeValue | No
     return (first.data or {}).get("input"), first.large, chapter
 
 
-async def _whole(engine: Engine, execution: Execution[Any], name: str) -> Any:
-    """The input or result of a run, or what a step gave, however large it is.
+async def _full_value(engine: Engine, execution: Execution[Any], name: str) -> Any:
+    """Return the full input or result of a run, or the full result of a step, however large it is.
 
     Raises:
         CommandError: the run has no such value.
@@ -246,7 +246,7 @@ async def _whole(engine: Engine, execution: Execution[Any], name: str) -> Any:
         if not execution.status.is_final:
             raise CommandError(f"--value: run {execution.id} has no result yet; it is {execution.status.value}")
         return await execution.result
-    value, large, _ = await _input(engine, execution.snapshot)
+    value, large, _ = await _chapter_input(engine, execution.snapshot)
     if name != "input":
         step = next((one for one in await engine.steps(execution.id) if one.key == name), None)
         if step is None:
@@ -308,7 +308,7 @@ def _write_run(run: RunSnapshot, value: Any, children: tuple[RunSnapshot, ...], 
 
 
 def _wait_text(wait: Waiting) -> str | None:
-    """What a run waits for that is no question to people."""
+    """Describe a wait for a message or for a slot. Return None for other waits."""
     if wait.kind == "message":
         return f"{awaited(wait)}, key {wait.key}" + (f", until {instant(wait.until)}" if wait.until else "")
     return awaited(wait) if wait.kind == "place" else None
@@ -346,19 +346,19 @@ def _write_request(request: Request) -> None:
         vote += f" for {clean(response.on_behalf_of)}" if response.on_behalf_of else ""
         write(f"{clean(response.by)} {vote} {instant(response.at)} {clean(response.reason or '')}".rstrip())
     for one in request.delegations:
-        told = f"reassigned from {one.by} to {one.to}" if one.reassigned else f"{one.by} asked {one.to} to answer"
-        write(clean(f"{told} {one.reason or ''}".rstrip()))
+        text = f"reassigned from {one.by} to {one.to}" if one.reassigned else f"{one.by} asked {one.to} to answer"
+        write(clean(f"{text} {one.reason or ''}".rstrip()))
     if request.payload is not None:
         write("Payload:\n" + pretty(request.payload))
     if attachments_in(request.payload):
         write(f"'osp download {request.id}' saves the files")
     if request.original is not None:
         write("Before it was changed:\n" + pretty(request.original))
-    _say_cut(request.id, "answer", request.large)
+    _report_truncation(request.id, "answer", request.large)
 
 
 def write_facts(facts: dict[str, object]) -> None:
-    """Names and facts, one a line, without those that are empty."""
+    """Print one aligned ``name: value`` line for each fact that is not empty."""
     width = max(len(name) for name in facts) + 2
     for name, fact in facts.items():
         if fact not in (None, ""):
@@ -378,27 +378,27 @@ async def logs(
     """Print the log of a run. With --follow, also the text that running steps send."""
     async with session.connect() as client, AsyncExitStack() as stack:
         execution, text = await client.get(run), LiveText()
-        following = None
+        follow_task = None
         if follow and not session.json and not execution.status.is_final:
-            following = asyncio.create_task(text.follow(execution))
-            stack.push_async_callback(cancel_all, following)
+            follow_task = asyncio.create_task(text.follow(execution))
+            stack.push_async_callback(cancel_all, follow_task)
         number = 0
         if tail is not None:
             newest = await execution.read_logs(limit=-tail)
             number = newest[0].number - 1 if newest else 0
         while True:
-            ended = execution.status.is_final  # asked before reading, so that nothing is missed
+            has_ended = execution.status.is_final  # checked before reading, so that no line is missed
             while lines := await execution.read_logs(after=number):
                 text.pause()
                 for line in lines:
                     write(to_json(line) if session.json else log_text(line))
                 number = lines[-1].number
-            if ended or not follow:
+            if has_ended or not follow:
                 break
-            await asyncio.sleep(_FOLLOW_S)
+            await asyncio.sleep(_POLL_INTERVAL_S)
             await execution.refresh()
-        if following is not None:
-            await following
+        if follow_task is not None:
+            await follow_task
 
 
 @command("events")

@@ -1,4 +1,4 @@
-"""Commands about schedules: add, list, show, pause, resume, delete, backfill."""
+"""Commands for schedules: add, list, show, pause, resume, delete, backfill."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ from osprotocol.errors import ScheduleNotFoundError, UnknownWorkflowError
 from osprotocol.protocol.http import RunIds
 from osprotocol.protocol.schedule import EVERY, ScheduleInfo
 
-_OVERLAPS = {
+_TEXT_BY_OVERLAP = {
     "skip": "skip, while the last run has not ended",
     "allow": "allow, runs may overlap",
     "cancel": "cancel the last run, if it has not ended",
 }
-_SHOWN = "%a %Y-%m-%d %H:%M:%S %Z"
+_TIME_FORMAT = "%a %Y-%m-%d %H:%M:%S %Z"
 
 schedules = group("schedule", "Manage schedules, which start runs at set times.")
 
@@ -36,10 +36,10 @@ Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the schedule.
 
 
 async def _find(client: Client, name: str) -> Schedule:
-    """The schedule of that name.
+    """Return the schedule with that name.
 
     Raises:
-        ScheduleNotFoundError: there is none.
+        ScheduleNotFoundError: no schedule has that name.
     """
     for schedule in await client.schedules():
         if schedule.name == name:
@@ -87,7 +87,7 @@ async def schedule_add(
         run = client.create_run(workflow, *args, **kwargs)
         schedule = await client.schedule(name, rule if every is None else every, run, zone=zone, overlap=overlap, by=by)  # type: ignore[arg-type]
         alive = [one for one in await client.workers() if one.status == "alive"]
-    session.write(schedule.info, f"{name} starts {schedule.info.workflow} {_next(schedule.info)}")
+    session.write(schedule.info, f"{name} starts {schedule.info.workflow} {_next_run_text(schedule.info)}")
     if not session.json and not any(workflow.name in one.workflows for one in alive):
         say(f"to start and execute its runs, start a worker: osp worker {shlex.quote(clean(target))}")
 
@@ -102,17 +102,19 @@ async def schedule_list(session: Session) -> None:
 
 
 def _row(info: ScheduleInfo) -> tuple[object, ...]:
-    coming = "paused" if info.paused_at else when(info.next_ticks[0] if info.next_ticks else None)
+    next_run = "paused" if info.paused_at else when(info.next_ticks[0] if info.next_ticks else None)
     if info.overdue_since is not None:
-        coming = "overdue"
-    return info.name, info.workflow, info.rule_text, info.zone, coming, info.last_run
+        next_run = "overdue"
+    return info.name, info.workflow, info.rule_text, info.zone, next_run, info.last_run
 
 
-def _next(info: ScheduleInfo) -> str:
+def _next_run_text(info: ScheduleInfo) -> str:
     if info.paused_at:
         return "when it is resumed"
     return (
-        f"next at {info.next_ticks[0].astimezone(zone_for_display(info.zone)):{_SHOWN}}" if info.next_ticks else "never"
+        f"next at {info.next_ticks[0].astimezone(zone_for_display(info.zone)):{_TIME_FORMAT}}"
+        if info.next_ticks
+        else "never"
     )
 
 
@@ -133,7 +135,7 @@ async def schedule_show(session: Session, name: Name) -> None:
             "Rule": info.rule_text,
             "Zone": info.zone,
             "Input": None if info.input == {} else short(to_json(info.input), 200),
-            "Overlap": _OVERLAPS[info.overlap],
+            "Overlap": _TEXT_BY_OVERLAP[info.overlap],
             "Paused": f"{instant(info.paused_at)} by {info.paused_by}" if info.paused_at else None,
             "Problem": info.warning,
             "Skipped": skipped,
@@ -144,7 +146,7 @@ async def schedule_show(session: Session, name: Name) -> None:
     if ticks:
         write("Next runs:")
     for tick in ticks:
-        write(f"  {tick.astimezone(zone_for_display(info.zone)):{_SHOWN}}  {when(tick)}")
+        write(f"  {tick.astimezone(zone_for_display(info.zone)):{_TIME_FORMAT}}  {when(tick)}")
     if runs:
         write("Last runs:")
     for run in runs:
@@ -169,12 +171,16 @@ async def schedule_delete(session: Session, name: Name, by: By = None) -> None:
     await _change(session, name, "deleted", by)
 
 
-async def _change(session: Session, name: str, done: str, by: str | None) -> None:
+async def _change(session: Session, name: str, new_state: str, by: str | None) -> None:
     async with session.connect() as client:
         schedule = await _find(client, name)
-        acts: dict[str, Any] = {"paused": schedule.pause, "resumed": schedule.resume, "deleted": schedule.delete}
-        await acts[done](by=by)
-    session.write(schedule.info, f"{name} {done}")
+        action_by_state: dict[str, Any] = {
+            "paused": schedule.pause,
+            "resumed": schedule.resume,
+            "deleted": schedule.delete,
+        }
+        await action_by_state[new_state](by=by)
+    session.write(schedule.info, f"{name} {new_state}")
 
 
 @command("backfill", schedules)

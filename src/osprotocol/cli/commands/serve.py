@@ -1,4 +1,4 @@
-"""The command `serve`: workers, the HTTP API and the console in one process."""
+"""`osp serve`: runs a worker, the HTTP API and the console in one process."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from osprotocol.cli.commands.sso import (
     SsoClient,
     SsoGroups,
     SsoRole,
-    company_settings,
+    sso_settings,
 )
 from osprotocol.cli.commands.workers import DEFAULT_GRACE, Concurrency, Grace
 from osprotocol.cli.exits import CommandError
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from osprotocol.client import Client
     from osprotocol.server.settings import ServerSettings
 
-_LINK = timedelta(minutes=10)
+_LINK_LIFETIME = timedelta(minutes=10)
 
 Targets = Annotated[
     list[str] | None,
@@ -101,7 +101,7 @@ async def serve(
         allow_self_approval=allow_self_approval,
         allow_hosts=tuple(allow_host or ()),
         channels=channel_settings(),
-        **company_settings(sso, sso_client, sso_groups, sso_role, proxy_user, proxy_groups, proxy_from),
+        **sso_settings(sso, sso_client, sso_groups, sso_role, proxy_user, proxy_groups, proxy_from),
     )
     if session.is_remote:
         raise CommandError(
@@ -110,17 +110,17 @@ async def serve(
     grace_s = duration(grace, "--grace").total_seconds()
     share_memory()
     selected = load_selection(targets or [])
-    work: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
+    worker_options: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
     path = session.database()
     if path is not None and not path.exists():
         from osprotocol.server.start_checks import check_host_without_people
 
-        check_host_without_people(settings, path)  # before a database is made that nobody can use
+        check_host_without_people(settings, path)  # before creating a database that nobody could use
     _log_to_stderr(requests=access_log)
     with Interrupts(grace_s) as interrupts:
-        async with session.connect(worker=bool(targets), create=True, **work) as client:
-            known = sorted(selected or known_workflows()) if targets else []
-            await _serve(session, client, services_of(client), settings, known, interrupts)
+        async with session.connect(worker=bool(targets), create=True, **worker_options) as client:
+            workflow_names = sorted(selected or known_workflows()) if targets else []
+            await _serve(session, client, services_of(client), settings, workflow_names, interrupts)
     return 0
 
 
@@ -129,7 +129,7 @@ async def _serve(
     client: Client,
     services: Services,
     settings: ServerSettings,
-    known: list[str],
+    workflow_names: list[str],
     interrupts: Interrupts,
 ) -> None:
     from osprotocol._http.address import is_loopback
@@ -137,13 +137,13 @@ async def _serve(
     from osprotocol.server.serve import address_of, serving
 
     raise_descriptor_limit()
-    async with serving(client, services, settings) as taken:
-        address = address_of(taken)
-        link = await _link(services, address) if is_loopback(taken.host) else None
+    async with serving(client, services, settings) as bound:
+        address = address_of(bound)
+        link = await _sign_in_link(services, address) if is_loopback(bound.host) else None
         if session.json:
-            write(to_json({"address": address, "signIn": link, "workflows": known}))
+            write(to_json({"address": address, "signIn": link, "workflows": workflow_names}))
         else:
-            write(f"serving {address}" + (f", executing runs of {', '.join(known)}" if known else ""))
+            write(f"serving {address}" + (f", executing runs of {', '.join(workflow_names)}" if workflow_names else ""))
             if link is not None:
                 write(f"sign in as {operating_system_user()} (once, within 10 minutes): {link}")
             if settings.channels:
@@ -151,11 +151,14 @@ async def _serve(
             say("press Ctrl-C to stop")
         sys.stdout.flush()
         await interrupts.wait_for_stop(quiet=session.json)
-        embedded_engine_of(client).shutdown.begin()  # steps and HTTP requests finish side by side
+        embedded_engine_of(client).shutdown.begin()  # drain steps and HTTP requests concurrently
 
 
-async def _link(services: Services, address: str) -> str | None:
-    """A link that signs the person in who started the server; on a new database that person gets every role."""
+async def _sign_in_link(services: Services, address: str) -> str | None:
+    """Return a sign-in link for the operating system user, or None if that is not an enabled user.
+
+    If the database has no users yet, add that user first, with every role.
+    """
     me = operating_system_user()
     if not await services.users.all():
         await services.users.add(me, ROLES, by=me)
@@ -164,20 +167,20 @@ async def _link(services: Services, address: str) -> str | None:
     if user is None or user.disabled:
         say(f"sign in with a password, or with a link from 'osp user link NAME --address {address}'")
         return None
-    until = to_datetime(SystemClock().now()) + _LINK
-    return f"{address}/sign-in?code={quote(await services.links.create_sign_in(user.name, until, by=me))}"
+    expires_at = to_datetime(SystemClock().now()) + _LINK_LIFETIME
+    return f"{address}/sign-in?code={quote(await services.links.create_sign_in(user.name, expires_at, by=me))}"
 
 
 def _log_to_stderr(*, requests: bool) -> None:
-    """A line for what goes wrong, and if wanted for each request; the guard leaves query strings out."""
+    """Log problems to standard error, and each HTTP request if `requests`. The middleware omits query strings."""
     from osprotocol._values.redaction import RedactingFilter
 
     handler = show_warnings()
-    handler.setLevel(logging.NOTSET)  # the loggers have theirs
+    handler.setLevel(logging.NOTSET)  # the loggers filter by level
     handler.addFilter(RedactingFilter())
     access = logging.INFO if requests else logging.WARNING
-    levels = {"osprotocol.access": access, "osprotocol.server": logging.WARNING, "uvicorn": logging.WARNING}
-    for name, level in levels.items():
+    level_by_logger = {"osprotocol.access": access, "osprotocol.server": logging.WARNING, "uvicorn": logging.WARNING}
+    for name, level in level_by_logger.items():
         logger = logging.getLogger(name)
         logger.setLevel(level)
         logger.propagate = False

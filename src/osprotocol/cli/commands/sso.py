@@ -1,4 +1,4 @@
-"""The options of `serve` for people who sign in with the account of their company."""
+"""The single sign-on options of `osp serve`: OpenID Connect and authenticating proxies."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from osprotocol.cli.exits import CommandError
 if TYPE_CHECKING:
     from osprotocol.server.settings import ProviderSettings
 
-_SECRET = "OSP_SSO_SECRET"
+_SECRET_ENV = "OSP_SSO_SECRET"
 
 Sso = Annotated[
     str | None,
@@ -57,7 +57,7 @@ ProxyFrom = Annotated[
 ]
 
 
-def company_settings(
+def sso_settings(
     sso: str | None,
     sso_client: str | None,
     sso_groups: str,
@@ -66,10 +66,10 @@ def company_settings(
     proxy_groups: str | None,
     proxy_from: list[str] | None,
 ) -> dict[str, Any]:
-    """What these options are as fields of `ServerSettings`.
+    """Convert these options to fields of `ServerSettings`.
 
     Raises:
-        CommandError: one needs another one, or the secret is missing.
+        CommandError: an option requires another one, or the client secret is missing.
     """
     from osprotocol.server.settings import ProxySettings
 
@@ -89,17 +89,19 @@ def _provider(issuer: str | None, client: str | None, groups: str) -> ProviderSe
         return None
     if not issuer or not client:
         raise CommandError("--sso and --sso-client must be used together")
-    return ProviderSettings(issuer, client, _secret(), groups)
+    return ProviderSettings(issuer, client, _read_secret(), groups)
 
 
-def _secret() -> str:
-    secret, file = os.environ.get(_SECRET), os.environ.get(f"{_SECRET}_FILE")
+def _read_secret() -> str:
+    secret, file = os.environ.get(_SECRET_ENV), os.environ.get(f"{_SECRET_ENV}_FILE")
     if not secret and file:
         try:
             secret = Path(file).read_text(encoding="utf-8")
         except (OSError, UnicodeError) as error:
             reason = error.strerror if isinstance(error, OSError) else "it is not text"
-            raise CommandError(f"{_SECRET}_FILE: cannot read {file}: {reason}") from None
+            raise CommandError(f"{_SECRET_ENV}_FILE: cannot read {file}: {reason}") from None
     if not secret or not secret.strip():
-        raise CommandError(f"--sso needs the client secret of the provider; set {_SECRET}, or {_SECRET}_FILE to a file")
+        raise CommandError(
+            f"--sso needs the client secret of the provider; set {_SECRET_ENV}, or {_SECRET_ENV}_FILE to a file"
+        )
     return secret.strip()

@@ -1,4 +1,4 @@
-"""`osp watch`."""
+"""`osp watch`: a live view of runs."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from osprotocol._text.status import state_text
 from osprotocol.cli.interactive.display import count_text, progress_text
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.output import clean, on_terminal, to_json, when, write
-from osprotocol.cli.registry import Chosen, command
+from osprotocol.cli.registry import RunFilter, command
 from osprotocol.cli.session import Session
 from osprotocol.client import Client
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
@@ -20,61 +20,61 @@ from osprotocol.protocol.snapshot import RunSnapshot
 if TYPE_CHECKING:
     from rich.table import Table
 
-_EVERY_S = 0.5
-_ENDED_SHOWN = 10
+_REFRESH_INTERVAL_S = 0.5
+_MAX_ENDED_RUNS = 10
 
 
 @command("watch")
-async def watch(session: Session, chosen: Chosen) -> None:
+async def watch(session: Session, chosen: RunFilter) -> None:
     """Show runs live until you press Ctrl-C.
 
     In a terminal: a table with progress bars. In a pipe, or with --json: a line for each change.
     """
     with Interrupts() as interrupts:
         async with session.connect() as client:
-            await client.runs(**chosen, limit=1)  # refuses a filter that is wrong
+            await client.runs(**chosen, limit=1)  # raises if the filter is invalid
             wanted = {RunStatus(one) for one in chosen.pop("status", RunStatus)}
-            live = _Live() if on_terminal() and not session.json else _Changes(session.json)
+            view = _TableView() if on_terminal() and not session.json else _LineView(session.json)
             try:
                 while interrupts.received is None:
-                    live.show(await _runs(client, chosen, wanted))
+                    view.show(await _fetch_runs(client, chosen, wanted))
                     with suppress(TimeoutError):
-                        await asyncio.wait_for(interrupts.came.wait(), _EVERY_S)
+                        await asyncio.wait_for(interrupts.came.wait(), _REFRESH_INTERVAL_S)
             finally:
-                live.close()
+                view.close()
 
 
-async def _runs(client: Client, chosen: Chosen, wanted: set[RunStatus]) -> list[RunSnapshot]:
-    """What is not final, then the newest that ended."""
+async def _fetch_runs(client: Client, run_filter: RunFilter, wanted: set[RunStatus]) -> list[RunSnapshot]:
+    """Return the unfinished runs, followed by the newest runs that have ended."""
     runs: list[RunSnapshot] = []
-    for statuses, limit in ((wanted - FINAL_STATUSES, _limits.PAGE_SIZE), (wanted & FINAL_STATUSES, _ENDED_SHOWN)):
+    for statuses, limit in ((wanted - FINAL_STATUSES, _limits.PAGE_SIZE), (wanted & FINAL_STATUSES, _MAX_ENDED_RUNS)):
         if statuses:
-            page = await client.runs(status=sorted(statuses), limit=limit, **chosen)
+            page = await client.runs(status=sorted(statuses), limit=limit, **run_filter)
             runs += page.items
     return runs
 
 
-class _Changes:
-    """A line for each change, for pipes."""
+class _LineView:
+    """Prints a line for each change, for pipes."""
 
     def __init__(self, as_json: bool) -> None:
         self._json = as_json
-        self._shown: dict[str, int] = {}
+        self._last_event_by_run_id: dict[str, int] = {}
 
     def show(self, runs: list[RunSnapshot]) -> None:
-        """Write those that changed, oldest first."""
+        """Print the runs that changed, oldest first."""
         for run in reversed(runs):
-            if self._shown.get(run.id) != run.event:
-                self._shown[run.id] = run.event
+            if self._last_event_by_run_id.get(run.id) != run.event:
+                self._last_event_by_run_id[run.id] = run.event
                 text = "\t".join((run.id, run.workflow, state_text(run), clean(progress_text(run.progress).strip())))
                 write(to_json(run) if self._json else text)
 
     def close(self) -> None:
-        """Nothing is left to tidy."""
+        """Do nothing: line output needs no cleanup."""
 
 
-class _Live(_Changes):
-    """A table that is drawn anew, for terminals."""
+class _TableView(_LineView):
+    """Redraws a table in place, for terminals."""
 
     def __init__(self) -> None:
         super().__init__(as_json=False)
@@ -86,12 +86,12 @@ class _Live(_Changes):
         self._live.start()
 
     def show(self, runs: list[RunSnapshot]) -> None:
-        """Draw as many runs as the screen has room for."""
-        room = max(3, self._console.size.height - 3)
-        self._live.update(_table(runs[:room], len(runs) - room), refresh=True)
+        """Draw as many runs as fit on the screen."""
+        max_rows = max(3, self._console.size.height - 3)
+        self._live.update(_table(runs[:max_rows], len(runs) - max_rows), refresh=True)
 
     def close(self) -> None:
-        """Give the cursor back; the last picture stays."""
+        """Restore the cursor. The last frame stays on the screen."""
         self._live.stop()
 
 

@@ -1,4 +1,4 @@
-"""Commands about webhooks, which notify other systems: add, list, test, rotate, replay, off, on, remove."""
+"""Commands for webhooks, which notify other systems: add, list, test, rotate, replay, off, on, remove."""
 
 from __future__ import annotations
 
@@ -52,15 +52,15 @@ async def webhook_add(
             name, url, event or (), private=private or None, by=operating_system_user()
         )
         info = await services.webhooks.info(name)
-    _write_new(session, info, secret)
+    _write_with_secret(session, info, secret)
 
 
-def _write_new(session: Session, info: WebhookInfo, secret: str | None) -> None:
-    told = f"{info.name} gets {', '.join(info.events)}"
-    shown = f"{told}; its secret stays the same" if secret is None else secret
-    session.write(NewWebhook(**dict(info), secret=secret), shown)
+def _write_with_secret(session: Session, info: WebhookInfo, secret: str | None) -> None:
+    subscription = f"{info.name} gets {', '.join(info.events)}"
+    text = f"{subscription}; its secret stays the same" if secret is None else secret
+    session.write(NewWebhook(**dict(info), secret=secret), text)
     if secret is not None and not session.json:
-        say(f"{told}; save the secret now, it cannot be shown again")
+        say(f"{subscription}; save the secret now, it cannot be shown again")
 
 
 @command("list", webhooks)
@@ -77,7 +77,7 @@ def _row(info: WebhookInfo) -> tuple[object, ...]:
 
 
 def state_of(info: WebhookInfo) -> str:
-    """Whether a webhook works, in words."""
+    """Describe a webhook's state: on, off or failing, with the reason."""
     if info.off_at is not None:
         return f"off: {info.off_reason}"
     if info.failing_since is not None and info.failed:
@@ -93,9 +93,9 @@ async def webhook_test(session: Session, name: Name) -> ExitCode:
     """
     from osprotocol.server.outbound.webhooks import Sending
 
-    async with session.services(alternative=_API) as services, Sending(SystemClock()) as sending:
-        answer = await sending.test(await services.webhooks.find(name))
-    result = WebhookTest(ok=answer.problem is None, problem=answer.problem)
+    async with session.services(alternative=_API) as services, Sending(SystemClock()) as sender:
+        response = await sender.test(await services.webhooks.find(name))
+    result = WebhookTest(ok=response.problem is None, problem=response.problem)
     session.write(result, f"{name} accepted the message" if result.ok else f"{name}: {result.problem}")
     return ExitCode.SUCCESS if result.ok else ExitCode.FAILED
 
@@ -106,7 +106,7 @@ async def webhook_rotate(session: Session, name: Name) -> None:
     async with session.services(alternative=_API) as services:
         secret = await services.webhooks.rotate_secret(name, by=operating_system_user())
         info = await services.webhooks.info(name)
-    _write_new(session, info, secret)
+    _write_with_secret(session, info, secret)
 
 
 @command("replay", webhooks)

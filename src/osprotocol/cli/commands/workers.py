@@ -1,4 +1,4 @@
-"""Commands about work: worker, workers, evict, workflows."""
+"""Commands for workers and their workflows: worker, workers, evict, workflows."""
 
 from __future__ import annotations
 
@@ -61,11 +61,11 @@ async def worker(
     show_warnings()
     with Interrupts(grace_s) as interrupts:
         async with session.connect(worker=True, create=True, **settings) as client:
-            known = [one.name for one in client.workflows()]
+            workflow_names = [one.name for one in client.workflows()]
             if session.json:
-                write(to_json({"workflows": known}))
+                write(to_json({"workflows": workflow_names}))
             else:
-                say(f"executing runs of {', '.join(known)}; press Ctrl-C to stop")
+                say(f"executing runs of {', '.join(workflow_names)}; press Ctrl-C to stop")
             await interrupts.wait_for_stop(quiet=session.json)
     return ExitCode.SUCCESS
 
@@ -138,15 +138,21 @@ async def workflows(
 
 
 def _workflow_row(one: WorkflowInfo) -> tuple[object, ...]:
-    return one.name, one.version, _arguments(one.input_schema), _type(one.output_schema), short(one.description or "")
+    return (
+        one.name,
+        one.version,
+        _parameters_text(one.input_schema),
+        _type_text(one.output_schema),
+        short(one.description or ""),
+    )
 
 
-def _arguments(schema: dict[str, Any] | None) -> str:
-    """Their names; those in brackets may be left out."""
+def _parameters_text(schema: dict[str, Any] | None) -> str:
+    """Return the names of a workflow's parameters, with the optional ones in brackets."""
     names = {} if schema is None else schema["properties"]
-    needed = () if schema is None else schema.get("required", ())
-    return clean(" ".join(name if name in needed else f"[{name}]" for name in names) or "nothing")
+    required = () if schema is None else schema.get("required", ())
+    return clean(" ".join(name if name in required else f"[{name}]" for name in names) or "nothing")
 
 
-def _type(schema: dict[str, object]) -> str:
+def _type_text(schema: dict[str, object]) -> str:
     return clean(schema.get("title") or schema.get("type") or "any JSON")
