@@ -1,4 +1,4 @@
-"""Whose turn it is: who may answer a request, what waits for a person, and what comes next."""
+"""Eligibility: who may answer a request, which requests wait for a user, and which one comes next."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from osprotocol.server.auth.permissions import Permission, Principal, right_to_a
 from osprotocol.server.state import ServingFor
 
 QUESTIONS = ("approval", "input")
-"""What people are asked. `attention`, which a run needs of those who look after it, stands with what failed."""
+"""The request kinds in an inbox. Attention requests go to operators and are listed with the failures."""
 MOST = 1_000
-"""How many open requests of each kind are looked at, so that the most urgent of them come first."""
-_COUNTED = 100
+"""How many open requests of each kind are read and then sorted by urgency."""
+_MAX_COUNTED = 100
 
 
 async def turn_of(here: ServingFor, request: Request) -> Seat | str:
-    """From which seat this person may answer a request now, or why they may not, in words; empty if it is closed."""
+    """Return the voter slot in which the user may answer now, or the denial reason as text; empty if closed."""
     if request.status != "open":
         return ""
     if request.damaged:
@@ -31,8 +31,8 @@ async def turn_of(here: ServingFor, request: Request) -> Seat | str:
         if request.kind == "attention":
             return "This is about the code. It needs a person with the role operator."
         return "Only people with the role approver can answer this."
-    seat = await here.services.open_requests.voter_slot(request.id, here.who.name, strict=here.who.strict)
-    match seat:
+    slot = await here.services.open_requests.voter_slot(request.id, here.who.name, strict=here.who.strict)
+    match slot:
         case Bar.ANSWERED:
             vote = {True: "approved", False: "rejected", None: "voted on"}[vote_of(here.who, request)]
             return f"You already {vote} this. Other people must vote now."
@@ -47,86 +47,88 @@ async def turn_of(here: ServingFor, request: Request) -> Seat | str:
         case Bar.REASSIGNED:
             return "An admin reassigned your answer to another person."
         case Bar.DISABLED | Bar.OTHER_WORKFLOW:
-            return f"Your user {seat.value}."
+            return f"Your user {slot.value}."
         case None:
             return "This request was deleted."
         case Seat() if needs_sign_in(here.who, request):
             return "Sign in to answer this, because different people must decide."
         case Seat():
-            return seat
+            return slot
 
 
 async def blocked(here: ServingFor, request: Request) -> str:
-    """Why this person's answer would not count, in words; empty when it would."""
-    turn = await turn_of(here, request)
-    return turn if isinstance(turn, str) else ""
+    """Return why the user's answer would not count; empty if it would, or if the request is closed."""
+    slot = await turn_of(here, request)
+    return slot if isinstance(slot, str) else ""
 
 
-async def answerable(here: ServingFor, asked: list[Request]) -> list[Request]:
-    """Those of a run's open requests that wait for this person.
+async def answerable(here: ServingFor, open_requests: list[Request]) -> list[Request]:
+    """Return those of a run's open requests that wait for the user.
 
-    If there are none, those that another person must answer because this one started the run.
+    If there are none, return those that another user must answer because this one started the run.
     """
-    if not asked:
+    if not open_requests:
         return []
-    chosen = RequestFilter(person=here.who.name, run_id=asked[0].run_id)
-    mine = list((await here.engine.requests(chosen, _limits.PAGE_SIZE, None)).items)
+    request_filter = RequestFilter(person=here.who.name, run_id=open_requests[0].run_id)
+    mine = list((await here.engine.requests(request_filter, _limits.PAGE_SIZE, None)).items)
     me, may = identity(here.who.name), here.who.may
-    return mine or [one for one in asked if me in map(identity, one.started_by) and may(right_to_answer(one.kind))]
+    return mine or [
+        one for one in open_requests if me in map(identity, one.started_by) and may(right_to_answer(one.kind))
+    ]
 
 
 def vote_of(who: Principal, request: Request) -> bool | None:
-    """How this person voted; None without a vote."""
+    """Return the user's latest vote; None without one."""
     person = identity(who.name)
     votes = [one.approved for one in request.responses if identity(one.by) == person]
     return votes[-1] if votes else None
 
 
 def has_answered(who: Principal, request: Request) -> bool:
-    """Whether this person voted, or gave the answer."""
+    """Return whether the user has voted on or answered a request."""
     return any(identity(one.by) == identity(who.name) for one in request.responses)
 
 
 def urgency(request: Request) -> tuple[bool, datetime, datetime]:
-    """Sorts by deadline, then by age; what has no deadline comes last."""
+    """Return a sort key: by deadline, then by age. Requests without a deadline come last."""
     return request.expires_at is None, request.expires_at or request.opened_at, request.opened_at
 
 
 async def waiting(here: ServingFor) -> tuple[list[Request], list[Request]]:
-    """The questions that this person could answer, and all that this person sees; the most urgent first."""
+    """Return the inbox requests that the user may answer, and all that the user sees, most urgent first."""
     everything, _ = await oldest(here, None, MOST)
     mine = (await oldest(here, here.who.name, MOST))[0] if everything and here.who.may(Permission.ANSWER) else []
     return sorted(mine, key=urgency), sorted(everything, key=urgency)
 
 
 async def count(here: ServingFor) -> tuple[int, str]:
-    """How many questions wait for this person, and how a badge says it: ``100+`` when there may be more."""
+    """Return how many inbox requests wait for the user, and the badge text: ``100+`` if there may be more."""
     if not here.who.may(Permission.ANSWER):
         return 0, ""
-    found, more = await oldest(here, here.who.name)
-    return len(found), f"{len(found)}+" if more else str(len(found))
+    found, has_more = await oldest(here, here.who.name)
+    return len(found), f"{len(found)}+" if has_more else str(len(found))
 
 
-async def oldest(here: ServingFor, person: str | None, most: int = _COUNTED) -> tuple[list[Request], bool]:
-    """The questions that wait longest, of a person or of all, so many of each kind; and whether there are more."""
-    found, more = list[Request](), False
+async def oldest(here: ServingFor, person: str | None, limit: int = _MAX_COUNTED) -> tuple[list[Request], bool]:
+    """Return the oldest open inbox requests of one user or all, up to `limit` per kind, and whether there are more."""
+    found, has_more = list[Request](), False
     for kind in QUESTIONS:
         cursor: str | None = None
-        for _ in range(0, most, _limits.PAGE_SIZE):
-            asked = RequestFilter(True, person, kind)
-            page = await here.engine.requests(asked, min(most, _limits.PAGE_SIZE), cursor)
+        for _ in range(0, limit, _limits.PAGE_SIZE):
+            request_filter = RequestFilter(True, person, kind)
+            page = await here.engine.requests(request_filter, min(limit, _limits.PAGE_SIZE), cursor)
             found += page.items
             cursor = page.next_cursor
             if cursor is None:
                 break
-        more = more or cursor is not None
-    return found, more
+        has_more = has_more or cursor is not None
+    return found, has_more
 
 
 async def next_of(here: ServingFor, view: str, after: Request) -> str | None:
-    """The id of the request that comes after one in a list; the first one when it was the last."""
+    """Return the id of the next request in a list view that the user may answer, wrapping around at the end."""
     mine, everything = await waiting(here)
     items = [one for one in (everything if view == "all" else mine) if one.id != after.id]
     following = [one for one in items if urgency(one) >= urgency(after)]
-    theirs = {one.id for one in mine}
-    return next((one.id for one in (*following, *items) if one.id in theirs), None)
+    answerable_ids = {one.id for one in mine}
+    return next((one.id for one in (*following, *items) if one.id in answerable_ids), None)

@@ -1,4 +1,4 @@
-"""Which answer an error gets: a page for people, a problem for programs."""
+"""Exception handlers: an error page for browsers, and a problem document for programs."""
 
 from __future__ import annotations
 
@@ -27,17 +27,17 @@ _log = logging.getLogger("osprotocol.server")
 
 
 def is_page(request: Request) -> bool:
-    """Whether a person's browser asks for a page, and not a program or a page's script."""
+    """Return whether a request is for an HTML page, as opposed to a path that programs and scripts call."""
     return not request.url.path.startswith(_MACHINE_PATHS)
 
 
 async def _on_error(request: Request, error: Exception) -> Response:
     assert isinstance(error, OSProtocolError)
     if isinstance(error, NotSignedInError) and is_page(request):
-        query = request.url.remove_query_params("code").query  # of a link that does not count
+        query = request.url.remove_query_params("code").query  # the code of an invalid link
         path = request.url.path + (f"?{query}" if query else "")
-        there = f"{_SIGN_IN}?next={quote(path, safe='/')}" if request.method == "GET" else _SIGN_IN
-        return RedirectResponse(there, HTTPStatus.SEE_OTHER)
+        location = f"{_SIGN_IN}?next={quote(path, safe='/')}" if request.method == "GET" else _SIGN_IN
+        return RedirectResponse(location, HTTPStatus.SEE_OTHER)
     if is_page(request):
         return await error_page(request, error)
     if error.http_status >= HTTPStatus.INTERNAL_SERVER_ERROR:
@@ -45,17 +45,17 @@ async def _on_error(request: Request, error: Exception) -> Response:
     return answer_of(error)
 
 
-async def _on_invalid(request: Request, error: Exception) -> Response:
-    """A path or query parameter is wrong."""
+async def _on_validation_error(request: Request, error: Exception) -> Response:
+    """Handle an invalid path or query parameter."""
     assert isinstance(error, RequestValidationError)
     problems = tuple((path_of(tuple(one["loc"][1:])), str(one["msg"])) for one in error.errors())
-    where = sorted({str(one["loc"][0]) for one in error.errors()})
-    what = f"{' and '.join(where)} of the request" if where else "request"
+    sources = sorted({str(one["loc"][0]) for one in error.errors()})
+    what = f"{' and '.join(sources)} of the request" if sources else "request"
     return await _on_error(request, InvalidValueError(what, problems))
 
 
-class _RefusedError(UsageError):
-    """HTTP itself refuses: there is no such page, or it does not take that method."""
+class _HttpError(UsageError):
+    """An HTTP-level error to show as a page, such as an unknown path or an unsupported method."""
 
     def __init__(self, status: int, detail: str) -> None:
         super().__init__(status, detail)
@@ -66,23 +66,23 @@ class _RefusedError(UsageError):
         return self.detail
 
 
-async def _on_refusal(request: Request, error: Exception) -> Response:
+async def _on_http_exception(request: Request, error: Exception) -> Response:
     assert isinstance(error, HTTPException)
     advice = {404: "no such path; docs/http-api.md lists them", 405: f"{request.method} is not allowed for this path"}
     if is_page(request):
         status = error.status_code
         if status == HTTPStatus.METHOD_NOT_ALLOWED and request.method == "GET":
-            status = HTTPStatus.NOT_FOUND  # only a form is sent there
+            status = HTTPStatus.NOT_FOUND  # the path only accepts form posts
         advice[404] = "this page does not exist"
-        return await _on_error(request, _RefusedError(status, advice.get(status, error.detail)))
+        return await _on_error(request, _HttpError(status, advice.get(status, error.detail)))
     return http_problem(error.status_code, advice.get(error.status_code, error.detail), error.headers)
 
 
-async def _on_surprise(request: Request, error: Exception) -> Response:
+async def _on_unexpected(request: Request, error: Exception) -> Response:
     detail = f"an unexpected {type(error).__name__}; see the server's log"
     if is_page(request):
-        with suppress(Exception):  # what cannot be drawn is told as to a program
-            return await error_page(request, _RefusedError(HTTPStatus.INTERNAL_SERVER_ERROR, detail))
+        with suppress(Exception):  # if the page cannot be rendered, respond with a problem document
+            return await error_page(request, _HttpError(HTTPStatus.INTERNAL_SERVER_ERROR, detail))
     problem = Problem(
         type=f"urn:osprotocol:error:{_UNEXPECTED}", title="Unexpected", status=500, detail=detail, code=_UNEXPECTED
     )
@@ -90,12 +90,12 @@ async def _on_surprise(request: Request, error: Exception) -> Response:
 
 
 def install(app: FastAPI) -> None:
-    """Answer every error of this application in this form."""
+    """Register the exception handlers on an application."""
     handlers: dict[Any, Any] = {
         OSProtocolError: _on_error,
-        RequestValidationError: _on_invalid,
-        HTTPException: _on_refusal,
-        Exception: _on_surprise,
+        RequestValidationError: _on_validation_error,
+        HTTPException: _on_http_exception,
+        Exception: _on_unexpected,
     }
     for kind, handler in handlers.items():
         app.add_exception_handler(kind, handler)

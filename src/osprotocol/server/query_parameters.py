@@ -1,4 +1,4 @@
-"""Query parameters: one that a route of the API does not have is refused, for a filter with a typo filters nothing."""
+"""Reject unknown query parameters on API routes, because a misspelled filter would silently filter nothing."""
 
 from __future__ import annotations
 
@@ -10,23 +10,25 @@ from fastapi.routing import APIRoute
 
 from osprotocol.errors import InvalidValueError
 
-_SHOWN = 40
+_MAX_NAME_CHARACTERS = 40
 
 
 def check_query(request: Request) -> None:
-    """Refuse query parameters that the route does not have.
+    """Reject the query parameters that the route does not declare.
 
     Raises:
-        InvalidValueError: with each of them, and those that there are.
+        InvalidValueError: lists each unknown parameter and the valid ones.
     """
     route = request.scope.get("route")
     if not request.url.query or not isinstance(route, APIRoute):
         return
     known = set(_parameters(route.dependant))
-    strange = [name for name in dict.fromkeys(request.query_params) if name not in known]
-    if strange:
-        there = f"use {', '.join(sorted(known))}" if known else "this path has none"
-        problems = tuple((f"$.{name[:_SHOWN]}", f"is not a known parameter; {there}") for name in strange)
+    unknown = [name for name in dict.fromkeys(request.query_params) if name not in known]
+    if unknown:
+        advice = f"use {', '.join(sorted(known))}" if known else "this path has none"
+        problems = tuple(
+            (f"$.{name[:_MAX_NAME_CHARACTERS]}", f"is not a known parameter; {advice}") for name in unknown
+        )
         raise InvalidValueError("query of the request", problems)
 
 

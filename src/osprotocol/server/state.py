@@ -1,4 +1,4 @@
-"""What every route can reach."""
+"""The application state that every route can access."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Serving:
-    """A running server.
+    """The state of a running server.
 
     Attributes:
-        client: the runs.
-        engine: of the client.
+        client: the client for runs.
+        engine: the client's engine.
         services: users, tokens, sessions, webhooks and the audit log.
-        settings: what it was told.
+        settings: the server's configuration.
         hub: live events, shared by all streams.
     """
 
@@ -39,10 +39,10 @@ class Serving:
 
 
 class ServingFor(Serving):
-    """The server's parts for one request: whoever asks reads only what is there for them.
+    """The server's state for one request. Its engine and client return only what the caller may see.
 
     Attributes:
-        whole: the parts for everybody.
+        whole: the unscoped state.
     """
 
     def __init__(self, request: Request) -> None:
@@ -52,37 +52,37 @@ class ServingFor(Serving):
 
     @property
     def who(self) -> Principal:
-        """Whoever asks, once the route's permission was looked at."""
+        """The caller. Available once the route's permission has been checked."""
         who: Principal = self._request.state.principal
         return who
 
     @property
     def address(self) -> str:
-        """Under which the server was reached, or of the proxy in front of it."""
+        """The server's base URL: the public URL if one is set, otherwise the one that the request used."""
         return (self.settings.public_url or str(self._request.base_url)).rstrip("/")
 
     @property
     def engine(self) -> Engine:  # type: ignore[override]
-        """For what the client has no verb."""
+        """The scoped engine, for operations that the client lacks."""
         return cast(Engine, SeenEngine(self.whole.engine, self.who))
 
     @property
     def client(self) -> Client:  # type: ignore[override]
-        """It is open when that of the server is, and is not closed."""
+        """A client on the scoped engine. It is open as long as the server's client is, and needs no closing."""
         engine = self.engine
 
         async def open_engine() -> Engine:
             return engine
 
-        seen = Client(open_engine)
-        seen._opened = engine
-        return seen
+        client = Client(open_engine)
+        client._opened = engine
+        return client
 
 
 async def _serving_for(request: Request) -> ServingFor:
-    """The class itself would be called in a thread, as FastAPI does with whatever is not `async`."""
+    """Build the request's state. FastAPI would call the class itself in a thread, like any non-async dependency."""
     return ServingFor(request)
 
 
 Here = Annotated[ServingFor, Depends(_serving_for)]
-"""Parameter type of a route that needs the server's parts."""
+"""The parameter type with which a route receives the server's state."""

@@ -35,7 +35,7 @@ from osprotocol.protocol.cancel import Cancel
 from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunOptions
 from osprotocol.protocol.timeout import Timeout
-from osprotocol.server.http.middleware import Guard
+from osprotocol.server.http.middleware import SecurityMiddleware
 from osprotocol.server.settings import ServerSettings
 from osprotocol.server.start_checks import _check_names
 from tests.lab.fuzzing.mutation import FIELD
@@ -167,7 +167,7 @@ def read_settings(data: bytes) -> bool:
     host, public, allowed, asked, origin = map(text_of, fields_of(data, 5))
     settings = ServerSettings(host=host, public_url=public or None, allow_hosts=tuple(filter(None, allowed.split(","))))
     _check_names(settings)
-    guard = Guard(_nothing, settings)
+    middleware = SecurityMiddleware(_nothing, settings)
     headers = [(b"host", asked.encode("latin-1", "replace")), (b"origin", origin.encode("latin-1", "replace"))]
     scope = {
         "type": "http",
@@ -177,7 +177,7 @@ def read_settings(data: bytes) -> bool:
         "headers": headers,
         "server": ("127.0.0.1", 8321),
     }
-    refused = guard._judge(scope)
+    refused = middleware._rejection_of(scope)
     return refused is None
 
 

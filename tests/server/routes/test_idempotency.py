@@ -8,7 +8,7 @@ import pytest
 
 from osprotocol import _limits
 from osprotocol.server.http import responses
-from osprotocol.server.http.responses import KEPT_BYTES
+from osprotocol.server.http.responses import MAX_STORED_BYTES
 from tests.server.routes.samples import API, call, started
 from tests.server.security.world import World, world
 
@@ -143,17 +143,17 @@ async def test_a_large_answer_is_not_kept() -> None:
         second = await call(made, "operator", "POST", f"/runs/{run}/requests", json=gate, key="k")
         assert second.headers["idempotency-replayed"] == "true"
         assert (second.status_code, second.content) == (first.status_code, first.content)
-        assert len(second.content) > KEPT_BYTES
+        assert len(second.content) > MAX_STORED_BYTES
         other = await call(made, "operator", "POST", f"/runs/{run}/requests", json=gate | {"payload": 1}, key="k")
         assert other.status_code == 409
         assert len((await made.client.requests(run_id=run)).items) == 2
         kept: int | None = (await made.services.database.rows("SELECT sum(length(body)) FROM replies"))[0][0]
-        assert (kept or 0) < KEPT_BYTES
+        assert (kept or 0) < MAX_STORED_BYTES
 
 
 async def test_many_are_not_changed_again_when_the_answer_was_too_large(monkeypatch: pytest.MonkeyPatch) -> None:
     """A filter could find others by then: 409 says that it was done."""
-    monkeypatch.setattr(responses, "KEPT_BYTES", 10)
+    monkeypatch.setattr(responses, "MAX_STORED_BYTES", 10)
     async with world() as made:
         await started(made, "api-ask")
         body = {"action": "pause", "filter": {"workflow": "api-ask"}}

@@ -18,7 +18,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from osprotocol import _limits
-from osprotocol.server.http.middleware import BODY_BYTES, Guard
+from osprotocol.server.http.middleware import BODY_BYTES, SecurityMiddleware
 from osprotocol.server.settings import ServerSettings
 from tests.server.security.world import BASE, RawStream, World, world
 
@@ -355,8 +355,8 @@ async def test_a_slow_sender_is_given_up() -> None:
         yield b"x"
         await asyncio.Event().wait()
 
-    guard = Guard(inner, ServerSettings(), request_s=0.02)
-    async with httpx2.AsyncClient(transport=httpx2.ASGITransport(app=guard), base_url=BASE) as http:
+    middleware = SecurityMiddleware(inner, ServerSettings(), request_s=0.02)
+    async with httpx2.AsyncClient(transport=httpx2.ASGITransport(app=middleware), base_url=BASE) as http:
         slow = await http.post("/sign-in", content=never(), headers={"Content-Type": "multipart/form-data"})
         assert slow.status_code == 503
         assert slow.json()["code"] == "service-unavailable"
@@ -378,8 +378,8 @@ async def test_a_request_that_a_stopping_server_gives_up_is_told_so() -> None:
         began.set()
         await asyncio.Event().wait()
 
-    guard = Guard(inner, ServerSettings())
-    async with httpx2.AsyncClient(transport=httpx2.ASGITransport(app=guard), base_url=BASE) as http:
+    middleware = SecurityMiddleware(inner, ServerSettings())
+    async with httpx2.AsyncClient(transport=httpx2.ASGITransport(app=middleware), base_url=BASE) as http:
         asking = asyncio.create_task(http.get("/hangs"))
         await began.wait()
         asking.cancel()

@@ -17,8 +17,8 @@ from starlette.responses import Response
 from osprotocol import testing
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol.server.http import connections
-from osprotocol.server.http.connections import TOLD_EVERY_S, Room, Tally
-from osprotocol.server.http.middleware import GIVE_UP, REQUEST_S, Guard
+from osprotocol.server.http.connections import LOG_INTERVAL_S, ConnectionLog, ConnectionTable
+from osprotocol.server.http.middleware import ON_DISCONNECT, REQUEST_S, SecurityMiddleware
 from osprotocol.server.serve import serving
 from osprotocol.server.settings import ServerSettings
 from tests.services.opening import services_of
@@ -55,35 +55,35 @@ async def served() -> AsyncIterator[tuple[int, httpx2.AsyncClient]]:
 
 def test_the_address_that_is_waited_for_most_makes_room() -> None:
     """Its oldest one goes; whoever has one connection keeps it, however old it is."""
-    room: Room[str] = Room(4)
-    room.enter("ann", "10.0.0.1", 0)
+    table: ConnectionTable[str] = ConnectionTable(4)
+    table.admit("ann", "10.0.0.1", 0)
     for number in (1, 2, 3):
-        room.enter(f"stranger {number}", "10.0.0.66", number)
-    assert [room.enter("ben", "10.0.0.2", 4), room.enter("cem", "10.0.0.3", 5)] == ["stranger 1", "stranger 2"]
-    assert len(room) == 4
+        table.admit(f"stranger {number}", "10.0.0.66", number)
+    assert [table.admit("ben", "10.0.0.2", 4), table.admit("cem", "10.0.0.3", 5)] == ["stranger 1", "stranger 2"]
+    assert len(table) == 4
 
 
 def test_who_has_sent_a_whole_request_is_not_sent_away_for_others() -> None:
     """With every place taken by requests that are being answered, the new one finds no room."""
-    room: Room[str] = Room(2)
+    table: ConnectionTable[str] = ConnectionTable(2)
     for name in ("ann", "ben"):
-        room.enter(name, "10.0.0.1", 0)
-        room.served(name)
-    assert room.enter("cem", "10.0.0.1", 1) == "cem"
-    room.owes("ann", 2)
-    assert room.enter("dov", "10.0.0.1", 3) == "ann"
+        table.admit(name, "10.0.0.1", 0)
+        table.mark_serving(name)
+    assert table.admit("cem", "10.0.0.1", 1) == "cem"
+    table.mark_waiting("ann", 2)
+    assert table.admit("dov", "10.0.0.1", 3) == "ann"
 
 
 def test_who_owes_something_for_too_long_is_late() -> None:
     """The time begins anew with each request, and does not run while the server has to act."""
-    room: Room[str] = Room(9, owed_s=40)
+    table: ConnectionTable[str] = ConnectionTable(9, timeout_s=40)
     for name in ("silent", "working", "again"):
-        room.enter(name, "10.0.0.1", 0)
-    room.served("working")
-    room.owes("again", 10)
-    assert [room.late(39), room.late(40), room.late(50)] == [[], ["silent"], ["silent", "again"]]
-    room.leave("silent")
-    assert room.late(40) == []
+        table.admit(name, "10.0.0.1", 0)
+    table.mark_serving("working")
+    table.mark_waiting("again", 10)
+    assert [table.timed_out(39), table.timed_out(40), table.timed_out(50)] == [[], ["silent"], ["silent", "again"]]
+    table.remove("silent")
+    assert table.timed_out(40) == []
 
 
 # ------------------------------------------------------------------------------------------------- a real server
@@ -168,10 +168,10 @@ async def test_a_change_goes_on_without_its_connection() -> None:
     may_end: dict[str, bool] = {}
 
     async def inner(scope: Any, receive: Any, send: Any) -> None:
-        may_end[scope["method"]] = GIVE_UP in scope
+        may_end[scope["method"]] = ON_DISCONNECT in scope
         await Response()(scope, receive, send)
 
-    transport = httpx2.ASGITransport(app=Guard(inner, ServerSettings()))
+    transport = httpx2.ASGITransport(app=SecurityMiddleware(inner, ServerSettings()))
     async with httpx2.AsyncClient(transport=transport, base_url="http://127.0.0.1:8321") as http:
         for method in ("GET", "POST", "PUT", "PATCH", "DELETE"):
             assert (await http.request(method, "/api/v1/runs")).status_code == 200
@@ -184,16 +184,16 @@ async def test_a_change_goes_on_without_its_connection() -> None:
 def test_what_strangers_can_repeat_is_logged_once_a_minute(caplog: pytest.LogCaptureFixture) -> None:
     """The first time at once, then how often it was; lines of other loggers about the same are taken away."""
     now = [0.0]
-    tally = Tally(lambda: now[0])
+    log = ConnectionLog(lambda: now[0])
     record = logging.makeLogRecord({"msg": "socket.accept() out of system resource\nsocket: <TransportSocket>"})
-    assert not any(tally.filter(record) for _ in range(2_000))
+    assert not any(log.filter(record) for _ in range(2_000))
     assert len(caplog.messages) == 1
-    now[0] = TOLD_EVERY_S
-    tally.tell()
-    tally.tell()
+    now[0] = LOG_INTERVAL_S
+    log.flush()
+    log.flush()
     assert len(caplog.messages) == 2
     assert caplog.messages[1].startswith("connections: 1,999 not accepted")
-    assert tally.filter(logging.makeLogRecord({"msg": "Task exception was never retrieved"}))
+    assert log.filter(logging.makeLogRecord({"msg": "Task exception was never retrieved"}))
 
 
 async def test_garbage_and_other_protocols_write_one_line(caplog: pytest.LogCaptureFixture) -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from osprotocol.errors import TooManyRequestsError
 from osprotocol.server.auth.authenticator import Gate
-from osprotocol.server.auth.rate_limit import BUCKETS, STARTS_AT_ONCE, STARTS_PER_S, Buckets, Throttle, address_of
+from osprotocol.server.auth.rate_limit import BUCKETS, STARTS_BURST, STARTS_PER_S, Buckets, Throttle, address_of
 from tests.server.security.world import OURS, PASSWORD, World, world
 
 pytestmark = pytest.mark.slow
@@ -116,7 +116,7 @@ def test_memory_is_bounded() -> None:
         tries(throttle, f"192.0.{n // 250}.{n % 250}", f"user-{n}", 1)
         throttle.spend("requests with a wrong token", str(n))
         throttle.check_request(f"token {n}", "GET", "/api/v1/runs")
-    assert throttle.remembered() <= 9 * 100
+    assert throttle.bucket_count() <= 9 * 100
     assert BUCKETS <= 100_000
 
 
@@ -136,13 +136,13 @@ def test_tries_come_back_with_time() -> None:
 def test_a_bucket_holds_its_rate() -> None:
     """A steady asker gets the rate, a burst gets what the bucket holds, and the wait that is told is enough."""
     clock = Seconds()
-    buckets = Buckets(STARTS_PER_S, STARTS_AT_ONCE, clock)
+    buckets = Buckets(STARTS_PER_S, STARTS_BURST, clock)
     given = 0
     for _ in range(10_000):
         if not buckets.wait_s("x"):
             buckets.take("x")
             given += 1
-    assert given == STARTS_AT_ONCE
+    assert given == STARTS_BURST
     clock.now += buckets.wait_s("x")
     assert buckets.wait_s("x") == 0
     given = 0
@@ -202,7 +202,7 @@ async def test_a_principal_that_asks_too_often_is_told_when_to_ask_again() -> No
         clock = Seconds()
         gate(it).throttle = Throttle(clock)
         token = next(token for token in await it.services.tokens.all("operator"))
-        for _ in range(int(STARTS_AT_ONCE)):
+        for _ in range(int(STARTS_BURST)):
             gate(it).throttle.check_request(f"token {token.id}", "POST", "/api/v1/runs")
         body = {"workflow": "guarded", "input": "x"}
         refused = await http.post("/api/v1/runs", json=body)

@@ -1,1 +1,1 @@
-"""Authentication and authorization: who is asking, and what they may see and do."""
+"""Authentication and authorization: who the caller is, and what they may see and do."""

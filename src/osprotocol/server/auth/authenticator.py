@@ -1,4 +1,4 @@
-"""Who is asking: a bearer token or a browser's session becomes a `Principal`."""
+"""Authentication: resolve a bearer token or a browser session to a `Principal`."""
 
 from __future__ import annotations
 
@@ -26,20 +26,20 @@ if TYPE_CHECKING:
     from osprotocol.protocol.http import TokenInfo
     from osprotocol.server.settings import ServerSettings
 
-_KEY = "server_key"
-_TOKEN_CHARACTERS = 200
+_SERVER_KEY_SETTING = "server_key"
+_MAX_TOKEN_CHARACTERS = 200
 
 
 class Gate:
-    """Knows everybody who asks. One for a server; a route reaches it with `gate_of`.
+    """Authenticates requests. Each server has one, which a route gets with `gate_of`.
 
     Attributes:
-        settings, services: of the server.
-        clock: the time by which sessions end.
-        sessions: the signed-in browsers.
-        throttle: who asked how often.
-        passwords: checks them.
-        company: how its people sign in.
+        settings, services: those of the server.
+        clock: decides when sessions expire.
+        sessions: the browser sessions.
+        throttle: the rate limits.
+        passwords: hashes and verifies passwords.
+        company: single sign-on.
     """
 
     def __init__(self, settings: ServerSettings, services: Services, throttle: Throttle | None = None) -> None:
@@ -49,29 +49,29 @@ class Gate:
         self.throttle = throttle or Throttle()
         self.passwords = Passwords()
         self.company = Company(settings, services, self.clock)
-        self._change = asyncio.Event()
-        self._next_version: asyncio.Task[str | None] | None = None
+        self._rights_changed = asyncio.Event()
+        self._version_read: asyncio.Task[str | None] | None = None
         self.sessions = Sessions(services, settings, self.clock, self.changed)
 
     async def identify(self, request: Request) -> Principal | None:
-        """Who asks; None when neither a token nor a session was sent.
+        """Authenticate a request and count it against the rate limits. Return None without a token or a valid session.
 
         Raises:
-            NotSignedInError: the token is not good.
-            NotPermittedError: a change came with a cookie but without the token of our own page.
-            TooManyRequestsError: asked too often.
+            NotSignedInError: the token is invalid.
+            NotPermittedError: a write has a session cookie but no valid CSRF token.
+            TooManyRequestsError: a rate limit is exceeded.
         """
         try:
-            principal = await self._find(request)
-        except NotSignedInError:  # what does open something is never refused for the address that others use too
+            principal = await self._find_principal(request)
+        except NotSignedInError:  # only failures count per address: valid callers may share one with an attacker
             self.throttle.spend("requests with a wrong token", self.address(request))
             raise
         if principal is None:
             if self.sessions.cookie_name(request) in request.cookies:
                 self.throttle.spend("requests with a wrong token", self.address(request))
             return None
-        counted = principal.via if principal.session is None else principal.name
-        self.throttle.check_request(counted, request.method, request.url.path)
+        limit_key = principal.via if principal.session is None else principal.name
+        self.throttle.check_request(limit_key, request.method, request.url.path)
         if principal.session is not None:
             request.state.csrf = csrf.make_token(await self.server_key(), principal.session)
             if request.method not in csrf.SAFE_METHODS:
@@ -79,126 +79,128 @@ class Gate:
         return principal
 
     async def still(self, request: Request) -> Principal | None:
-        """Who asks, asked again; None when no longer."""
+        """Return the request's principal as of now, or None. Applies no rate limit and no CSRF check."""
         try:
-            return await self._find(request)
+            return await self._find_principal(request)
         except NotSignedInError:
             return None
 
-    async def rights_change(self, request: Request, who: Principal, every_s: float) -> None:
-        """Return when somebody may not read any more, or sees something else than before.
+    async def rights_change(self, request: Request, who: Principal, interval_s: float) -> None:
+        """Wait until a principal's credentials become invalid or its rights change.
 
         Args:
-            request: by which they are known.
-            who: they, as they were.
-            every_s: how often it is asked without having been told of a change.
+            request: carries the credentials.
+            who: the principal to compare with.
+            interval_s: how often to check when no change is announced.
         """
         while True:
-            change = self._change
-            with suppress(OSProtocolError):  # asked again later; what cannot be read is no reason to end a stream
+            change = self._rights_changed
+            with suppress(OSProtocolError):  # retried later; a failed read is no reason to end a stream
                 if await self.still(request) != who:
                     return
             with suppress(TimeoutError):
-                async with asyncio.timeout(every_s):
+                async with asyncio.timeout(interval_s):
                     await change.wait()
 
     def watch(self, request: Request, who: Principal) -> Callable[[], Awaitable[bool]]:
-        """A check for a stream to make before it sends: whether somebody still has the rights that it began with.
+        """Return a check that a stream makes before it sends: whether its principal's rights are unchanged.
 
-        It notices the changes of other processes at once, for one read that all streams share.
+        The check sees changes by other processes immediately, at the cost of one read that all streams share.
         """
-        checked: str | None = None
+        checked_version: str | None = None
 
         async def is_unchanged() -> bool:
-            nonlocal checked
-            if self._next_version is None:
-                self._next_version = asyncio.create_task(self._read_version())
-            version = await asyncio.shield(self._next_version)
-            if version != checked:
+            nonlocal checked_version
+            if self._version_read is None:
+                self._version_read = asyncio.create_task(self._read_version())
+            version = await asyncio.shield(self._version_read)
+            if version != checked_version:
                 with suppress(OSProtocolError):  # as in `rights_change`
                     if await self.still(request) != who:
                         return False
-                    checked = version
+                    checked_version = version
             return True
 
         return is_unchanged
 
     async def _read_version(self) -> str | None:
-        self._next_version = None  # whoever asks from now on may know of a later commit
+        self._version_read = None  # a later caller may know of a newer commit, so it needs a new read
         try:
             return await self.services.settings.get(RIGHTS_VERSION)
         except OSProtocolError:
             return None
 
     def changed(self) -> None:
-        """Somebody's rights changed: streams ask again at once. Call it after a change of people or tokens."""
-        self._change.set()
-        self._change = asyncio.Event()
+        """Make streams check their principal's rights immediately. Call it after changing users or tokens."""
+        self._rights_changed.set()
+        self._rights_changed = asyncio.Event()
 
     def address(self, request: Request) -> str:
-        """Where a request came from, as limits count it."""
+        """Return the client address that rate limits use for a request."""
         return address_of(request.scope, self.settings.public_url is not None)
 
-    async def _find(self, request: Request) -> Principal | None:
-        proxied = self.company.named_by_proxy(request)
+    async def _find_principal(self, request: Request) -> Principal | None:
+        proxy_account = self.company.named_by_proxy(request)
         authorizations = [
             one
             for one in request.headers.getlist("authorization")
-            if proxied is None or not one.lower().startswith("basic ")  # what the proxy itself asked for
+            if proxy_account is None or not one.lower().startswith("basic ")  # the proxy's own credentials
         ]
         if authorizations:
             token = await self._token_of(authorizations)
             return Principal.of(token, f"token {token.id}", self.settings)
-        found = await self.sessions.find(request)
-        if found is None:
+        session = await self.sessions.find(request)
+        if session is None:
             return None
-        if proxied is not None and not await self.company.is_account_of(proxied, found.user.name):
-            await self.sessions.end(found)
+        if proxy_account is not None and not await self.company.is_account_of(proxy_account, session.user.name):
+            await self.sessions.end(session)
             return None
-        return Principal.of(found.user, "session", self.settings, session=found.hash)
+        return Principal.of(session.user, "session", self.settings, session=session.hash)
 
     async def _token_of(self, authorizations: list[str]) -> TokenInfo:
         scheme, _, secret = authorizations[0].partition(" ")
         secret = secret.strip()
         token: TokenInfo | None = None
-        if len(authorizations) == 1 and scheme.lower() == "bearer" and len(secret) <= _TOKEN_CHARACTERS:
+        if len(authorizations) == 1 and scheme.lower() == "bearer" and len(secret) <= _MAX_TOKEN_CHARACTERS:
             token = await self.services.tokens.find(secret)
         if token is None:
             raise NotSignedInError("the token is unknown, expired or revoked")
         return token
 
     async def server_key(self) -> bytes:
-        """What the server proves by that it made something. All servers of the same runs have the same."""
+        """Return the server's signing key, creating it on first use. All servers of one database share it."""
         if self._key is None:
-            text = await self.services.settings.set(_KEY, Ids().secret(), only_new=True)
+            text = await self.services.settings.set(_SERVER_KEY_SETTING, Ids().secret(), only_new=True)
             self._key = text.encode()
         return self._key
 
 
 def gate_of(request: Request) -> Gate:
-    """The server's gate."""
-    gate: Gate = request.app.state.gate
-    return gate
+    """Return the server's authenticator."""
+    authenticator: Gate = request.app.state.gate
+    return authenticator
 
 
 def csrf_token(request: Request) -> str:
-    """What a form's hidden field ``csrf`` and the header ``X-CSRF-Token`` have to carry; empty without a session."""
+    """Return the value for the form field ``csrf`` and the header ``X-CSRF-Token``; empty without a session."""
     token: str = getattr(request.state, "csrf", "")
     return token
 
 
 @contextmanager
 def acting_as(principal: Principal, reply_key: str | None = None, reply_digest: str = "") -> Iterator[None]:
-    """Everything changed inside the block is done for a person, and recorded so in the same commit.
+    """Attribute each write inside the block to a principal, in the same commit as the write.
 
     Args:
-        principal: the person.
-        reply_key: scope and key of an ``Idempotency-Key``.
-        reply_digest: of the request that the key came with.
+        principal: the caller.
+        reply_key: the scope and key of an ``Idempotency-Key``.
+        reply_digest: the digest of the request that carried the key.
     """
-    answers = principal.may(Permission.ANSWER)
-    mark = acting.set(Acting(principal.name, principal.via, reply_key, reply_digest, answers, principal.strict))
+    may_answer = principal.may(Permission.ANSWER)
+    reset_token = acting.set(
+        Acting(principal.name, principal.via, reply_key, reply_digest, may_answer, principal.strict)
+    )
     try:
         yield
     finally:
-        acting.reset(mark)
+        acting.reset(reset_token)

@@ -1,4 +1,4 @@
-"""Who may do what: roles, permissions, and the declaration that every route carries."""
+"""Authorization: roles, permissions, and the dependency with which each route declares its permission."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from osprotocol.server.settings import ServerSettings
 
 
 class Permission(StrEnum):
-    """What a route asks for. The value completes "is not allowed to ..."."""
+    """The permission that a route requires. The value completes "is not allowed to ..."."""
 
     PUBLIC = "use public pages"
     OWN = "manage their own account"
@@ -32,7 +32,7 @@ class Permission(StrEnum):
 
 
 class Role(StrEnum):
-    """What a person is to the server. Not a ladder: an operator cannot vote, an approver cannot start."""
+    """A user's role. Roles are not a hierarchy: an operator cannot vote, and an approver cannot start runs."""
 
     VIEWER = "viewer"
     OPERATOR = "operator"
@@ -40,37 +40,37 @@ class Role(StrEnum):
     ADMIN = "admin"
 
 
-_EVERYBODY = frozenset((Permission.PUBLIC, Permission.OWN, Permission.READ))
+_ANY_ROLE = frozenset((Permission.PUBLIC, Permission.OWN, Permission.READ))
 GRANTS: dict[Role, frozenset[Permission]] = {
-    Role.VIEWER: _EVERYBODY,
-    Role.OPERATOR: _EVERYBODY | {Permission.START, Permission.STEER, Permission.RESPOND, Permission.AUDIT},
-    Role.APPROVER: _EVERYBODY | {Permission.ANSWER, Permission.RESPOND, Permission.AUDIT},
-    Role.ADMIN: _EVERYBODY
+    Role.VIEWER: _ANY_ROLE,
+    Role.OPERATOR: _ANY_ROLE | {Permission.START, Permission.STEER, Permission.RESPOND, Permission.AUDIT},
+    Role.APPROVER: _ANY_ROLE | {Permission.ANSWER, Permission.RESPOND, Permission.AUDIT},
+    Role.ADMIN: _ANY_ROLE
     | {Permission.DELETE, Permission.WORKERS, Permission.PEOPLE, Permission.WEBHOOKS, Permission.AUDIT},
 }
 
-_FOR_ALL_RUNS = frozenset((Permission.WORKERS, Permission.PEOPLE, Permission.WEBHOOKS))
-"""What reaches beyond some workflows: who makes a person can become one who sees everything."""
+_GLOBAL_PERMISSIONS = frozenset((Permission.WORKERS, Permission.PEOPLE, Permission.WEBHOOKS))
+"""Permissions that affect all workflows. For example, a user who can create users can create an unlimited one."""
 
 
 def right_to_answer(kind: str) -> Permission:
-    """What somebody needs to answer a request: what is to be done about code is a matter of those who steer runs."""
+    """Return the permission needed to answer a request. Attention requests concern code, so they go to operators."""
     return Permission.STEER if kind == "attention" else Permission.ANSWER
 
 
 @dataclass(frozen=True, slots=True)
 class Principal:
-    """A person as a request shows them.
+    """The authenticated caller of a request.
 
     Attributes:
-        name: of the person; what votes and the audit log say.
-        roles: what counts for this request; a token may have fewer than its person.
+        name: the user's name, as recorded in votes and the audit log.
+        roles: the roles in effect; a token may have fewer than its user.
         via: ``session``, ``token ID``, ``link ID`` or ``slack ID``.
-        workflows: only runs of these are there for this principal; None means all.
-        session: hash of the browser session, for requests that came with one.
-        strict: whether they may not approve runs that they started, as long as somebody else could.
-        request: the only one that is there for them, because they came by a link in a message and are not signed in;
-            None for everybody else.
+        workflows: the workflows whose runs are visible; None means all.
+        session: the hash of the browser session, if the request has one.
+        strict: whether the user is barred from approving runs that they started, as long as another user could.
+        request: the id of the only visible request, for a user who came by an answer link without signing in;
+        otherwise None.
     """
 
     name: str
@@ -91,23 +91,23 @@ class Principal:
         session: str | None = None,
         request: str | None = None,
     ) -> Principal:
-        """A user or a token, with the roles and workflows that it has."""
+        """Return the principal of a user or a token, with its roles and workflows."""
         name = holder.user if isinstance(holder, TokenInfo) else holder.name
         workflows = None if holder.workflows is None else frozenset(holder.workflows)
         roles = frozenset(map(Role, holder.roles))
         return cls(name, roles, via, workflows, session, not settings.allow_self_approval, request)
 
     def may(self, permission: Permission) -> bool:
-        """Whether any of the roles grants it, and a limit to some workflows does not take it away."""
-        if self.workflows is not None and permission in _FOR_ALL_RUNS:
+        """Return whether a role grants a permission and no workflow restriction removes it."""
+        if self.workflows is not None and permission in _GLOBAL_PERMISSIONS:
             return False
         return any(permission in GRANTS[role] for role in self.roles)
 
     def check(self, permission: Permission) -> None:
-        """Refuse what no role grants.
+        """Require a permission.
 
         Raises:
-            NotPermittedError: no role does, or the limit to some workflows takes it away.
+            NotPermittedError: no role grants it, or a workflow restriction removes it.
         """
         if not self.may(permission):
             if any(permission in GRANTS[role] for role in self.roles):
@@ -117,24 +117,24 @@ class Principal:
             raise NotPermittedError(self.name, permission.value, f"this needs {kind} {needed}")
 
     def check_unlimited(self, action: str) -> None:
-        """Refuse an action that concerns all workflows to somebody who is limited to some.
+        """Reject an action that affects all workflows if the principal is limited to some.
 
         Raises:
-            NotPermittedError: they are.
+            NotPermittedError: the principal is limited.
         """
         if self.workflows is not None:
             subject = "token" if self.via.startswith("token ") else "user"
             raise NotPermittedError(self.name, action, f"this {subject} is limited to certain workflows")
 
     def sees(self, workflow: str) -> bool:
-        """Whether runs of a workflow are there for this principal."""
+        """Return whether a workflow's runs are visible to this principal."""
         return self.workflows is None or workflow in self.workflows
 
 
 def allow(permission: Permission) -> Any:
-    """The dependency with which a route declares what it asks for; it gives the `Principal`.
+    """Return the dependency with which a route declares its permission. It resolves to the `Principal`.
 
-    A route that must be reachable by everybody says ``dependencies=[allow(Permission.PUBLIC)]``.
+    A public route declares ``dependencies=[allow(Permission.PUBLIC)]``.
     """
 
     async def permitted(request: Request) -> Principal | None:
@@ -155,5 +155,5 @@ def allow(permission: Permission) -> Any:
 
 
 def sees_redacted(principal: Principal) -> bool:
-    """Whether it is somebody who may only look, for whom ``fully=True`` is right."""
+    """Return whether a principal is only a viewer, and so gets values redacted with ``fully=True``."""
     return principal.roles <= {Role.VIEWER}

@@ -1,4 +1,4 @@
-"""How often somebody may ask: token buckets in memory, bounded, by principal and by address."""
+"""Rate limits by principal and by address: a bounded number of token buckets in memory."""
 
 from __future__ import annotations
 
@@ -18,123 +18,126 @@ from osprotocol.errors import TooManyRequestsError
 from osprotocol.server.auth.csrf import SAFE_METHODS
 
 BUCKETS = 20_000
-"""How many askers are remembered; the one that asked longest ago is forgotten first."""
+"""The maximum number of buckets per limit. The least recently used one is evicted first."""
 
-STARTS_PER_S, STARTS_AT_ONCE = 100.0, 500.0
+STARTS_PER_S, STARTS_BURST = 100.0, 500.0
 _LIMITS = {
-    # By person or token.
+    # By user or token.
     "requests": (200.0, 1_000.0),
     "changes": (100.0, 500.0),
-    "starts": (STARTS_PER_S, STARTS_AT_ONCE),
+    "starts": (STARTS_PER_S, STARTS_BURST),
     "test notifications": (1 / 60, 10.0),
-    # By address. Nobody mistypes tokens and cookies by hand.
+    # By address. Tokens and cookies are not typed by hand, so a wrong one is not a typo.
     "requests with a wrong token": (1.0, 60.0),
     "sign-in links": (1 / 6, 20.0),
     "unknown links": (1 / 6, 20.0),
     "sign-ins with a company account": (1.0, 60.0),
     "failed sign-ins": (1 / 6, 30.0),
-    # Failed sign-ins by address and person, and by person over all addresses. When the latter is used up each address
-    # has fewer tries for that person, but never none: an attack from elsewhere slows nobody down who knows it.
+    # Failed sign-ins by address and user, and by user across all addresses. When the latter is exhausted, each address
+    # gets fewer tries for that user, but never none: an attack from elsewhere cannot lock out the real user.
     "pairs": (1 / 60, 10.0),
     "persons": (1 / 10, 100.0),
-    # Records of failed sign-ins, so that an attack does not fill the audit log.
+    # Audit records of failed sign-ins, so that an attack does not fill the audit log.
     "notes": (1 / 10, 100.0),
 }
-"""How many are possible per second in the long run, and how many at once."""
-_PAIR_AT_ONCE_UNDER_ATTACK = 3.0
+"""The sustained rate per second and the burst size of each limit."""
+_PAIR_BURST_UNDER_ATTACK = 3.0
 
 
 class Buckets:
-    """Many token buckets of one size.
+    """Token buckets by key, all with the same rate and size.
 
     Args:
-        per_s: tokens that come back in a second.
-        at_once: how many there are at most.
-        now: seconds of a clock that never goes back.
+        per_s: the tokens refilled per second.
+        burst: the size of a bucket.
+        now: a monotonic clock, in seconds.
+    bound: the maximum number of buckets.
     """
 
     def __init__(
-        self, per_s: float, at_once: float, now: Callable[[], float] = monotonic_s, bound: int = BUCKETS
+        self, per_s: float, burst: float, now: Callable[[], float] = monotonic_s, bound: int = BUCKETS
     ) -> None:
         self.per_s = per_s
-        self.at_once = at_once
+        self.burst = burst
         self._now = now
         self._bound = bound
-        self._spent: OrderedDict[Hashable, tuple[float, float]] = OrderedDict()
+        self._spent_by_key: OrderedDict[Hashable, tuple[float, float]] = OrderedDict()
 
     def __len__(self) -> int:
-        return len(self._spent)
+        return len(self._spent_by_key)
 
     def used(self, key: Hashable) -> float:
-        """How many tokens are missing now."""
-        spent, at = self._spent.get(key, (0.0, 0.0))
+        """Return how many tokens a bucket is short of being full."""
+        spent, at = self._spent_by_key.get(key, (0.0, 0.0))
         return max(0.0, spent - (self._now() - at) * self.per_s) if spent else 0.0
 
-    def wait_s(self, key: Hashable, at_once: float | None = None) -> int:
-        """Whole seconds until a token is there; 0 when one is."""
-        missing = self.used(key) + 1 - (self.at_once if at_once is None else at_once)
+    def wait_s(self, key: Hashable, burst: float | None = None) -> int:
+        """Return the whole seconds until a token is available; 0 if one is."""
+        missing = self.used(key) + 1 - (self.burst if burst is None else burst)
         return max(1, math.ceil(missing / self.per_s)) if missing > 1e-9 else 0
 
     def take(self, key: Hashable) -> None:
-        """Use one, also one that is not there."""
-        self._spent[key] = (min(self.used(key) + 1, self.at_once + 1), self._now())
-        self._spent.move_to_end(key)
-        while len(self._spent) > self._bound:
-            self._spent.popitem(last=False)
+        """Take a token, even from an empty bucket."""
+        self._spent_by_key[key] = (min(self.used(key) + 1, self.burst + 1), self._now())
+        self._spent_by_key.move_to_end(key)
+        while len(self._spent_by_key) > self._bound:
+            self._spent_by_key.popitem(last=False)
 
-    def check(self, key: Hashable, what: str) -> None:
-        """Refuse when none is there.
+    def check(self, key: Hashable, limit_name: str) -> None:
+        """Require that a token is available.
 
         Raises:
-            TooManyRequestsError: with the seconds until there is one.
+            TooManyRequestsError: the bucket is empty. The error has the seconds to wait.
         """
         wait_s = self.wait_s(key)
         if wait_s:
-            raise TooManyRequestsError(what, wait_s)
+            raise TooManyRequestsError(limit_name, wait_s)
 
-    def forget(self, key: Hashable) -> None:
-        """All tokens are there again."""
-        self._spent.pop(key, None)
+    def reset(self, key: Hashable) -> None:
+        """Refill a bucket completely."""
+        self._spent_by_key.pop(key, None)
 
 
 class Throttle:
-    """All limits of a server on how often."""
+    """All rate limits of a server."""
 
     def __init__(self, now: Callable[[], float] = monotonic_s, bound: int = BUCKETS) -> None:
-        self._buckets = {what: Buckets(*limit, now, bound) for what, limit in _LIMITS.items()}
+        self._buckets_by_limit = {limit_name: Buckets(*limit, now, bound) for limit_name, limit in _LIMITS.items()}
 
-    def remembered(self) -> int:
-        """How many buckets are kept now."""
-        return sum(map(len, self._buckets.values()))
+    def bucket_count(self) -> int:
+        """Return the number of buckets in memory."""
+        return sum(map(len, self._buckets_by_limit.values()))
 
-    def spend(self, what: str, key: Hashable) -> None:
-        """Count one of `_LIMITS`.
+    def spend(self, limit_name: str, key: Hashable) -> None:
+        """Take a token from the limit with that name in `_LIMITS`.
 
         Raises:
-            TooManyRequestsError: there were too many of this person, token or address.
+            TooManyRequestsError: this user, token or address has exceeded the limit.
         """
-        self._buckets[what].check(key, what)
-        self._buckets[what].take(key)
+        self._buckets_by_limit[limit_name].check(key, limit_name)
+        self._buckets_by_limit[limit_name].take(key)
 
     def check_request(self, principal: str, method: str, path: str) -> None:
-        """Count a request of a signed-in person or token.
+        """Count a request of a signed-in user or a token.
 
         Raises:
-            TooManyRequestsError: there were too many.
+            TooManyRequestsError: the limit is exceeded.
         """
         is_start = method == "POST" and path == "/api/v1/runs"
         self.spend("requests" if method in SAFE_METHODS else "starts" if is_start else "changes", principal)
 
     def begin_sign_in(self, address: str, name: str) -> None:
-        """Count a try to sign in, before it is judged: those under way count too.
+        """Count a sign-in before its password is verified, so that concurrent tries count too.
 
         Raises:
-            TooManyRequestsError: too many failed from this address, for this person or for any.
+            TooManyRequestsError: too many sign-ins failed from this address, for this user or in total.
         """
-        addresses, pairs, persons = (self._buckets[what] for what in ("failed sign-ins", "pairs", "persons"))
+        addresses, pairs, persons = (
+            self._buckets_by_limit[limit_name] for limit_name in ("failed sign-ins", "pairs", "persons")
+        )
         person = identity(name[:200])
         addresses.check(address, "failed sign-ins")
-        wait_s = pairs.wait_s((address, person), _PAIR_AT_ONCE_UNDER_ATTACK if persons.wait_s(person) else None)
+        wait_s = pairs.wait_s((address, person), _PAIR_BURST_UNDER_ATTACK if persons.wait_s(person) else None)
         if wait_s:
             raise TooManyRequestsError("failed sign-ins", wait_s)
         addresses.take(address)
@@ -142,12 +145,12 @@ class Throttle:
         persons.take(person)
 
     def signed_in(self, address: str, name: str) -> None:
-        """The try succeeded: it does not count."""
-        self._buckets["pairs"].forget((address, identity(name[:200])))
-        self._buckets["failed sign-ins"].forget(address)
+        """Reset the counts of the address, and of the user at that address, after a successful sign-in."""
+        self._buckets_by_limit["pairs"].reset((address, identity(name[:200])))
+        self._buckets_by_limit["failed sign-ins"].reset(address)
 
     def notes_failure(self) -> bool:
-        """Whether one more failed sign-in is to be written down."""
+        """Return whether another failed sign-in may be written to the audit log, and count it if so."""
         with suppress(TooManyRequestsError):
             self.spend("notes", None)
             return True
@@ -155,10 +158,10 @@ class Throttle:
 
 
 def address_of(scope: Mapping[str, Any], behind_proxy: bool) -> str:
-    """Where a request came from, as limits count it: an IPv4 address, or the network of an IPv6 one.
+    """Return the client address that rate limits use: an IPv4 address, or the /64 network of an IPv6 address.
 
-    Behind a reverse proxy on the same machine it is what that proxy added last; what a client wrote there itself
-    stands before it and is not looked at.
+    Behind a reverse proxy on the same host, this is the last entry of X-Forwarded-For, which the proxy added. Earlier
+    entries may come from the client and are ignored.
     """
     peer = str((scope.get("client") or ("unknown",))[0])
     if behind_proxy and (peer == "unknown" or is_loopback(peer)):

@@ -1,4 +1,4 @@
-"""Blacking out secrets in what an engine answers. What is blacked out for whom is in `_redaction`."""
+"""Redact secrets in the models that an engine returns. `_values.redaction` defines what is hidden from whom."""
 
 from __future__ import annotations
 
@@ -19,55 +19,55 @@ from osprotocol.workflow import Workflow, known_workflows
 M = TypeVar("M", bound=BaseModel)
 
 
-def clean_model(model: M, *, fully: bool, skipped: frozenset[str] = frozenset()) -> M:
-    """A shape without secrets; the same object when there is nothing to black out."""
+def redact_model(model: M, *, fully: bool, skipped: frozenset[str] = frozenset()) -> M:
+    """Return a model with its secrets redacted; the same object if it has none."""
     changed = {}
     for name in type(model).model_fields:
         value = getattr(model, name)
-        clean = value if name in skipped else _clean(value, fully)
-        if clean is not value:
-            changed[name] = clean
+        redacted = value if name in skipped else _redact_field(value, fully)
+        if redacted is not value:
+            changed[name] = redacted
     return model.model_copy(update=changed) if changed else model
 
 
-def _clean(value: Any, fully: bool) -> Any:
+def _redact_field(value: Any, fully: bool) -> Any:
     if isinstance(value, BaseModel):
-        return clean_model(value, fully=fully)
+        return redact_model(value, fully=fully)
     if type(value) is str:
         return redact_text(value, fully=fully)
     if isinstance(value, tuple):
-        items = tuple(_clean(item, fully) for item in value)
+        items = tuple(_redact_field(item, fully) for item in value)
         return value if all(new is old for new, old in zip(items, value, strict=True)) else items
     return redact(value, fully=fully) if isinstance(value, dict | list) else value
 
 
 def clean_event(event: Event, *, fully: bool, workflow: str | None = None) -> Event:
-    """An event without secrets.
+    """Return an event with its secrets redacted.
 
     Args:
-        event: it.
-        fully: for somebody who may only look.
-        workflow: of its run, whose schema tells what is secret in a result; without it all of a result is.
+        event: the event.
+        fully: whether to redact for a viewer.
+        workflow: the run's workflow, whose schema marks the secrets in a result. Without it the whole result is masked.
     """
-    clean = clean_model(event, fully=fully)
-    if not fully or not isinstance(clean.data, dict):
-        return clean
-    data = dict(clean.data)
+    redacted = redact_model(event, fully=fully)
+    if not fully or not isinstance(redacted.data, dict):
+        return redacted
+    data = dict(redacted.data)
     if event.type == "run.started" and "input" in data:
         data["input"] = redact(data["input"], fully=True, schema=_schemas(event.name)[0])
     elif event.type == "run.continued" and "input" in data:
-        known = workflow in known_workflows()
-        data["input"] = redact(data["input"], fully=True, schema=_schemas(workflow)[0]) if known else MASK
+        is_known = workflow in known_workflows()
+        data["input"] = redact(data["input"], fully=True, schema=_schemas(workflow)[0]) if is_known else MASK
     elif event.type == "run.completed" and data.get("result") is not None:
-        known = workflow in known_workflows()
-        data["result"] = redact(data["result"], fully=True, schema=_schemas(workflow)[1]) if known else MASK
+        is_known = workflow in known_workflows()
+        data["result"] = redact(data["result"], fully=True, schema=_schemas(workflow)[1]) if is_known else MASK
     elif event.type.startswith("request."):
-        data = _without_answer(data)
-    return clean.model_copy(update={"data": data})
+        data = _mask_request_values(data)
+    return redacted.model_copy(update={"data": data})
 
 
-def clean_result(data: bytes, workflow: str) -> bytes:
-    """JSON of a run's result as a viewer may see it."""
+def redact_result(data: bytes, workflow: str) -> bytes:
+    """Return the JSON of a run's result, redacted for a viewer."""
     return redact_json(data, fully=True, schema=_schemas(workflow)[1])
 
 
@@ -76,40 +76,40 @@ def _schemas(workflow: str | None) -> tuple[dict[str, Any] | None, dict[str, Any
     return (None, None) if known is None else (known.info.input_schema, known.info.output_schema)
 
 
-def _without_answer(told: dict[str, Any]) -> dict[str, Any]:
-    """What the journal tells of a request, without what only the schema in the request could judge."""
-    return told | {name: MASK for name in ("digest", "payload", "value") if name in told}
+def _mask_request_values(data: dict[str, Any]) -> dict[str, Any]:
+    """Mask the fields of a request's event data that cannot be redacted without the request's schema."""
+    return data | {name: MASK for name in ("digest", "payload", "value") if name in data}
 
 
-_VALUES = ("payload", "original", "answer")
-"""What the schema of a request is about."""
+_SCHEMA_FIELDS = ("payload", "original", "answer")
+"""The fields that a request's schema describes."""
 
 
-def clean_request(request: Request, *, fully: bool) -> Request:
-    """A question as it may be seen; `fully` as for somebody who may only look."""
+def redact_request(request: Request, *, fully: bool) -> Request:
+    """Return a request redacted for a viewer if `fully` is set, and otherwise unchanged."""
     if not fully:
         return request
-    clean = clean_model(request, fully=True, skipped=frozenset(("schema_", *_VALUES)))
-    values = {name: redact(getattr(request, name), fully=True, schema=request.schema_) for name in _VALUES}
+    redacted = redact_model(request, fully=True, skipped=frozenset(("schema_", *_SCHEMA_FIELDS)))
+    values = {name: redact(getattr(request, name), fully=True, schema=request.schema_) for name in _SCHEMA_FIELDS}
     changed = {name: value for name, value in values.items() if value is not getattr(request, name)}
-    if "payload" in changed or clean.prompt is not request.prompt:
-        changed["digest"] = MASK  # by which a guess of what is blacked out could be proved
+    if "payload" in changed or redacted.prompt is not request.prompt:
+        changed["digest"] = MASK  # it could confirm a guess of a redacted value
     if request.kind == "approval" and request.schema_ is not None:
-        changed["schema_"] = None  # it may name parts of the payload, and only voters need it
+        changed["schema_"] = None  # it may reveal parts of the payload, and only voters need it
     if changed:
-        clean = clean.model_copy(update=changed)
-        clean._annex = ""  # it may have keys that are blacked out
-    return clean
+        redacted = redacted.model_copy(update=changed)
+        redacted._annex = ""  # it may contain redacted keys
+    return redacted
 
 
-def clean_schedule(schedule: ScheduleInfo, *, fully: bool) -> ScheduleInfo:
-    """A schedule as it may be seen: its input as that of its runs."""
-    given = redact(schedule.input, fully=fully, schema=_schemas(schedule.workflow)[0] if fully else None)
-    return schedule.model_copy(update={"input": given})
+def redact_schedule(schedule: ScheduleInfo, *, fully: bool) -> ScheduleInfo:
+    """Return a schedule with its input redacted like the input of its runs."""
+    redacted = redact(schedule.input, fully=fully, schema=_schemas(schedule.workflow)[0] if fully else None)
+    return schedule.model_copy(update={"input": redacted})
 
 
-class _CleanUpdate(Update):
-    """An update without what may not be seen; `run` stands in for its snapshot."""
+class _RedactedUpdate(Update):
+    """A redacted view of an update. If `run` is given, it replaces the snapshot."""
 
     __slots__ = ("_fully", "_run", "_update")
 
@@ -118,45 +118,47 @@ class _CleanUpdate(Update):
         self.run_id, self.status, self.event, self.result = update.run_id, update.status, update.event, update.result
         if fully and self.result is not None:
             schema = _schemas(update.read().workflow)[1]
-            shown, large = preview(self.result)
+            preview_value, large = preview(self.result)
             if large is not None:
-                self.result = text_of(large.digest, large.size, redact(shown, fully=True, schema=schema))
+                self.result = text_of(large.digest, large.size, redact(preview_value, fully=True, schema=schema))
             else:
                 self.result = redact_json(self.result.encode(), fully=True, schema=schema).decode()
         reply = update.reply
-        self.reply = clean_request(reply, fully=fully) if isinstance(reply, Request) else reply
+        self.reply = redact_request(reply, fully=fully) if isinstance(reply, Request) else reply
 
     def read(self) -> RunSnapshot:
-        return clean_model(self._run or self._update.read(), fully=self._fully)
+        return redact_model(self._run or self._update.read(), fully=self._fully)
 
     def requests(self) -> list[Request]:
-        return [clean_request(request, fully=self._fully) for request in self._update.requests()]
+        return [redact_request(request, fully=self._fully) for request in self._update.requests()]
 
     def events(self) -> list[Event]:
         return [clean_event(event, fully=self._fully) for event in self._update.events()]
 
 
-def clean_update(update: Update, run: RunSnapshot, *, fully: bool) -> Update:
-    """An update without secrets, with another snapshot of its run."""
-    return _CleanUpdate(update, fully=fully, run=run)
+def redact_update(update: Update, run: RunSnapshot, *, fully: bool) -> Update:
+    """Return a redacted update with `run` as its snapshot."""
+    return _RedactedUpdate(update, fully=fully, run=run)
 
 
-def clean(value: Any, *, fully: bool) -> Any:
-    """What an engine answered, cleaned; counts, workers and the like have no secrets."""
+def redact_any(value: Any, *, fully: bool) -> Any:
+    """Redact any return value of an engine. Counts, workers and the like have no secrets and are returned unchanged."""
     match value:
         case Update():
-            return _CleanUpdate(value, fully=fully)
+            return _RedactedUpdate(value, fully=fully)
         case Request():
-            return clean_request(value, fully=fully)
+            return redact_request(value, fully=fully)
         case ScheduleInfo():
-            return clean_schedule(value, fully=fully)
-        case StepRecord(kind="request", result=dict() as told) if fully:
-            return clean_model(value.model_copy(update={"result": _without_answer(told)}), fully=True)
+            return redact_schedule(value, fully=fully)
+        case StepRecord(kind="request", result=dict() as data) if fully:
+            return redact_model(value.model_copy(update={"result": _mask_request_values(data)}), fully=True)
         case RunSnapshot() | LogLine() | StepRecord():
-            return clean_model(value, fully=fully)
+            return redact_model(value, fully=fully)
         case Page():
-            return Page(items=tuple(clean(item, fully=fully) for item in value.items), next_cursor=value.next_cursor)
+            return Page(
+                items=tuple(redact_any(item, fully=fully) for item in value.items), next_cursor=value.next_cursor
+            )
         case list():
-            return [clean(item, fully=fully) for item in value]
+            return [redact_any(item, fully=fully) for item in value]
         case _:
             return value

@@ -1,7 +1,7 @@
 """`Scope`: removes the traces of other workflows from the runs that a limited principal sees.
 
-A run names its parent and its children, what these wait for and how they ended, and the runs that hold the places of
-its limit. Each of them may belong to another workflow.
+A run refers to its parent and its children, what these wait for and how they ended, and the runs that hold the slots of
+its concurrency limit. Any of them may belong to another workflow.
 """
 
 from __future__ import annotations
@@ -25,21 +25,21 @@ OTHER_WORKFLOW: Final = "another workflow"
 _OTHER_FAILURE: Final = f"a child run of {OTHER_WORKFLOW} did not complete"
 _OTHER_ERROR: Final = {"type": "ChildFailedError", "message": _OTHER_FAILURE}
 _CHILD_FAILURE: Final = re.compile(r"child run \S+ of workflow '([^']+)' ")
-"""The text of `ChildFailedError`, which goes on with the error of the child."""
+"""The start of the message of `ChildFailedError`, which continues with the child's error."""
 _NAMED_AFTER_CHILD: Final = ("child.started", "child.completed")
 _FAILURES: Final = ("run.failed", "run.retrying", "run.cancelled")
 
 
 def may_tell_of_others(event_type: str) -> bool:
-    """Whether events of a type can hold something of another run."""
+    """Return whether events of a type can contain data of another run."""
     return event_type.startswith("child.") or event_type in _FAILURES
 
 
 class Scope:
-    """The workflows of one principal. Its methods return the same object when there is nothing to remove.
+    """Limits data to one principal's workflows. Methods return the same object when there is nothing to remove.
 
     Args:
-        engine: finds the workflow of a run.
+        engine: used to look up a run's workflow.
         who: the principal.
     """
 
@@ -48,37 +48,37 @@ class Scope:
         self._is_limited = who.workflows is not None
 
     async def run(self, run: RunSnapshot) -> RunSnapshot:
-        """A run without its relatives in other workflows."""
+        """Return a run without its references to runs of hidden workflows."""
         if not self._is_limited:
             return run
         in_deadlock = deadlocks.runs_named_in(run.stuck or "")
-        named = {run.parent_id, *(wait.run_id for wait in run.waiting_on), *in_deadlock}
-        hidden = {run_id for run_id in named if run_id is not None and await self._is_hidden(run_id)}
+        referenced = {run.parent_id, *(wait.run_id for wait in run.waiting_on), *in_deadlock}
+        hidden = {run_id for run_id in referenced if run_id is not None and await self._is_hidden(run_id)}
         error = self.without_child_errors(run.error)
         if not hidden and error is run.error:
             return run
         changes = {
             "parent_id": None if run.parent_id in hidden else run.parent_id,
-            "waiting_on": _without(run.waiting_on, hidden),
+            "waiting_on": _visible_waits(run.waiting_on, hidden),
             "stuck": run.stuck if hidden.isdisjoint(in_deadlock) else deadlocks.WITHOUT_NAMES,
             "error": error,
         }
         return run.model_copy(update=changes)
 
     async def event(self, event: Event) -> Event:
-        """An event that says no more of a child in another workflow than its status."""
+        """Return an event that reveals only the status of a child in a hidden workflow."""
         name, data = await self._name_and_data(event)
         if name is event.name and data is event.data:
             return event
         return event.model_copy(update={"name": name, "data": data, "large": None})
 
     async def head(self, head: EventHead) -> EventHead:
-        """As `event`."""
+        """Filter an event head like `event`."""
         name, data = await self._name_and_data(head)
         return head if name is head.name and data is head.data else head._replace(name=name, data=data)
 
     def step(self, step: StepRecord) -> StepRecord:
-        """As `event`."""
+        """Filter a step record like `event`."""
         if step.kind != "child" or self._who.sees(step.name):
             error = self.without_child_errors(step.error)
             return step if error is step.error else step.model_copy(update={"error": error})
@@ -87,19 +87,19 @@ class Scope:
         return step.model_copy(update=changes)
 
     def without_child_errors(self, value: V) -> V:
-        """A value in which no text repeats the error or the traceback of a child in another workflow."""
-        cleaned: V = self._cleaned(value) if self._is_limited else value
-        return cleaned
+        """Replace each string in a value that quotes the error or traceback of a child in a hidden workflow."""
+        scrubbed: V = self._scrub(value) if self._is_limited else value
+        return scrubbed
 
-    def _cleaned(self, value: Any) -> Any:
+    def _scrub(self, value: Any) -> Any:
         if isinstance(value, str):
             return value if all(map(self._who.sees, _CHILD_FAILURE.findall(value))) else _OTHER_FAILURE
         if isinstance(value, list | tuple):
-            items = [self._cleaned(item) for item in value]
+            items = [self._scrub(item) for item in value]
             return value if all(new is old for new, old in zip(items, value, strict=True)) else type(value)(items)
         if not isinstance(value, dict | BaseModel):
             return value
-        changes = {name: new for name, old in dict(value).items() if (new := self._cleaned(old)) is not old}
+        changes = {name: new for name, old in dict(value).items() if (new := self._scrub(old)) is not old}
         if not changes:
             return value
         return value | changes if isinstance(value, dict) else value.model_copy(update=changes)
@@ -113,17 +113,17 @@ class Scope:
             return OTHER_WORKFLOW, kept | ({"error": _OTHER_ERROR} if data.get("error") else {})
         if event.type not in _NAMED_AFTER_CHILD and "runId" in data and await self._is_hidden(data["runId"]):
             data = {key: value for key, value in data.items() if key != "runId"}
-        return name, self._cleaned(data)
+        return name, self._scrub(data)
 
     async def _is_hidden(self, run_id: str) -> bool:
         try:
             return not self._who.sees((await self._engine.get(run_id)).read().workflow)
         except RunNotFoundError:
-            return False  # the id of a deleted run leads nowhere
+            return False  # the id of a deleted run reveals nothing
 
 
-def _without(waits: Sequence[Waiting], hidden: set[str]) -> tuple[Waiting, ...]:
-    """The run still waits for its place, whoever has it. What a hidden child waits for is left out."""
+def _visible_waits(waits: Sequence[Waiting], hidden: set[str]) -> tuple[Waiting, ...]:
+    """Drop the waits of hidden children. A wait for a slot stays, without the id of a hidden holder."""
     return tuple(
         wait.model_copy(update={"run_id": None}) if wait.run_id in hidden else wait
         for wait in waits

@@ -1,4 +1,4 @@
-"""Browser sessions: the cookie, and how long it is good for."""
+"""Browser sessions: the cookie and its lifetime."""
 
 from __future__ import annotations
 
@@ -21,17 +21,17 @@ if TYPE_CHECKING:
 ABSOLUTE = timedelta(days=7)
 IDLE = timedelta(hours=12)
 LINK = timedelta(minutes=30)
-"""How long a sign-in link can be used."""
+"""How long a sign-in link is valid."""
 
 
 class Sessions:
     """Opens, finds and closes sessions.
 
     Args:
-        services: where they are.
-        settings: of the server.
-        clock: the time by which they end.
-        on_close: called when one was closed.
+        services: stores the sessions.
+        settings: the server's settings.
+        clock: decides when sessions expire.
+        on_close: called after a session is ended.
     """
 
     def __init__(
@@ -45,44 +45,44 @@ class Sessions:
         self._cookie: dict[str, Any] = {"path": "/", "secure": self._secure, "httponly": True, "samesite": "strict"}
 
     def cookie_name(self, connection: HTTPConnection) -> str:
-        """Cookies are shared by all ports of a host, so on plain http the name has the port in it."""
+        """Return the cookie's name. On plain HTTP it includes the port, because all ports of a host share cookies."""
         if self._secure:
             return "__Host-osp_session"
         server = connection.scope.get("server")
         return f"osp_session_{(server[1] if server else None) or self._port}"
 
     async def find(self, connection: HTTPConnection) -> BrowserSession | None:
-        """The session of a request's cookie; None when it has none that counts."""
+        """Return the session of a request's cookie and record its use; None if there is no valid one."""
         secret = connection.cookies.get(self.cookie_name(connection))
-        found = await self._services.sessions.find(secret) if secret and len(secret) <= 200 else None
-        if found is None:
+        session = await self._services.sessions.find(secret) if secret and len(secret) <= 200 else None
+        if session is None:
             return None
-        is_idle = to_datetime(self._clock.now()) - found.seen_at >= IDLE
-        with suppress(StoreError):  # what can be read is shown while nothing can be written
-            await (self._services.sessions.close if is_idle else self._services.sessions.touch)(found.hash)
-        return None if is_idle else found
+        is_idle = to_datetime(self._clock.now()) - session.seen_at >= IDLE
+        with suppress(StoreError):  # reads keep working while the store rejects writes
+            await (self._services.sessions.close if is_idle else self._services.sessions.touch)(session.hash)
+        return None if is_idle else session
 
     async def open(self, connection: HTTPConnection, response: Response, name: str) -> None:
-        """Sign somebody in: the browser gets a new cookie, the session that it had before ends.
+        """Sign a user in: end the browser's previous session and set a new cookie.
 
         Survives a crash: the session is stored before the cookie is sent.
         """
-        await self._end_of(connection)
+        await self._end_current(connection)
         secret = await self._services.sessions.open(name, to_datetime(self._clock.now()) + ABSOLUTE)
         max_age = ABSOLUTE // timedelta(seconds=1)
         response.set_cookie(self.cookie_name(connection), secret, max_age=max_age, **self._cookie)
 
     async def close(self, connection: HTTPConnection, response: Response) -> None:
-        """Sign out: the session ends, its streams too, and the browser forgets its cookie."""
-        await self._end_of(connection)
+        """Sign out: end the session and its streams, and delete the cookie."""
+        await self._end_current(connection)
         response.delete_cookie(self.cookie_name(connection), **self._cookie)
 
     async def end(self, session: BrowserSession) -> None:
-        """End a session, and its streams."""
+        """End a session and its streams."""
         await self._services.sessions.close(session.hash)
         self._on_close()
 
-    async def _end_of(self, connection: HTTPConnection) -> None:
-        before = await self.find(connection)
-        if before is not None:
-            await self.end(before)
+    async def _end_current(self, connection: HTTPConnection) -> None:
+        current = await self.find(connection)
+        if current is not None:
+            await self.end(current)

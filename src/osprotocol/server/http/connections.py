@@ -1,7 +1,7 @@
-"""Who is connected, before anybody has said who they are: how many, for how long, and what of it is logged.
+"""Limits on connections before authentication: how many, for how long, and what is logged about them.
 
-A connection is *owed* something while its client has not sent a whole request, or does not read the answer. Those are
-the ones that cost a stranger nothing, so they are the ones that go when somebody else needs the room.
+A connection is *waiting* while its client has not sent a complete request, or is not reading the response. Such
+connections cost an attacker nothing, so they are evicted first when the server is at capacity.
 """
 
 from __future__ import annotations
@@ -17,235 +17,235 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from osprotocol._clock import monotonic_s
 from osprotocol.server.auth.rate_limit import address_of
-from osprotocol.server.http.middleware import GIVE_UP
+from osprotocol.server.http.middleware import ON_DISCONNECT
 
 if TYPE_CHECKING:
     import asyncio
 
 CONNECTIONS = 1_000
-"""How many may be open; fewer where the system gives this process few descriptors."""
-OWED_S = 40.0
-"""How long a client may owe something. The limits that answer in words, of the guard and for idle ones, are shorter."""
+"""The maximum number of open connections. It is lower if the process has few file descriptors."""
+CLIENT_TIMEOUT_S = 40.0
+"""How long a connection may wait for its client. The middleware's timeout and the idle timeout are shorter."""
 DESCRIPTORS = 65_536
-"""What a server asks the system for. More helps nobody, and programs that its steps start would inherit it."""
-TOLD_EVERY_S = 60.0
+"""The file descriptor limit that a server requests. More is of no use, and subprocesses of steps would inherit it."""
+LOG_INTERVAL_S = 60.0
 
-_LINES = {
+_DESCRIPTION_BY_MESSAGE = {
     "socket.accept() out of system resource": "not accepted: no more file descriptors",
     "Invalid HTTP request received.": "sent something that is not HTTP",
 }
-"""What asyncio and uvicorn log for each such connection; and what we say of it."""
+"""The messages that asyncio and uvicorn log once per connection, and the text that each is counted under."""
 
 C = TypeVar("C")
 _log = logging.getLogger("osprotocol.server")
 
 
-class Room(Generic[C]):
-    """Which connections are open, which of them owe something, and which one goes for another. Pure.
+class ConnectionTable(Generic[C]):
+    """Tracks the open connections, which of them wait for their client, and which one to evict. Pure.
 
     Args:
-        places: how many may be open.
-        owed_s: how long one may owe something.
+        capacity: the maximum number of open connections.
+        timeout_s: how long a connection may wait for its client.
     """
 
-    def __init__(self, places: int, owed_s: float = OWED_S) -> None:
-        self.places = places
-        self._owed_s = owed_s
-        self._addresses: dict[C, str] = {}
-        self._owing: dict[str, dict[C, float]] = {}  # of each address the oldest debt first
+    def __init__(self, capacity: int, timeout_s: float = CLIENT_TIMEOUT_S) -> None:
+        self.places = capacity
+        self._timeout_s = timeout_s
+        self._address_by_connection: dict[C, str] = {}
+        self._waiting_by_address: dict[str, dict[C, float]] = {}  # per address, the longest wait first
 
     def __len__(self) -> int:
-        return len(self._addresses)
+        return len(self._address_by_connection)
 
-    def enter(self, one: C, address: str, now: float) -> C | None:
-        """Let a new one in, which owes a request. Gives the one that has to go for it, if one has to.
+    def admit(self, connection: C, address: str, now: float) -> C | None:
+        """Add a new connection, which waits for its request. Return the connection to evict, if any.
 
-        That is the one that owes for the longest time, of the address with the most of them. If none owes anything, it
-        is the new one.
+        That is the longest-waiting connection of the address with the most waiting ones. If none is waiting, it is the
+        new connection.
         """
-        leaving: C | None = None
+        evicted: C | None = None
         if len(self) >= self.places:
-            most = max(self._owing.values(), key=len, default=None)
-            if most is None:
-                return one
-            leaving = next(iter(most))
-            self.leave(leaving)
-        self._addresses[one] = address
-        self.owes(one, now)
-        return leaving
+            busiest = max(self._waiting_by_address.values(), key=len, default=None)
+            if busiest is None:
+                return connection
+            evicted = next(iter(busiest))
+            self.remove(evicted)
+        self._address_by_connection[connection] = address
+        self.mark_waiting(connection, now)
+        return evicted
 
-    def owes(self, one: C, now: float) -> None:
-        """From now on its client owes something, or something else than before."""
-        address = self._addresses.get(one)
+    def mark_waiting(self, connection: C, now: float) -> None:
+        """Start or restart the time that a connection waits for its client."""
+        address = self._address_by_connection.get(connection)
         if address is not None:
-            self.served(one)
-            self._owing.setdefault(address, {})[one] = now
+            self.mark_serving(connection)
+            self._waiting_by_address.setdefault(address, {})[connection] = now
 
-    def served(self, one: C) -> None:
-        """It owes nothing: the server has to act."""
-        address = self._addresses.get(one, "")
-        owing = self._owing.get(address, {})
-        owing.pop(one, None)
-        if not owing:
-            self._owing.pop(address, None)
+    def mark_serving(self, connection: C) -> None:
+        """Stop the wait of a connection: the server has to act next."""
+        address = self._address_by_connection.get(connection, "")
+        waiting = self._waiting_by_address.get(address, {})
+        waiting.pop(connection, None)
+        if not waiting:
+            self._waiting_by_address.pop(address, None)
 
-    def leave(self, one: C) -> None:
-        """It is not there any more."""
-        self.served(one)
-        self._addresses.pop(one, None)
+    def remove(self, connection: C) -> None:
+        """Remove a connection."""
+        self.mark_serving(connection)
+        self._address_by_connection.pop(connection, None)
 
-    def late(self, now: float) -> list[C]:
-        """Those that owe something for too long."""
-        found: list[C] = []
-        for owing in self._owing.values():
-            for one, since in owing.items():
-                if now - since < self._owed_s:
+    def timed_out(self, now: float) -> list[C]:
+        """Return the connections that have waited too long for their client."""
+        expired: list[C] = []
+        for waiting in self._waiting_by_address.values():
+            for connection, since in waiting.items():
+                if now - since < self._timeout_s:
                     break
-                found.append(one)
-        return found
+                expired.append(connection)
+        return expired
 
 
-class Tally(logging.Filter):
-    """Counts what strangers can bring about any number of times, and says it in one line a minute at most.
+class ConnectionLog(logging.Filter):
+    """Counts events that unauthenticated clients can repeat at will, and logs them in at most one line per minute.
 
-    As a filter it also takes such lines from other loggers.
+    As a logging filter, it also absorbs such messages from other loggers.
     """
 
     def __init__(self, now: Callable[[], float] = monotonic_s) -> None:
         super().__init__()
         self._now = now
         self._counts: Counter[str] = Counter()
-        self._told_at: float | None = None
+        self._logged_at: float | None = None
 
     def filter(self, record: logging.LogRecord) -> bool:
-        """Whether a record is written as it is."""
-        what = _LINES.get(record.getMessage().partition("\n")[0])
-        if what is not None:
-            self.count(what)
-        return what is None
+        """Count and drop a known per-connection message. Return whether the record is logged."""
+        description = _DESCRIPTION_BY_MESSAGE.get(record.getMessage().partition("\n")[0])
+        if description is not None:
+            self.count(description)
+        return description is None
 
-    def count(self, what: str) -> None:
-        """One more connection of which that is true."""
-        self._counts[what] += 1
-        self.tell()
+    def count(self, description: str) -> None:
+        """Count one connection under a description."""
+        self._counts[description] += 1
+        self.flush()
 
-    def tell(self) -> None:
-        """Say what was counted, unless something was said within the last minute."""
+    def flush(self) -> None:
+        """Log the counts, unless a line was logged within the last minute."""
         now = self._now()
-        if self._counts and (self._told_at is None or now - self._told_at >= TOLD_EVERY_S):
-            told = "; ".join(f"{number:,} {what}" for what, number in self._counts.items())
+        if self._counts and (self._logged_at is None or now - self._logged_at >= LOG_INTERVAL_S):
+            summary = "; ".join(f"{number:,} {description}" for description, number in self._counts.items())
             self._counts.clear()
-            self._told_at = now
-            _log.warning("connections: %s", told)
+            self._logged_at = now
+            _log.warning("connections: %s", summary)
 
 
 class Connections:
     """All connections of a running server.
 
     Args:
-        places: how many may be open.
-        now: seconds of a clock that never goes back.
+        capacity: the maximum number of open connections.
+        now: a monotonic clock, in seconds.
     """
 
-    def __init__(self, places: int, now: Callable[[], float] = monotonic_s) -> None:
+    def __init__(self, capacity: int, now: Callable[[], float] = monotonic_s) -> None:
         self.now = now
-        self.room: Room[Connection] = Room(places)
-        self.tally = Tally(now)
+        self.room: ConnectionTable[Connection] = ConnectionTable(capacity)
+        self.tally = ConnectionLog(now)
 
     def protocol(self, **options: Any) -> Connection:
-        """What uvicorn makes for each connection."""
+        """Create the protocol object for a new connection. uvicorn calls this."""
         return Connection(self, **options)
 
     def end_late(self) -> None:
-        """End those that owe something for too long. Call it about once a second."""
-        for one in self.room.late(self.now()):
-            self._end(one)
-        self.tally.tell()
+        """Abort the connections that have waited too long for their client. Call it about once per second."""
+        for connection in self.room.timed_out(self.now()):
+            self._abort(connection)
+        self.tally.flush()
 
-    def enter(self, new: Connection) -> None:
-        """Let one in, or end it when every other one is being served."""
-        leaving = self.room.enter(new, address_of({"client": new.client}, False), self.now())
-        if leaving is not None:
-            self._end(leaving)
+    def admit(self, new: Connection) -> None:
+        """Admit a connection, evicting another if needed. Abort it if the server is full and none is waiting."""
+        evicted = self.room.admit(new, address_of({"client": new.client}, False), self.now())
+        if evicted is not None:
+            self._abort(evicted)
             self.tally.count(
-                "closed to make room for others" if leaving is not new else "rejected because the limit is reached"
+                "closed to make room for others" if evicted is not new else "rejected because the limit is reached"
             )
 
-    def _end(self, one: Connection) -> None:
-        self.room.leave(one)
-        one.transport.abort()
+    def _abort(self, connection: Connection) -> None:
+        self.room.remove(connection)
+        connection.transport.abort()
 
 
 class Connection(H11Protocol):
-    """One connection. It tells the room whose turn it is: the client's or the server's.
+    """One connection. It reports to the `ConnectionTable` whether it waits for the client or for the server.
 
-    The parser is always h11, which a test looks at; uvicorn alone would take whichever is installed.
+    The parser is always h11, which a test checks; uvicorn alone would use whichever parser is installed.
     """
 
-    def __init__(self, all_of_them: Connections, **options: Any) -> None:
+    def __init__(self, connections: Connections, **options: Any) -> None:
         super().__init__(**options)
-        self._all = all_of_them
+        self._connections = connections
         self._is_idle = False
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
-        """Begin, if there is room or room can be made."""
+        """Admit the connection if there is capacity or another one can be evicted."""
         super().connection_made(transport)
-        self._all.enter(self)
+        self._connections.admit(self)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Make room, and end what is done for nobody any more."""
-        self._all.room.leave(self)
+        """Free the connection's capacity, and cancel a read-only request that is still in progress."""
+        self._connections.room.remove(self)
         super().connection_lost(exc)
-        asked = cast("dict[str, Any] | None", self.scope)  # None before the first request
-        if asked is not None and GIVE_UP in asked:
-            asked[GIVE_UP]()
+        scope = cast("dict[str, Any] | None", self.scope)  # None before the first request
+        if scope is not None and ON_DISCONNECT in scope:
+            scope[ON_DISCONNECT]()
 
     def data_received(self, data: bytes) -> None:
-        """Take bytes. The time for a request begins with its first one."""
+        """Parse received bytes. The timeout of a request starts with its first byte."""
         if self._is_idle:
             self._is_idle = False
-            self._all.room.owes(self, self._all.now())
+            self._connections.room.mark_waiting(self, self._connections.now())
         super().data_received(data)
         if self._has_whole_request():
-            self._all.room.served(self)
+            self._connections.room.mark_serving(self)
 
     def on_response_complete(self) -> None:
-        """Wait for the next request, unless it is there already."""
+        """Wait for the next request, unless it has already arrived."""
         super().on_response_complete()
         if not self._has_whole_request():
             self._is_idle = self.conn.their_state is h11.IDLE
-            self._all.room.owes(self, self._all.now())
+            self._connections.room.mark_waiting(self, self._connections.now())
 
     def pause_writing(self) -> None:
-        """The client does not read as fast as it is answered."""
+        """Start waiting for the client, which reads more slowly than the server writes."""
         super().pause_writing()
-        self._all.room.owes(self, self._all.now())
+        self._connections.room.mark_waiting(self, self._connections.now())
 
     def resume_writing(self) -> None:
-        """The client has read."""
+        """Stop waiting for the client, which has caught up."""
         super().resume_writing()
         if self._has_whole_request():
-            self._all.room.served(self)
+            self._connections.room.mark_serving(self)
 
     def _unsupported_upgrade_warning(self) -> None:
-        self._all.tally.count("asked for another protocol than HTTP/1.1")
+        self._connections.tally.count("asked for another protocol than HTTP/1.1")
 
     def _has_whole_request(self) -> bool:
         return self.conn.their_state not in (h11.IDLE, h11.SEND_BODY, h11.ERROR) and not self.transport.is_closing()
 
 
 def places() -> int:
-    """How many connections this process has room for, beside the files that it needs."""
+    """Return how many connections the process can hold while leaving descriptors for its files."""
     descriptors, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     return CONNECTIONS if descriptors < 0 else min(CONNECTIONS, descriptors // 2)
 
 
 def raise_descriptor_limit() -> None:
-    """Let this process open as many files as the system allows it, up to what a server can use."""
+    """Raise the process's limit on open files as far as the system allows, up to `DESCRIPTORS`."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = DESCRIPTORS if hard == resource.RLIM_INFINITY else min(hard, DESCRIPTORS)
     if soft != resource.RLIM_INFINITY and soft < wanted:
         try:
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
-        except (ValueError, OSError):  # macOS names no limit and has one
+        except (ValueError, OSError):  # macOS reports no limit but enforces one
             _log.info("could not raise the limit of %d open files", soft)

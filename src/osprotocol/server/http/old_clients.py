@@ -1,7 +1,7 @@
 """Serves the Python clients of the releases 376b92e and 62416b8, which send no version and read replies strictly.
 
 Both reject unknown values of a closed set, and unknown fields below the top level of a reply. `OldClients` recognizes
-them and rewrites their replies. Every other caller costs it one look at the User-Agent.
+them and rewrites their replies. For every other caller it costs one check of the User-Agent.
 
 The two send identical requests, except to start, retry or gate a run. What such a request reveals is kept in a cookie
 for that client, and in the database for later clients with the same token. A client of unknown release gets all that
@@ -49,7 +49,7 @@ SECOND: Final = "62416b8"
 _UNKNOWN: Final = "unknown"
 _COOKIE: Final = "osp_client"
 _FIRST_BODY: Final = "osprotocol.first-body"
-"""In the scope of a request from 376b92e: its raw body."""
+"""The scope key of the raw body of a request from 376b92e."""
 _HTTPX: Final = "python-httpx2/"
 _RELEASE_BY_AGENT: Final = {f"osprotocol/{release}": release for release in (FIRST, SECOND)}
 """With these, an operator states the release that uses a token."""
@@ -78,7 +78,7 @@ _log = logging.getLogger("osprotocol.server")
 
 
 class OldClients:
-    """ASGI middleware that adapts the replies to old clients. It sits behind the guard, which has read the body."""
+    """ASGI middleware that adapts the replies to old clients. It runs after `SecurityMiddleware` has read the body."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
@@ -107,7 +107,7 @@ def _has_client_headers(request: HttpRequest) -> bool:
 
 
 def _is_typical(request: HttpRequest) -> bool:
-    """Whether it is the first call of a client, or one that a client makes that was connected before the upgrade."""
+    """Return whether a request is a client's first call, or one from a client connected since before the upgrade."""
     path, query = request.url.path.removeprefix(API), request.url.query
     if path == "/events":
         return query == "newest=true&limit=1" or (not query and "last-event-id" in request.headers)
@@ -115,7 +115,7 @@ def _is_typical(request: HttpRequest) -> bool:
 
 
 def _release_of_post(path: str, body: bytes) -> str | None:
-    """The release that wrote a body. Both send every option that they have, unless it is None."""
+    """Return the release that wrote a body. Both send every option that they have, unless it is None."""
     if path == f"{API}/runs":
         _, found, options = body.rpartition(b',"options":{')
         if found and b'"labels":{' in options:
@@ -136,9 +136,9 @@ class _Exchange:
         self._cookie = cookie if cookie in (FIRST, SECOND, _UNKNOWN) else None
         self._revealed = _RELEASE_BY_AGENT.get(request.headers["user-agent"])
         self._own: str | None = None
-        """What this client itself has shown."""
+        """The release that this client's own requests have revealed."""
         self._release: str | None = None
-        """Whom the reply is written for; None leaves it as it is."""
+        """The release that the reply is adapted to; None leaves it unchanged."""
         self._model: type[Wire] | None = None
         self._held: Message | None = None
 
@@ -214,7 +214,7 @@ class _Exchange:
         return to_json(data)
 
     async def _check_not_final(self) -> None:
-        """376b92e expects another error for a late answer that names only the run.
+        """Raise the error that 376b92e expects for a late answer that names only the run.
 
         Raises:
             InvalidTransitionError: the run has ended.
@@ -225,7 +225,7 @@ class _Exchange:
             raise InvalidTransitionError(run.run_id, f"answer its {kind}", run.status.value)
 
     async def _with_whole_result(self, detail: dict[str, Any]) -> bytes:
-        """JSON of a run for a client that may know neither `large` nor `damaged`, and takes `result` as it is.
+        """Return the JSON of a run for a client that may know neither `large` nor `damaged`, and takes `result` as is.
 
         Raises:
             NotPermittedError: a viewer with 376b92e may not read a result of that size.
@@ -303,7 +303,7 @@ def adapt_problem(problem: dict[str, Any], release: str | None) -> None:
 
 
 def _unname_input(event: dict[str, Any]) -> None:
-    """376b92e has the bare value as the input of ``run.started``."""
+    """Unwrap the input of ``run.started``, which is the bare value in 376b92e."""
     workflow = known_workflows().get(event["name"]) if event["type"] == "run.started" else None
     if workflow is not None and isinstance(given := event["data"].get("input"), dict):
         names = (workflow.parameters.schema or {}).get("properties", {}).keys()
@@ -315,7 +315,7 @@ def _unname_input(event: dict[str, Any]) -> None:
 
 
 def translate_start(request: HttpRequest, parameters: Parameters, body: StartBody) -> StartBody:
-    """The start that a client of 376b92e means, in today's terms. Any other start is returned as it is."""
+    """Translate a start from a client of 376b92e to the current form. Any other start is returned unchanged."""
     if _FIRST_BODY not in request.scope:
         return body
     options, sent = body.options, from_json(request.scope[_FIRST_BODY])
@@ -343,7 +343,7 @@ def _named_input(parameters: Parameters, value: Any) -> Any:
 
 
 def _as_typed(value: Any, kind: Mapping[str, Any] | None, schema: Mapping[str, Any]) -> Any:
-    """The word that was typed, where only text fits: the old ``osp run`` cannot tell that from today's schema.
+    """Turn a value back into the typed text where only a string fits: the old ``osp run`` misreads today's schema.
 
     A float stays as it is and is rejected, because its spelling is lost.
     """

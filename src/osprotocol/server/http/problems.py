@@ -1,4 +1,4 @@
-"""Errors as answers: ``application/problem+json`` with the error's stable code (RFC 9457)."""
+"""Errors as HTTP responses: ``application/problem+json`` with the error's stable code (RFC 9457)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ MEDIA_TYPE = "application/problem+json"
 
 
 def problem_of(error: OSProtocolError) -> Problem:
-    """The wire form of an error; a client makes the same error of it again."""
+    """Return the wire form of an error, from which a client rebuilds the same error."""
     return Problem(
         type=f"urn:osprotocol:error:{error.code}",
         title=(type(error).__doc__ or error.code).splitlines()[0],
@@ -29,7 +29,7 @@ def problem_of(error: OSProtocolError) -> Problem:
 
 
 def answer_of(error: OSProtocolError) -> Response:
-    """An error as an HTTP answer."""
+    """Return the HTTP response for an error."""
     headers: dict[str, str] = {}
     if isinstance(error, TooManyRequestsError):
         headers["Retry-After"] = str(error.retry_after_s)
@@ -39,7 +39,7 @@ def answer_of(error: OSProtocolError) -> Response:
 
 
 def http_problem(status: int, detail: str, headers: Mapping[str, str] | None = None) -> Response:
-    """An answer for what HTTP itself refuses: no such path, no such method."""
+    """Return the response for an HTTP-level error, such as an unknown path or method."""
     title = HTTPStatus(status).phrase
     code = title.lower().replace(" ", "-").replace("'", "")
     problem = Problem(type=f"urn:osprotocol:error:{code}", title=title, status=status, detail=detail, code=code)
@@ -47,6 +47,6 @@ def http_problem(status: int, detail: str, headers: Mapping[str, str] | None = N
 
 
 def answer_with(problem: Problem, headers: Mapping[str, str]) -> Response:
-    """A problem as an HTTP answer, without secrets: an error's text may quote what a run was given."""
+    """Return the HTTP response for a problem, redacted because an error message may quote a run's input."""
     body = redact_json(to_json(problem.model_dump(mode="python", by_alias=True), serialize_unknown=True), fully=False)
     return Response(body, problem.status, {**headers, "Cache-Control": "no-store"}, MEDIA_TYPE)

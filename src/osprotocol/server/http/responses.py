@@ -1,4 +1,4 @@
-"""Requests with a body and their answers: strict JSON in and out, and each change done once for an Idempotency-Key."""
+"""Request bodies and responses: strict JSON in both directions, and one execution per Idempotency-Key."""
 
 from __future__ import annotations
 
@@ -42,34 +42,34 @@ JSON = "application/json"
 API = "/api/v1"
 KEY_HEADER = "Idempotency-Key"
 REPLAYED_HEADER = "Idempotency-Replayed"
-KEPT_BYTES = 65_536
-"""Of an answer; a larger one is not kept, so that many of them do not fill the database."""
-_PLACES = {"runs": "runs", "retry": "runs", "fork": "runs", "requests": "requests"}
-"""Where that is what the last word of a path makes."""
-_ANNEXED = frozenset(("input", "inputs", "value", "payload"))
-"""The fields of bodies that hold a user's value."""
-_LEGIBLE = range(0x20, 0x7F)
+MAX_STORED_BYTES = 65_536
+"""The maximum size of a stored response. Larger ones are not stored, so that they cannot fill the database."""
+_COLLECTION_BY_SEGMENT = {"runs": "runs", "retry": "runs", "fork": "runs", "requests": "requests"}
+"""The collection of the resource that a POST creates, by the last segment of its path."""
+_ANNEXED_FIELDS = frozenset(("input", "inputs", "value", "payload"))
+"""The body fields that hold a user's value."""
+_PRINTABLE_ASCII = range(0x20, 0x7F)
 
 _log = logging.getLogger("osprotocol.server")
 
 
-# ----------------------------------------------------------------------- answers
+# --------------------------------------------------------------------- responses
 
 
-def reply(shape: BaseModel | bytes, status: int = 200, location: str | None = None) -> Response:
-    """A shape, or JSON, as an HTTP answer; `location` is the path of what was made."""
-    body = shape if isinstance(shape, bytes) else json_of(shape)
+def reply(content: BaseModel | bytes, status: int = 200, location: str | None = None) -> Response:
+    """Return a model or raw JSON as a response. `location` is the path of the created resource."""
+    body = content if isinstance(content, bytes) else json_of(content)
     return Response(body, status, None if location is None else {"Location": API + location}, JSON)
 
 
 def reply_items(items: Iterable[BaseModel], next_cursor: str | None = None) -> Response:
-    """Some shapes as a page, with the cursor where the next one begins."""
+    """Return models as a page, with the cursor of the next page."""
     listed = b",".join(json_of(item) for item in items)
     return reply(b'{"items":[%b],"nextCursor":%b}' % (listed, to_json(next_cursor)))
 
 
 def reply_whole_items(engine: Engine, items: Sequence[Holder], next_cursor: str | None = None) -> Response:
-    """Events, steps or requests as a page, with whole values. Only one large value is in memory at a time."""
+    """Return events, steps or requests as a page with complete values, holding one large value in memory at a time."""
     if not any(whole_bytes(item) for item in items):
         return reply_items(items, next_cursor)
 
@@ -84,18 +84,20 @@ def reply_whole_items(engine: Engine, items: Sequence[Holder], next_cursor: str 
 
 
 async def detail_of(engine: Engine, update: Update) -> bytes:
-    """`RunDetail` of a run. A result goes out as it is stored, so that no number changes on the way.
+    """Return the JSON of a run's `RunDetail`. The result is sent as stored, so that no number changes.
 
-    Of a result over WHOLE_BYTES only the preview does.
+    For a result over WHOLE_BYTES, only the preview is sent.
     """
     run, requests = update.read(), b",".join([json_of(request) for request in update.requests()])
     result, large = b"null" if update.result is None else update.result.encode(), b"null"
-    shown, found = preview(update.result) if update.result is not None and update.result[:1] == " " else (None, None)
-    if found is not None:
-        result, large = to_json(shown), json_of(found)
-        if found.size <= WHOLE_BYTES:
+    preview_value, reference = (
+        preview(update.result) if update.result is not None and update.result[:1] == " " else (None, None)
+    )
+    if reference is not None:
+        result, large = to_json(preview_value), json_of(reference)
+        if reference.size <= WHOLE_BYTES:
             try:
-                result = b"".join([part async for part in engine.read_value(update.run_id, found.digest)])
+                result = b"".join([part async for part in engine.read_value(update.run_id, reference.digest)])
             except CorruptDatabaseError as damage:
                 run, result = run.model_copy(update={"damaged": str(damage)}), b"null"
     return b'%b,"requests":[%b],"result":%b,"large":%b}' % (json_of(run)[:-1], requests, result, large)
@@ -106,13 +108,13 @@ async def detail_of(engine: Engine, update: Update) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class Call(Generic[B]):
-    """A request that changes something.
+    """A parsed write request.
 
     Attributes:
-        body: what was sent, checked.
-        digest: of what was sent.
-        target: method and path.
-        key: its Idempotency-Key.
+        body: the validated body.
+        digest: the SHA-256 of the raw body.
+        target: the method and path.
+        key: the Idempotency-Key, if any.
     """
 
     body: B
@@ -122,17 +124,17 @@ class Call(Generic[B]):
 
 
 def takes(model: type[B], *, optional: bool = False) -> Any:
-    """The dependency that gives a route its `Call`; an optional body may be left out."""
+    """Return the dependency that parses a route's body into a `Call`. An optional body may be omitted."""
 
     async def read(request: Request) -> Call[B]:
         raw = await request.body()
-        kind = request.headers.get("content-type", "").partition(";")[0].strip().lower()
-        if raw and kind != JSON:
-            raise InvalidOptionError("Content-Type", f"must be {JSON}, not {kind or 'empty'}")
+        content_type = request.headers.get("content-type", "").partition(";")[0].strip().lower()
+        if raw and content_type != JSON:
+            raise InvalidOptionError("Content-Type", f"must be {JSON}, not {content_type or 'empty'}")
         if not (optional and not raw):
             parse(raw, "body", limit=LARGE_BODY_BYTES, name="BODY_BYTES")
         try:
-            # Strictly, as JSON: "yes" is no boolean and "1" no number.
+            # Strict JSON: "yes" is not a boolean and "1" is not a number.
             body = model.model_validate_json(raw or b"{}", strict=True)
         except ValidationError as error:
             raise InvalidValueError("body", problems_of(error)) from None
@@ -145,11 +147,11 @@ def takes(model: type[B], *, optional: bool = False) -> Any:
 
 
 def _with_annexes(body: B, raw: bytes) -> B:
-    """A body whose values are `Annexed` where a Python client has sent an annex."""
-    for name in _ANNEXED.intersection(type(body).model_fields):
-        value, (annex, of_items) = getattr(body, name), annexes_in(raw, name)
-        if name == "inputs" and any(of_items):
-            return body.model_copy(update={name: tuple(map(Annexed, value, of_items))})
+    """Wrap a body's values in `Annexed` where a Python client sent an annex."""
+    for name in _ANNEXED_FIELDS.intersection(type(body).model_fields):
+        value, (annex, item_annexes) = getattr(body, name), annexes_in(raw, name)
+        if name == "inputs" and any(item_annexes):
+            return body.model_copy(update={name: tuple(map(Annexed, value, item_annexes))})
         if name != "inputs" and annex and value is not None:
             return body.model_copy(update={name: Annexed(value, annex)})
     return body
@@ -159,7 +161,7 @@ def _key_of(request: Request) -> str | None:
     key = request.headers.get(KEY_HEADER)
     if key is None:
         return None
-    if not 0 < len(key) <= _limits.IDEMPOTENCY_KEY_CHARACTERS or any(ord(one) not in _LEGIBLE for one in key):
+    if not 0 < len(key) <= _limits.IDEMPOTENCY_KEY_CHARACTERS or any(ord(one) not in _PRINTABLE_ASCII for one in key):
         raise InvalidOptionError(
             KEY_HEADER, f"must be 1 to {_limits.IDEMPOTENCY_KEY_CHARACTERS} printable ASCII characters"
         )
@@ -168,69 +170,69 @@ def _key_of(request: Request) -> str | None:
 
 # -------------------------------------------------------------------- idempotency
 
-_under_way: WeakValueDictionary[tuple[int, str], asyncio.Lock] = WeakValueDictionary()
-"""One request of a key at a time: the second waits for the answer of the first."""
+_lock_by_key: WeakValueDictionary[tuple[int, str], asyncio.Lock] = WeakValueDictionary()
+"""Serializes the requests with the same key: the second waits for the response of the first."""
 
 
 async def once(
     here: ServingFor,
     call: Call[Any],
-    act: Callable[[], Awaitable[Response]],
-    again: Callable[[str | None], Awaitable[Response]],
+    execute: Callable[[], Awaitable[Response]],
+    rebuild: Callable[[str | None], Awaitable[Response]],
 ) -> Response:
-    """Do something for somebody, and not a second time for the same Idempotency-Key.
+    """Execute a write as the caller, at most once per Idempotency-Key.
 
     Args:
-        here: the server, for whoever asks.
+        here: the server's state for the caller.
         call: the request.
-        act: does it and answers.
-        again: answers with the state as it is now when the change was made but its answer was lost, or too large to
-            be kept; given the run.
+        execute: makes the change and returns the response.
+        rebuild: takes the run id and builds a response from the current state. It is used when the change was made
+        but its response was lost or too large to store.
 
-    Survives a crash: that the change was made is known by its key from the same commit on.
+    Survives a crash: the key is stored in the same commit as the change.
 
     Raises:
         DuplicateRequestError: the key was used with another request.
     """
     if call.key is None:
         with acting_as(here.who):
-            return await act()
+            return await execute()
     scope = "\n".join((here.who.name, call.target, call.key))
-    limit = "" if here.who.workflows is None else ",".join(sorted(here.who.workflows))
-    digest = hashlib.sha256(f"{call.digest}\n{limit}".encode()).hexdigest()
-    lock = _under_way.setdefault((id(here.services), scope), asyncio.Lock())
+    workflows = "" if here.who.workflows is None else ",".join(sorted(here.who.workflows))
+    digest = hashlib.sha256(f"{call.digest}\n{workflows}".encode()).hexdigest()
+    lock = _lock_by_key.setdefault((id(here.services), scope), asyncio.Lock())
     async with lock:
-        kept = await here.services.idempotency.find_response(scope)
-        if kept is None:
+        stored = await here.services.idempotency.find_response(scope)
+        if stored is None:
             try:
                 with acting_as(here.who, scope, digest):
-                    answer = await act()
-            except DuplicateRequestError:  # through another server of the same runs
-                kept = await here.services.idempotency.find_response(scope)
-                if kept is None:
+                    response = await execute()
+            except DuplicateRequestError:  # another server on the same database executed it
+                stored = await here.services.idempotency.find_response(scope)
+                if stored is None:
                     raise DuplicateRequestError(call.key) from None
             else:
-                await _keep(here, scope, digest, answer)
-                return answer
-        if kept.digest != digest:
+                await _store_response(here, scope, digest, response)
+                return response
+        if stored.digest != digest:
             raise DuplicateRequestError(call.key, "was already used for another request")
-        if kept.status is None or kept.body is None:
-            answer = await again(kept.run)
-            await _keep(here, scope, digest, answer)
+        if stored.status is None or stored.body is None:
+            response = await rebuild(stored.run)
+            await _store_response(here, scope, digest, response)
         else:
-            answer = _restored(kept.status, kept.body, call.target)
-        answer.headers[REPLAYED_HEADER] = "true"
-        return answer
+            response = _stored_response(stored.status, stored.body, call.target)
+        response.headers[REPLAYED_HEADER] = "true"
+        return response
 
 
-async def _keep(here: ServingFor, scope: str, digest: str, answer: Response) -> None:
+async def _store_response(here: ServingFor, scope: str, digest: str, response: Response) -> None:
     try:
-        body = bytes(answer.body).decode() if len(answer.body) <= KEPT_BYTES else None
-        await here.services.idempotency.store_response(scope, digest, answer.status_code, body)
+        body = bytes(response.body).decode() if len(response.body) <= MAX_STORED_BYTES else None
+        await here.services.idempotency.store_response(scope, digest, response.status_code, body)
     except StoreError as error:
-        _log.warning("could not store a response for its Idempotency-Key: %s", error)  # the change itself is
+        _log.warning("could not store a response for its Idempotency-Key: %s", error)  # the change is committed
 
 
-def _restored(status: int, text: str, target: str) -> Response:
-    place = _PLACES.get(target.rpartition("/")[2]) if status == 201 else None
-    return reply(text.encode(), status, None if place is None else f"/{place}/{decode(text)['id']}")
+def _stored_response(status: int, text: str, target: str) -> Response:
+    collection = _COLLECTION_BY_SEGMENT.get(target.rpartition("/")[2]) if status == 201 else None
+    return reply(text.encode(), status, None if collection is None else f"/{collection}/{decode(text)['id']}")
