@@ -123,11 +123,11 @@ async def test_a_slack_message_that_cannot_be_updated_keeps_no_other_outdated(fa
 
 @pytest.mark.slow
 async def test_the_connection_to_slack_survives_errors(faults: Faults, monkeypatch) -> None:
-    monkeypatch.setattr(socket, "_LOOK_S", 0)
+    monkeypatch.setattr(socket, "_CHECK_INTERVAL_S", 0)
     async with desk() as it:
         connection = socket.Socket(it.board.slack, lambda _: faults.fail())
         faults.inject(connection._client, "connect_to_new_endpoint")
-        connection._begin({})
+        connection._dispatch({})
         keeping = asyncio.create_task(connection.keep_open())
         await until(lambda: faults.raised > 3)
         keeping.cancel()
@@ -136,7 +136,7 @@ async def test_the_connection_to_slack_survives_errors(faults: Faults, monkeypat
 
 
 async def test_a_bad_event_delays_no_other_in_live_streams(faults: Faults, monkeypatch) -> None:
-    monkeypatch.setattr(hub, "_AGAIN_S", 3_600)
+    monkeypatch.setattr(hub, "_READ_RETRY_S", 3_600)
     async with testing.connect() as client:
         live = hub.Hub(engine_of(client), ServerSettings())
         await live.subscribe(SimpleNamespace(name="ann"), None)

@@ -82,7 +82,7 @@ async def test_a_password_is_not_sent_without_encryption(tmp_path: Path) -> None
     """To another machine, as far as its name tells."""
     async with opened(tmp_path) as services, MailServer() as server:
         mail = Mail(settings(f"smtp://ann:{PASSWORD.replace('@', '%40')}@127.0.0.1:{server.port}?from=r@example.org"))
-        mail._is_near = False
+        mail._is_loopback = False
         channels = Channels([], services)
         channels._senders["mail"] = mail
         problem = await sent(channels, letter())

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from osprotocol.protocol.reach import Address
-from osprotocol.server.channels.messages import Letter, write_letter
+from osprotocol.server.channels.messages import Letter, compose_message
 from osprotocol.server.channels.slack.messages import Message, request_message
 from tests.notifying import Office, office
 
@@ -19,7 +19,7 @@ LINK = f"{ADDRESS}/requests/r1-4?code=x"
 async def letter_of(it: Office) -> Letter:
     """The next message."""
     await it.look()
-    return write_letter(it.sent[-1], ADDRESS, [LINK])
+    return compose_message(it.sent[-1], ADDRESS, [LINK])
 
 
 async def test_a_question_says_what_one_needs_to_know_before_one_looks() -> None:
@@ -134,7 +134,7 @@ async def test_several_questions_are_one_list_with_a_link_to_each_and_to_the_inb
         for number in range(12):
             await it.ask("ann", prompt=f"Pay <b>{number}?")
         await it.look()
-        letter = write_letter(it.sent[-1], ADDRESS, [f"{LINK}{number}" for number in range(10)])
+        letter = compose_message(it.sent[-1], ADDRESS, [f"{LINK}{number}" for number in range(10)])
         assert (letter.subject, letter.link) == ("12 requests need your answer", f"{ADDRESS}/inbox")
         assert f"- Pay <b>9?\n  {LINK}9\n- and 2 more\n" in letter.text
         assert f'- <a href="{LINK}9">Pay &lt;b&gt;9?</a>\n- and 2 more</p>' in letter.html
@@ -153,8 +153,8 @@ async def test_an_outcome_names_who_decided() -> None:
         assert (letter.subject, letter.link) == ("Your run “Pay 500?” has completed", f"{ADDRESS}/runs/{run.id}")
         assert "- Rejected by ann. Pay 500?\n- Your run “Pay 500?” has completed." in letter.text
         news = it.sent[-1]
-        one = write_letter(news._replace(outcomes=news.outcomes[:1]), ADDRESS, ())
+        one = compose_message(news._replace(outcomes=news.outcomes[:1]), ADDRESS, ())
         assert (one.subject, one.paragraphs[0]) == ("Pay 500?", "Rejected by ann.")
         assert one.link.startswith(f"{ADDRESS}/requests/{run.id}-")
-        other = write_letter(news._replace(outcomes=news.outcomes[1:]), ADDRESS, ())
+        other = compose_message(news._replace(outcomes=news.outcomes[1:]), ADDRESS, ())
         assert (other.subject, other.link) == ("Your run “Pay 500?” has completed", f"{ADDRESS}/runs/{run.id}")

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from markdown_it import MarkdownIt
 
 from osprotocol.errors import InvalidOptionError
-from osprotocol.server.channels.apprise import Service
+from osprotocol.server.channels.apprise import AppriseSender
 from osprotocol.server.channels.mail import Mail
 from osprotocol.server.channels.markup import break_markup, escape_markdown
 from osprotocol.server.channels.messages import Letter, Listing
@@ -105,7 +105,7 @@ def with_text(text: str) -> Letter:
     ids=lambda url: url[:5] + url[-5:],
 )
 def test_no_chat_gets_a_mention_a_tag_or_a_masked_link(url: str, posted: list[Any]) -> None:
-    assert Service(settings(url, "chat")).send("", with_text(HOSTILE)) is None
+    assert AppriseSender(settings(url, "chat")).send("", with_text(HOSTILE)) is None
     sent = "\n".join(texts_in(posted))
     assert sent.count("everyone") == 4
     assert MARKUP.findall(sent) == []
@@ -126,7 +126,7 @@ def shown(markdown: str) -> str:
 )
 def test_markdown_is_escaped_once_in_title_and_body(url: str, posted: list[Any]) -> None:
     text = r"**5** _a_ `b` \* <i>"
-    Service(settings(url, "chat")).send("", Letter(text, (text,), "https://runs.example.org", "Look", (), 0))
+    AppriseSender(settings(url, "chat")).send("", Letter(text, (text,), "https://runs.example.org", "Look", (), 0))
     sent = [one.removeprefix("# ") for one in texts_in(posted) if "*5" in one]  # Apprise may make the title a heading
     assert "".join(map(shown, sent)).count(text) == 2
 

@@ -32,14 +32,14 @@ async def test_an_event_that_cannot_be_told_stops_no_stream(monkeypatch: pytest.
         hub = made.app.state.serving.hub
         stream = stream_of(made, "/events")
         await stream.until(b"retry:")
-        take = hub._take
+        take = hub._enqueue
 
         def broken(event: Event) -> None:
-            monkeypatch.setattr(hub, "_take", take)
+            monkeypatch.setattr(hub, "_enqueue", take)
             hub._head = event.cursor
             raise ValueError("cannot be told")
 
-        monkeypatch.setattr(hub, "_take", broken)
+        monkeypatch.setattr(hub, "_enqueue", broken)
         run = await started(made, "api-count", 1)
         await stream.until(f'"runId":"{run}"'.encode())
         await stream.close()

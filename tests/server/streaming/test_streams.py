@@ -14,7 +14,7 @@ from osprotocol.server.auth.permissions import Principal, Role
 from osprotocol.server.settings import ServerSettings
 from osprotocol.server.streaming.frames import Batch, Entry
 from osprotocol.server.streaming.hub import Hub, Pace
-from osprotocol.server.streaming.subscription import EVENTS_BEHIND, Subscription
+from osprotocol.server.streaming.subscription import MAX_BUFFERED_EVENTS, Subscription
 from osprotocol.workflow import find_workflow as _workflow
 from tests.server.routes.samples import QUICK, call, lines_of, on_a_port, started, stream, until
 from tests.server.security.world import RawStream, World, world
@@ -293,7 +293,7 @@ def events(count: int) -> Batch:
 
 async def test_a_client_that_is_up_to_date_gets_any_number_at_once() -> None:
     """A single commit of any size is no sign of a slow client; what comes on top of it is."""
-    client, many = Subscription(VIEWER, None), events(2 * EVENTS_BEHIND)
+    client, many = Subscription(VIEWER, None), events(2 * MAX_BUFFERED_EVENTS)
     assert client.go_live()
     client.put(many)
     assert await client.next(0) is many
@@ -307,7 +307,7 @@ async def test_what_comes_while_the_store_is_read_is_bounded() -> None:
     """A stream that still catches up does not end when more comes than is kept: it reads the store again."""
     client = Subscription(VIEWER, "r")
     for _ in range(3):
-        client.put(events(EVENTS_BEHIND))
+        client.put(events(MAX_BUFFERED_EVENTS))
     assert not client.over.is_set()
     assert not client.go_live()
     assert client.go_live()
@@ -355,7 +355,7 @@ async def test_a_slow_client_is_reset() -> None:
         await slow.until(b"retry:")
         (subscription,) = await live(made, 1)
         for _ in range(2):
-            subscription.put(events(EVENTS_BEHIND))
+            subscription.put(events(MAX_BUFFERED_EVENTS))
         await slow.ended.wait()
         assert slow.received.endswith(b'event: reset\ndata: {"reason":"too-slow"}\n\n')
         assert made.app.state.serving.hub.resets == 1
@@ -366,11 +366,11 @@ async def test_nothing_is_read_for_nobody() -> None:
     async with world() as made:
         hub: Hub = made.app.state.serving.hub
         one = await hub.subscribe(VIEWER, None)
-        reading = hub._reading
-        assert reading is not None
+        task = hub._reader_task
+        assert task is not None
         hub.leave(one)
-        await until(reading.done)
-        assert hub._reading is None
+        await until(task.done)
+        assert hub._reader_task is None
 
 
 async def test_stopping_ends_every_stream() -> None:

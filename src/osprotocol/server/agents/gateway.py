@@ -1,4 +1,4 @@
-"""`Desk`: what a program can do with runs for a person. `ServedDesk` is the one for requests to a server."""
+"""`Desk`: the operations on runs that an agent performs for a person. `ServedDesk` is the variant inside a server."""
 
 from __future__ import annotations
 
@@ -24,24 +24,24 @@ from osprotocol.server.routes.requests import respond, vote
 from osprotocol.server.state import ServingFor
 from osprotocol.workflow import Workflow, known_workflows, served_workflow
 
-_LOOK_S = 1.0
-_ANSWER_HERE: dict[Channel, str] = {
+_POLL_INTERVAL_S = 1.0
+_ANSWER_HINT_BY_CHANNEL: dict[Channel, str] = {
     "mcp": "ask the user, then use the tool 'answer'",
     "a2a": "send a message with this taskId",
 }
 
 
 class Desk:
-    """The runs of a client, for a program that may do what whoever started it may do.
+    """An agent's access to a client's runs, with the permissions of the person who started the process.
 
     Args:
-        client: the runs; connected.
-        channel: how votes come. They count only where a request allows it.
-        address: of the console, if there is one.
+        client: a connected client.
+        channel: the channel that votes come through. They count only where a request allows it.
+        address: the console's URL, if there is one.
 
     Attributes:
         engine: the runs, as this person may see them.
-        person: who acts.
+        person: the acting person.
     """
 
     def __init__(self, client: Client, channel: Channel, address: str | None = None) -> None:
@@ -52,35 +52,35 @@ class Desk:
 
     @property
     def person(self) -> str:
-        """Who acts."""
+        """The name of the acting person."""
         return self.engine.person
 
     def may(self, permission: Permission) -> bool:
-        """Whether this person may do that at all."""
+        """Return whether this person has a permission."""
         return True
 
     async def can_answer(self, request: Request) -> bool:
-        """Whether an answer of this person would count, given where people answer."""
+        """Return whether this person's answer would count if it came through a channel for people."""
         return await is_for(self.engine, request, self.person)
 
     def page_of(self, request: Request) -> str | None:
-        """Where a person answers in a browser; None without a console."""
+        """Return the URL at which a person answers in a browser; None without a console."""
         return None if self._address is None else f"{self._address}/requests/{quote(request.id, safe='')}"
 
     def url_of_file(self, request: Request, sha256: str) -> str | None:
-        """Where the HTTP API has a file of a request; None without a server."""
+        """Return the URL of a request's file in the HTTP API; None without a server."""
         if self._address is None:
             return None
         return f"{self._address}/api/v1/requests/{quote(request.id, safe='')}/files/{sha256}"
 
     def takes(self, request: Request) -> bool:
-        """Whether an answer through this channel counts. A program may give it, so approvals have to allow it."""
+        """Return whether an answer through this channel counts. An agent may give it, so approvals must allow it."""
         return request.kind == "input" or (request.kind == "approval" and self.channel in request.channels)
 
     async def way_to_answer(self, request: Request) -> str:
-        """Who answers a request and how, in words."""
+        """Return a text that says who answers a request, and how."""
         if self.takes(request) and await self.can_answer(request):
-            return _ANSWER_HERE[self.channel]
+            return _ANSWER_HINT_BY_CHANNEL[self.channel]
         page = self.page_of(request)
         if page is not None:
             return f"a person answers at {page}"
@@ -94,12 +94,12 @@ class Desk:
 
         Raises:
             UnknownWorkflowError: there is no such workflow, or none for this person.
-            InvalidValueError: the input does not fit.
+            InvalidValueError: the input is not valid.
         """
-        infos = {info.name: info for info in self.engine.workflows()}
-        if name not in infos:
-            raise UnknownWorkflowError(name, tuple(infos))
-        workflow = known_workflows().get(name) or served_workflow(infos[name])
+        info_by_name = {info.name: info for info in self.engine.workflows()}
+        if name not in info_by_name:
+            raise UnknownWorkflowError(name, tuple(info_by_name))
+        workflow = known_workflows().get(name) or served_workflow(info_by_name[name])
         return await self._start(workflow, workflow.parameters.dump_given(given), options)
 
     async def _start(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions | None) -> Update:
@@ -108,19 +108,20 @@ class Desk:
     async def vote(
         self, request: Request, approved: bool, reason: str | None, seen: str | None = None, value: Any = None
     ) -> None:
-        """Approve or reject a request as the person has `seen` it. Default: as the run asked it.
+        """Approve or reject the version of a request that the person has `seen`. Default: the original version.
 
-        With a `value`, that is approved instead of the payload.
+        A `value` is approved instead of the payload.
 
         Raises:
-            ChannelNotAllowedError: it allows no votes from here. StaleRequestError: somebody has changed it.
+            ChannelNotAllowedError: the request allows no votes through this channel.
+            StaleRequestError: the request was changed in the meantime.
             InvalidAnswerError: the value is not valid, or the payload cannot be changed.
         """
         responder = Responder(self.engine, request.run_id)
         await responder.vote(approved, reason, request.id, self.person, seen, self.channel, value if approved else None)
 
     async def respond(self, request: Request, value: Any) -> None:
-        """Answer an input or attention request as it was read."""
+        """Answer an input or attention request, in the version that was read."""
         execution = await self._client.get(request.run_id)
         await execution.respond(value, request_id=request.id, seen=request.seen)
 
@@ -131,11 +132,11 @@ class Desk:
 
 
 class ServedDesk(Desk):
-    """What a request to a server may do: the checks, the person and the audit log are those of the HTTP API.
+    """The gateway for one request to a server: permission checks, person and audit log are those of the HTTP API.
 
     Args:
-        here: the server, for whoever asks.
-        channel: how votes come.
+        here: the server, scoped to the caller.
+        channel: the channel that votes come through.
     """
 
     def __init__(self, here: ServingFor, channel: Channel) -> None:
@@ -145,15 +146,15 @@ class ServedDesk(Desk):
 
     @property
     def person(self) -> str:
-        """Who acts."""
+        """The name of the authenticated person."""
         return self._who.name
 
     def may(self, permission: Permission) -> bool:
-        """Whether a role of this person grants it."""
+        """Return whether a role of this person grants a permission."""
         return self._who.may(permission)
 
     async def can_answer(self, request: Request) -> bool:
-        """As the console says it."""
+        """Return whether this person can answer, by the same rules as in the console."""
         return not await blocked(self._here, request)
 
     async def _start(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions | None) -> Update:
@@ -164,20 +165,20 @@ class ServedDesk(Desk):
     async def vote(
         self, request: Request, approved: bool, reason: str | None, seen: str | None = None, value: Any = None
     ) -> None:
-        """As the HTTP API takes a vote."""
+        """Vote as the HTTP API does."""
         self._who.check(Permission.ANSWER)
         body = ApproveBody(reason=reason, seen=seen, channel=self.channel, value=value if approved else None)
         with acting_as(self._who):
             await vote(self._here, request, approved, body)
 
     async def respond(self, request: Request, value: Any) -> None:
-        """As the HTTP API takes an answer."""
+        """Answer as the HTTP API does."""
         self._who.check(right_to_answer(request.kind))
         with acting_as(self._who):
             await respond(self._here, request, RespondBody(value=value, seen=request.seen))
 
     async def cancel(self, run_id: str, reason: str | None) -> None:
-        """As the HTTP API cancels a run."""
+        """Cancel a run as the HTTP API does."""
         self._who.check(Permission.STEER)
         execution = await self._client.get(run_id)
         with acting_as(self._who):
@@ -185,10 +186,10 @@ class ServedDesk(Desk):
 
 
 async def find(engine: Engine, run_id: str) -> Update:
-    """Where a run stands; programs name it by its whole id.
+    """Return a run's current state. Agents must give the full id, not a prefix.
 
     Raises:
-        RunNotFoundError: there is none of that id.
+        RunNotFoundError: no run has this id.
     """
     update = await engine.get(run_id)
     if update.run_id != run_id:
@@ -196,26 +197,26 @@ async def find(engine: Engine, run_id: str) -> Update:
     return update
 
 
-class _Bell:
-    """Rings when something happens to a run, as long as it is kept."""
+class _Wakeup:
+    """Sets an event when a run changes, for as long as this object is referenced."""
 
     def __init__(self) -> None:
-        self.rung = asyncio.Event()
+        self.event = asyncio.Event()
 
-    def ring(self, update: Update | None) -> None:
-        self.rung.set()
+    def on_update(self, update: Update | None) -> None:
+        self.event.set()
 
 
-async def wait_until(engine: Engine, run_id: str, is_enough: Callable[[Update], bool], patience_s: float) -> Update:
-    """Wait until something is true of a run, but not longer than so many seconds. Gives where it stands."""
-    bell = _Bell()
-    update = await engine.get(run_id, bell.ring)
+async def wait_until(engine: Engine, run_id: str, condition: Callable[[Update], bool], timeout_s: float) -> Update:
+    """Wait until a run meets a condition or the timeout passes, and return its state."""
+    wakeup = _Wakeup()
+    update = await engine.get(run_id, wakeup.on_update)
     with suppress(TimeoutError):
-        async with asyncio.timeout(patience_s):
-            while not is_enough(update):
-                with suppress(TimeoutError):  # nobody rings for people who may only look
-                    async with asyncio.timeout(_LOOK_S):
-                        await bell.rung.wait()
-                bell.rung.clear()
+        async with asyncio.timeout(timeout_s):
+            while not condition(update):
+                with suppress(TimeoutError):  # viewers get no updates, so poll
+                    async with asyncio.timeout(_POLL_INTERVAL_S):
+                        await wakeup.event.wait()
+                wakeup.event.clear()
                 update = await engine.get(run_id)
     return update

@@ -1,4 +1,4 @@
-"""`McpSite`: the MCP server behind ``/mcp``, whose SDK is loaded in the background after the start."""
+"""`McpSite`: mounts the MCP server at ``/mcp``. Its SDK is imported in the background after startup."""
 
 from __future__ import annotations
 
@@ -25,45 +25,45 @@ if TYPE_CHECKING:
 router = APIRouter(include_in_schema=False)
 
 _PRELOAD_AFTER_S = 0.25
-"""An import competes with the start of the server even from a thread, so it lets the start go first."""
+"""An import slows the server's startup even from a thread, so it waits this long."""
 
 
 class McpSite:
-    """Answers MCP clients, each request by itself, so that any server of the same runs can take the next one.
+    """Serves MCP clients statelessly, so that any server on the same runs can handle the next request.
 
     Args:
-        key: gives what seals the state that clients bring back.
+        key: returns the key that seals the state that clients send back.
     """
 
     def __init__(self, key: Callable[[], Awaitable[bytes]]) -> None:
         self._key = key
         self._manager: asyncio.Future[StreamableHTTPSessionManager] | None = None
-        self._serving: asyncio.Task[None] | None = None
-        self._preloading: asyncio.Task[None] | None = None
-        self._back_channels = BackChannels(self._pass_on, _take_late_answer)
+        self._serve_task: asyncio.Task[None] | None = None
+        self._preload_task: asyncio.Task[None] | None = None
+        self._back_channels = BackChannels(self._forward, _take_late_answer)
 
     def preload(self) -> None:
-        """Import the SDK soon, if it is installed, so that the first client does not wait for that."""
+        """Import the SDK shortly, if it is installed, so that the first client does not wait for the import."""
         if has_extra("mcp"):
-            self._preloading = asyncio.create_task(_preload())
+            self._preload_task = asyncio.create_task(_preload())
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Answer a request of a client, whose person is known."""
+        """Handle a request of an authenticated client."""
         await self._back_channels(scope, receive, send)
 
-    async def _pass_on(self, scope: Scope, receive: Receive, send: Send) -> None:
+    async def _forward(self, scope: Scope, receive: Receive, send: Send) -> None:
         if self._manager is None or (self._manager.done() and self._manager.exception() is not None):
             self._manager = asyncio.get_running_loop().create_future()
-            self._serving = asyncio.create_task(self._serve(self._manager))
+            self._serve_task = asyncio.create_task(self._serve(self._manager))
         await (await asyncio.shield(self._manager)).handle_request(scope, receive, send)
 
     async def _serve(self, manager: asyncio.Future[StreamableHTTPSessionManager]) -> None:
-        """Serve until it is cancelled: what serves has to begin and to end in one task."""
+        """Run the session manager until cancelled; it must be entered and exited in the same task."""
         try:
             # In a thread, since importing takes most of a second.
-            made = await asyncio.to_thread(_make, [(await self._key()).decode()])
-            async with made.run():
-                manager.set_result(made)
+            instance = await asyncio.to_thread(_new_session_manager, [(await self._key()).decode()])
+            async with instance.run():
+                manager.set_result(instance)
                 await asyncio.Event().wait()
         except Exception as error:
             if manager.done():
@@ -71,13 +71,13 @@ class McpSite:
             manager.set_exception(error)
 
     async def close(self) -> None:
-        """End what is under way."""
-        await cancel_all(self._preloading, self._serving)
+        """Cancel the background tasks."""
+        await cancel_all(self._preload_task, self._serve_task)
 
 
 async def _preload() -> None:
     await asyncio.sleep(_PRELOAD_AFTER_S)
-    with suppress(Exception):  # the first client tries again, and is told what is wrong
+    with suppress(Exception):  # the first client retries the import, and gets the error
         await asyncio.to_thread(_load)
 
 
@@ -92,19 +92,21 @@ async def _take_late_answer(here: ServingFor, modes: Collection[str], run_id: st
     await mcp.take_late_answer(ServedDesk(here, "mcp"), modes, run_id, key, response)
 
 
-def _make(keys: list[str]) -> StreamableHTTPSessionManager:
+def _new_session_manager(keys: list[str]) -> StreamableHTTPSessionManager:
     mcp = _load()
     manager: Any = import_module("mcp.server.streamable_http_manager").StreamableHTTPSessionManager
 
-    def desk_of(ctx: Any) -> ServedDesk:
+    def gateway_of(ctx: Any) -> ServedDesk:
         return ServedDesk(ServingFor(ctx.request), "mcp")
 
-    made: StreamableHTTPSessionManager = manager(mcp.mcp_server(desk_of, keys), json_response=True, stateless=True)
-    return made
+    instance: StreamableHTTPSessionManager = manager(
+        mcp.mcp_server(gateway_of, keys), json_response=True, stateless=True
+    )
+    return instance
 
 
-class _Passed(Response):
-    """What another application answers."""
+class _DelegatedResponse(Response):
+    """A response that delegates to another ASGI application."""
 
     def __init__(self, app: McpSite) -> None:
         super().__init__()
@@ -117,4 +119,4 @@ class _Passed(Response):
 @router.post("/mcp")
 async def answer_client(request: Request, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
     """Pass a request on to the MCP server. Each tool asks for its own permission."""
-    return _Passed(request.app.state.mcp)
+    return _DelegatedResponse(request.app.state.mcp)

@@ -1,4 +1,4 @@
-"""What programs are told of a run, in the words of its result, of its error, or of what it waits for."""
+"""A run's status as agents get it: its result, its error, or what it waits for."""
 
 from __future__ import annotations
 
@@ -32,8 +32,8 @@ STATE_SCHEMA = {
         "waitsFor": {"type": "array", "items": _TEXT, "description": "What else the run waits for."},
     },
 }
-"""Fits whatever `state_of` returns. A workflow's own schema would not: a result may be redacted, or of older code."""
-_RUN_FACTS = {"cancelling", "spending", "start_at", "timeout_at"}
+"""Matches any result of `state_of`. A workflow's own schema would not: a result may be redacted, or of older code."""
+_RUN_FIELDS = {"cancelling", "spending", "start_at", "timeout_at"}
 _LABEL_BY_DETAIL = {
     "payload": "About",
     "original": "Before approvers changed it",
@@ -44,22 +44,22 @@ _LABEL_BY_DETAIL = {
 }
 
 
-async def result_of(desk: Desk, update: Update) -> Any:
-    """What a completed run returned. Whoever may not read all of a large result gets its beginning."""
+async def result_of(gateway: Desk, update: Update) -> Any:
+    """Return a completed run's result. A person who may not read all of a large result gets its preview."""
     shown, large = preview(update.result)
     if large is not None:
         with suppress(NotPermittedError):
-            return decode(b"".join([part async for part in desk.engine.read_value(update.run_id, large.digest)]))
+            return decode(b"".join([part async for part in gateway.engine.read_value(update.run_id, large.digest)]))
     return shown
 
 
 def text_of(value: Any) -> str:
-    """A text as it is, and any other value as JSON."""
+    """Return a string unchanged, and any other value as JSON."""
     return value if isinstance(value, str) else encode(value)
 
 
 def failure_of(run: RunSnapshot) -> str | None:
-    """Why a final run has no result; None if it has one."""
+    """Return why a final run has no result; None if it has one."""
     if run.damaged is not None:
         return f"run {run.id}: {run.damaged}"
     match run.status:
@@ -72,50 +72,50 @@ def failure_of(run: RunSnapshot) -> str | None:
             return f"run {run.id} failed: {error}"
 
 
-async def state_of(desk: Desk, update: Update) -> dict[str, Any]:
-    """Where a run stands, with its result, or with what it waits for and what to do."""
+async def state_of(gateway: Desk, update: Update) -> dict[str, Any]:
+    """Return a run's state, with its result or error, or with what it waits for and how to answer."""
     run = update.read()
-    told: dict[str, Any] = {"run": run.id, "workflow": run.workflow, "status": run.status.value}
+    state: dict[str, Any] = {"run": run.id, "workflow": run.workflow, "status": run.status.value}
     if run.status.is_final:
         error = failure_of(run)
-        return {**told, "result": await result_of(desk, update)} if error is None else {**told, "error": error}
+        return {**state, "result": await result_of(gateway, update)} if error is None else {**state, "error": error}
     if run.progress.message:
-        told["progress"] = run.progress.message
-    asked = await open_requests(desk.engine, update)
-    if asked:
-        told["requests"] = [await _question(desk, one) for one in asked]
+        state["progress"] = run.progress.message
+    requests = await open_requests(gateway.engine, update)
+    if requests:
+        state["requests"] = [await _request_fields(gateway, one) for one in requests]
     others = [one for one in run.waiting_on if one.request_id is None or one.kind == "message"]
     if others or run.stuck:
-        told["waitsFor"] = [*map(awaited, others), *([run.stuck] if run.stuck else [])]
+        state["waitsFor"] = [*map(awaited, others), *([run.stuck] if run.stuck else [])]
     if others:
-        told["waitingOn"] = [one.model_dump(mode="json", by_alias=True, exclude_defaults=True) for one in others]
-    return told | run.model_dump(mode="json", by_alias=True, exclude_defaults=True, include=_RUN_FACTS)
+        state["waitingOn"] = [one.model_dump(mode="json", by_alias=True, exclude_defaults=True) for one in others]
+    return state | run.model_dump(mode="json", by_alias=True, exclude_defaults=True, include=_RUN_FIELDS)
 
 
-async def _question(desk: Desk, request: Request) -> dict[str, Any]:
-    """A request with every field of the HTTP API that is set, and how to answer it."""
-    told: dict[str, Any] = {"request": request.id, "kind": request.kind, "prompt": request.prompt}
+async def _request_fields(gateway: Desk, request: Request) -> dict[str, Any]:
+    """Return every field of a request that the HTTP API sets, and how to answer it."""
+    fields: dict[str, Any] = {"request": request.id, "kind": request.kind, "prompt": request.prompt}
     if request.kind == "approval":
-        told["payload"] = request.payload
-    told |= request.model_dump(mode="json", by_alias=True, exclude_defaults=True, exclude={"id", "status", "digest"})
+        fields["payload"] = request.payload
+    fields |= request.model_dump(mode="json", by_alias=True, exclude_defaults=True, exclude={"id", "status", "digest"})
     files = attachments_in([request.payload, request.original])
     if files:
-        told["files"] = [{**one._asdict(), "url": desk.url_of_file(request, one.sha256)} for one in files]
-    return {**told, "seen": request.seen, "toAnswer": await desk.way_to_answer(request)}
+        fields["files"] = [{**one._asdict(), "url": gateway.url_of_file(request, one.sha256)} for one in files]
+    return {**fields, "seen": request.seen, "toAnswer": await gateway.way_to_answer(request)}
 
 
 def message_of(state: Mapping[str, Any]) -> str:
-    """What `state_of` tells of an unfinished run, in words: how far it is, what it asks, and what else it waits for."""
-    asked = state.get("requests", ())
+    """Render what `state_of` returns for an unfinished run as text: its progress, requests and other waits."""
+    requests = state.get("requests", ())
     parts = [state["progress"]] if "progress" in state else []
     parts += ["is being cancelled"] if state.get("cancelling") else []
-    parts += [f"{one['prompt']} ({one['toAnswer']})" for one in asked]
+    parts += [f"{one['prompt']} ({one['toAnswer']})" for one in requests]
     parts += [f"waits for {one}" for one in state.get("waitsFor", ())]
-    return "\n\n".join(filter(None, ["; ".join(parts), *map(_details_of, asked)]))
+    return "\n\n".join(filter(None, ["; ".join(parts), *map(_details_of, requests)]))
 
 
-def _details_of(question: Mapping[str, Any]) -> str:
-    """What somebody who reads only text needs to answer a request."""
-    found = [(label, question[name]) for name, label in _LABEL_BY_DETAIL.items() if question.get(name) is not None]
+def _details_of(request: Mapping[str, Any]) -> str:
+    """Return what a client that reads only text needs to answer a request."""
+    found = [(label, request[name]) for name, label in _LABEL_BY_DETAIL.items() if request.get(name) is not None]
     lines = [f"{label}: {text_of(value)}" for label, value in found]
-    return "\n".join([f"Request {question['request']} ({question['kind']}, seen {question['seen']})", *lines])
+    return "\n".join([f"Request {request['request']} ({request['kind']}, seen {request['seen']})", *lines])

@@ -1,4 +1,4 @@
-"""`Service`: sends letters to what Apprise knows: chats, phones and many others."""
+"""`AppriseSender`: sends messages through Apprise, to chats, phones and many other services."""
 
 from __future__ import annotations
 
@@ -17,36 +17,36 @@ from osprotocol.server.settings import ChannelSettings
 if TYPE_CHECKING:
     from apprise import Apprise
 
-_PATIENCE_S: Final = 30.0
-_CODE: Final = re.compile(r"error=(\d{3})\b")
-_SHOW_MARKDOWN: Final = ("discord", "guilded", "mattermost", "rocketchat", "ryver", "webexteams", "workflows")
-"""The plugins of chats that read Markdown in any message, and know its backslash. ``workflows`` is Microsoft Teams."""
+_TIMEOUT_S: Final = 30.0
+_STATUS_CODE: Final = re.compile(r"error=(\d{3})\b")
+_MARKDOWN_PLUGINS: Final = ("discord", "guilded", "mattermost", "rocketchat", "ryver", "webexteams", "workflows")
+"""Plugins of chats that render Markdown in any message and honour its backslash. ``workflows`` is Microsoft Teams."""
 
 
-class Service:
-    """A service that Apprise sends to.
+class AppriseSender:
+    """Sends to one service through Apprise.
 
     Args:
         settings: with an Apprise URL.
 
     Raises:
         MissingExtraError: Apprise is not installed.
-        InvalidOptionError: it does not know the URL, which is not repeated.
+        InvalidOptionError: Apprise does not know the URL. The error does not repeat the URL.
     """
 
     def __init__(self, settings: ChannelSettings) -> None:
         require_extra("notify", settings.source)
         import apprise
 
-        # What it logs has addresses, and would go to whoever listens to everything.
+        # Its log records contain addresses, and would reach the root logger's handlers.
         apprise.logger.propagate = False
         self._url = settings.url
         self._asset = apprise.AppriseAsset(app_id="osprotocol", http_redirects=False)
         with warnings.catch_warnings():
-            warnings.simplefilter("ignore", DeprecationWarning)  # of Python's own modules that it loads
-            known = apprise.NotificationManager()  # type: ignore[no-untyped-call]
+            warnings.simplefilter("ignore", DeprecationWarning)  # from standard library modules that it imports
+            plugins = apprise.NotificationManager()  # type: ignore[no-untyped-call]
             if "{to}" in self._url:
-                is_known = self._url.partition("://")[0].lower() in known
+                is_known = self._url.partition("://")[0].lower() in plugins
             else:
                 is_known = self._client("", "https://localhost") is not None
         if not is_known:
@@ -60,34 +60,34 @@ class Service:
         client = apprise.Apprise(asset=self._asset)
         return client if client.add(url) else None
 
-    def send(self, to: str, letter: Letter) -> str | None:
-        """Send a letter, which takes a while; gives why that failed, or None."""
+    def send(self, to: str, message: Letter) -> str | None:
+        """Send a message, blocking; return why that failed, or None."""
         from apprise import NotifyFormat
 
-        client = self._client(to, letter.link)
+        client = self._client(to, message.link)
         if client is None:
             return "the service does not accept this address"
-        title, body = _literal(letter, client)
-        result = client.notify(body, title=title, body_format=NotifyFormat.TEXT, timeout=_PATIENCE_S)
+        title, body = _literal(message, client)
+        result = client.notify(body, title=title, body_format=NotifyFormat.TEXT, timeout=_TIMEOUT_S)
         if result:
             return None
-        # Only numbers: the rest of what is logged may have secrets.
-        codes = [found[1] for entry in result.logs() if (found := _CODE.search(entry.message))]
+        # Report only status codes: the rest of the log may contain secrets.
+        codes = [found[1] for entry in result.logs() if (found := _STATUS_CODE.search(entry.message))]
         return f"the service answered {codes[-1]}" if codes else "the service did not answer, or rejected the message"
 
 
-def _literal(letter: Letter, client: Apprise) -> tuple[str, str]:
-    """Title and body that a service shows as they are written."""
+def _literal(message: Letter, client: Apprise) -> tuple[str, str]:
+    """Return title and body, escaped so that the service shows them literally."""
     from apprise import NotifyFormat
 
     service = client[0]
     plugin = type(service).__module__.rpartition(".")[2]
-    title, letter = break_markup(letter.subject), letter.escaped(break_markup)
-    if plugin not in _SHOW_MARKDOWN:
-        return title, letter.text
+    title, message = break_markup(message.subject), message.escaped(break_markup)
+    if plugin not in _MARKDOWN_PLUGINS:
+        return title, message.text
     # Mattermost turns <a|b> into a link before it reads Markdown.
     escape = partial(escape_markdown, less_than="&lt;") if plugin == "mattermost" else escape_markdown
     if service.resolve_format(NotifyFormat.TEXT) == NotifyFormat.TEXT:
-        return escape(title), letter.escaped(escape).text
+        return escape(title), message.escaped(escape).text
     # Apprise escapes the body for another format, and the title only where that becomes part of the body.
-    return escape(title) if service.title_maxlen else title, letter.text
+    return escape(title) if service.title_maxlen else title, message.text

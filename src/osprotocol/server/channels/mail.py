@@ -1,4 +1,4 @@
-"""`Mail`: sends letters by SMTP."""
+"""`Mail`: sends messages by SMTP."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ from osprotocol.errors import InvalidOptionError
 from osprotocol.server.channels.messages import Letter
 from osprotocol.server.settings import ChannelSettings
 
-_PATIENCE_S: Final = 15.0
-"""For each step of the conversation."""
+_TIMEOUT_S: Final = 15.0
+"""For each step of the SMTP session."""
 _EXAMPLE: Final = "use smtps://USER:PASSWORD@HOST?from=ADDRESS"
 _POLICY: Final = policy.default.clone(refold_source="none")
 _RECIPIENT: Final = re.compile(r'(?!.*=\?)[^\s@<>,;:"()\\]+@[^\s@<>,;:"()\\]+')
@@ -30,13 +30,13 @@ _RECIPIENT: Final = re.compile(r'(?!.*=\?)[^\s@<>,;:"()\\]+@[^\s@<>,;:"()\\]+')
 
 
 class Mail:
-    """A mail server.
+    """Sends through one mail server.
 
     Args:
         settings: with a URL such as ``smtps://user:password@smtp.example.org?from=runs@example.org``.
 
     Raises:
-        InvalidOptionError: the URL is none, or nobody would be the sender. It does not repeat the URL.
+        InvalidOptionError: the URL is not valid, or names no sender. The error does not repeat the URL.
     """
 
     def __init__(self, settings: ChannelSettings) -> None:
@@ -48,25 +48,25 @@ class Mail:
             parts = urlsplit("")
         if host is None or parts.path not in ("", "/"):
             raise InvalidOptionError(settings.source, f"is not the URL of a mail server; {_EXAMPLE}")
-        self._host, self._is_secure, self._is_near = host, parts.scheme.lower() == "smtps", is_loopback(host)
+        self._host, self._is_secure, self._is_loopback = host, parts.scheme.lower() == "smtps", is_loopback(host)
         self._user, self._password = unquote(parts.username or ""), unquote(parts.password or "")
         self._port = port or (465 if self._is_secure else 587 if self._user else 25)
-        given = parse_qs(parts.query)
-        self._sender = given.get("from", [self._user])[0]
+        query = parse_qs(parts.query)
+        self._sender = query.get("from", [self._user])[0]
         self._from = parseaddr(self._sender)[1]
-        if "@" not in self._from or not _is_sender(self._sender) or given.keys() - {"from"}:
+        if "@" not in self._from or not _is_valid_sender(self._sender) or query.keys() - {"from"}:
             raise InvalidOptionError(settings.source, f"has no sender; {_EXAMPLE}")
 
-    def send(self, to: str, letter: Letter) -> str | None:
-        """Send a letter, which takes a while; gives why that failed, or None."""
-        if not _RECIPIENT.fullmatch(to) or has_invisible(to):  # nothing has checked the address of a company account
+    def send(self, to: str, message: Letter) -> str | None:
+        """Send a message, blocking; return why that failed, or None."""
+        if not _RECIPIENT.fullmatch(to) or has_invisible(to):  # the address of an SSO account is not validated earlier
             return "this is not an e-mail address"
-        message = self.message(to, letter)
+        mail = self.message(to, message)
         try:
             server = self._connect()
             try:
-                server.send_message(message, self._from, [to])
-            finally:  # what goes wrong with the goodbye does not change whether it was taken
+                server.send_message(mail, self._from, [to])
+            finally:  # an error in QUIT does not change whether the mail was accepted
                 with suppress(smtplib.SMTPException, OSError):
                     server.quit()
             return None
@@ -85,12 +85,12 @@ class Mail:
     def _connect(self) -> smtplib.SMTP:
         if self._is_secure:
             context = ssl.create_default_context()
-            server: smtplib.SMTP = smtplib.SMTP_SSL(self._host, self._port, timeout=_PATIENCE_S, context=context)
+            server: smtplib.SMTP = smtplib.SMTP_SSL(self._host, self._port, timeout=_TIMEOUT_S, context=context)
         else:
-            server = smtplib.SMTP(self._host, self._port, timeout=_PATIENCE_S)
+            server = smtplib.SMTP(self._host, self._port, timeout=_TIMEOUT_S)
         try:
             server.ehlo_or_helo_if_needed()
-            if not self._is_secure and not self._is_near and (self._user or server.has_extn("starttls")):
+            if not self._is_secure and not self._is_loopback and (self._user or server.has_extn("starttls")):
                 server.starttls(context=ssl.create_default_context())
             if self._user:
                 server.login(self._user, self._password)
@@ -99,42 +99,42 @@ class Mail:
             raise
         return server
 
-    def message(self, to: str, letter: Letter) -> EmailMessage:
-        """The letter as mail. Those about one request are in one thread; a repeated one has the same id."""
-        message = EmailMessage(_POLICY)
-        message.set_raw("Subject", _encoded(f"Re: {letter.subject}" if letter.is_reply else letter.subject))
-        message["From"], message["To"] = self._sender, to
-        message["Date"] = format_datetime(to_datetime(letter.at))
-        message["Auto-Submitted"] = "auto-generated"
+    def message(self, to: str, message: Letter) -> EmailMessage:
+        """Return the message as mail. Mails about one request share a thread; a resent one has the same id."""
+        mail = EmailMessage(_POLICY)
+        mail.set_raw("Subject", _encoded(f"Re: {message.subject}" if message.is_reply else message.subject))
+        mail["From"], mail["To"] = self._sender, to
+        mail["Date"] = format_datetime(to_datetime(message.at))
+        mail["Auto-Submitted"] = "auto-generated"
         domain = self._from.rpartition("@")[2]
-        root = f"<{letter.thread}.{_short(to)}@{domain}>"
-        if letter.thread and not letter.is_reply:
-            message["Message-ID"] = root
+        root = f"<{message.thread}.{_short_hash(to)}@{domain}>"
+        if message.thread and not message.is_reply:
+            mail["Message-ID"] = root
         else:
-            message["Message-ID"] = f"<{letter.at}.{_short(to + letter.subject)}@{domain}>"
-        if letter.is_reply:
-            message["In-Reply-To"] = message["References"] = root
-        message.set_content(letter.text)
-        message.add_alternative(letter.html, subtype="html")
-        return message
+            mail["Message-ID"] = f"<{message.at}.{_short_hash(to + message.subject)}@{domain}>"
+        if message.is_reply:
+            mail["In-Reply-To"] = mail["References"] = root
+        mail.set_content(message.text)
+        mail.add_alternative(message.html, subtype="html")
+        return mail
 
 
 def _encoded(subject: str) -> str:
-    """The source of a header that a reader decodes to exactly this text.
+    """Return a raw header value that a mail client decodes to exactly this text.
 
-    `EmailMessage` would decode what looks like an encoded word, and write the line breaks in it.
+    `EmailMessage` would decode anything that looks like an encoded word, and write out the line breaks in it.
     """
     is_plain = subject.isascii() and subject.isprintable() and "=?" not in subject
     return Header(subject, "us-ascii" if is_plain else "utf-8", header_name="Subject").encode()
 
 
-def _is_sender(text: str) -> bool:
-    """Whether it fits into one header, also with the encoded words in its display name decoded."""
+def _is_valid_sender(text: str) -> bool:
+    """Return whether the text fits in one header, even with the encoded words in its display name decoded."""
     try:
         return text.isprintable() and str(_POLICY.header_factory("From", text)).isprintable()
     except ValueError:
         return False
 
 
-def _short(text: str) -> str:
+def _short_hash(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:12]

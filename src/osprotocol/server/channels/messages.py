@@ -1,4 +1,4 @@
-"""Letters: what a notification says. It has the question and what approvers changed, but not the whole payload."""
+"""The text of notifications. A message has the prompt and what approvers changed, but not the whole payload."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ from osprotocol._values.json import decode
 from osprotocol._values.redaction import redact_text
 from osprotocol.protocol.request import Request
 
-_SUBJECT_CHARACTERS: Final = 100
-_PROMPT_CHARACTERS: Final = 2_000
-_CHANGE_CHARACTERS: Final = 900
+_MAX_SUBJECT_CHARACTERS: Final = 100
+_MAX_PROMPT_CHARACTERS: Final = 2_000
+_MAX_CHANGE_CHARACTERS: Final = 900
 _SOON: Final = timedelta(days=6)
 _PAGE: Final = Markup(
     '<!doctype html><html><head><meta charset="utf-8"></head><body style="font: 16px/1.5 sans-serif; max-width: 40em">'
@@ -38,12 +38,12 @@ _LINK: Final = Markup('<a href="{}">{}</a>')
 
 
 class Listing(NamedTuple):
-    """Several things of which one message tells.
+    """A list of requests or results in a digest.
 
     Attributes:
         title: of the list.
-        lines: what it says of each of the first ones, and where that leads; "" for nowhere.
-        more: how many others there are.
+        lines: the text and the link of each of the first items; "" for no link.
+        more: the number of items that are not listed.
     """
 
     title: str
@@ -68,12 +68,12 @@ class Letter(NamedTuple):
 
     Attributes:
         subject: one line.
-        paragraphs: before the link.
-        button: what the link is called.
-        notes: lines after it.
+        paragraphs: the body before the link.
+        button: the label of the link.
+        notes: the lines after the link.
         at: when it is sent.
-        thread: the request that it is about; "" for several, or none.
-        is_reply: there was a message about that request before.
+        thread: the id of the request that it is about; "" for several, or none.
+        is_reply: an earlier message was sent about that request.
     """
 
     subject: str
@@ -87,14 +87,14 @@ class Letter(NamedTuple):
 
     @property
     def text(self) -> str:
-        """As plain text."""
+        """The body as plain text."""
         return (
             "\n\n".join((*map(str, self.paragraphs), f"{self.button}: {self.link}", "\n".join(self.notes))).rstrip()
             + "\n"
         )
 
     def escaped(self, escape: Callable[[str], str]) -> Letter:
-        """The letter with a function applied to every text of its body, but not to its links."""
+        """Return a copy with a function applied to every text of the body, but not to the links."""
         paragraphs = (
             escape(one)
             if isinstance(one, str)
@@ -105,35 +105,35 @@ class Letter(NamedTuple):
 
     @property
     def html(self) -> str:
-        """As a page; all text in it is escaped."""
+        """The body as an HTML page, with all text escaped."""
         paragraphs = Markup("").join(map(_PARAGRAPH.format, self.paragraphs))
         return str(_PAGE.format(paragraphs, self.link, self.button, Markup("<br>").join(self.notes)))
 
 
-def write_letter(news: News, address: str, links: Sequence[str]) -> Letter:
-    """The message for some news.
+def compose_message(news: News, address: str, links: Sequence[str]) -> Letter:
+    """Return the message for a destination's pending notifications.
 
     Args:
-        news: at least one question or outcome.
-        address: of the server.
-        links: to answer the first questions, in their order.
+        news: at least one request or result.
+        address: the server's URL.
+        links: for answering the first requests, in their order.
     """
     if len(news.questions) + len(news.outcomes) > 1:
-        return _digest(news, address, links)
-    return _question(news, links[0]) if news.questions else _outcome(news, address)
+        return _digest_message(news, address, links)
+    return _request_message(news, links[0]) if news.questions else _result_message(news, address)
 
 
-def trial_letter(address: str, at: int) -> Letter:
-    """A message that tells of nothing."""
-    told = "This is a test. Notifications of requests arrive here."
-    return Letter("Test notification", (told,), f"{address}/settings", "Change your settings", (), at)
+def compose_test_message(address: str, at: int) -> Letter:
+    """Return the message that tests a channel."""
+    text = "This is a test. Notifications of requests arrive here."
+    return Letter("Test notification", (text,), f"{address}/settings", "Change your settings", (), at)
 
 
-# ----------------------------------------------------------------------- one question
+# ------------------------------------------------------------------------ one request
 
 
-def _question(news: News, link: str) -> Letter:
-    [(request, workflow, seat, is_reminder)] = news.questions
+def _request_message(news: News, link: str) -> Letter:
+    [(request, workflow, slot, is_reminder)] = news.questions
     paragraphs = [prompt_of(request)]
     if request.message:
         paragraphs.append(f"The last answer was rejected: {clean(request.message)}")
@@ -144,7 +144,7 @@ def _question(news: News, link: str) -> Letter:
         tuple(paragraphs),
         link,
         "Look and decide" if request.kind == "approval" else "Look and answer",
-        (*notes_on(request, workflow, news.at), _reason(news, seat)),
+        (*notes_on(request, workflow, news.at), _reason(news, slot)),
         news.at,
         request.id,
         is_reminder,
@@ -152,14 +152,14 @@ def _question(news: News, link: str) -> Letter:
 
 
 def notes_on(request: RequestState, workflow: str, now: int) -> tuple[str, ...]:
-    """Who asks, how far the votes are, and what happens without an answer."""
+    """Return notes on who asks, the votes so far, and what happens without an answer."""
     starters = [clean(name) for name in parse_rules(request.rules).starters[:1]]
     asker = f"Asked by the workflow {clean(workflow)}" + "".join(f", started by {name}" for name in starters) + "."
-    return asker, *_votes(request), _fate(request, now), *_escalation(request, now)
+    return asker, *_votes(request), _expiry(request, now), *_escalation(request, now)
 
 
 def subject_of(request: RequestState, now: int) -> str:
-    """The question in one line, with its deadline."""
+    """Return the prompt in one line, with its deadline."""
     until = "" if request.expires_at is None else f" (until {instant(request.expires_at, now)})"
     return _heading(request) + until
 
@@ -173,7 +173,7 @@ def _votes(request: RequestState) -> tuple[str, ...]:
     return *changed, tally(len(by), required_of(request)) + (f", by {listed(by)}." if by else ".")
 
 
-def _fate(request: RequestState, now: int) -> str:
+def _expiry(request: RequestState, now: int) -> str:
     if request.expires_at is None:
         return "There is no deadline. The run waits for an answer."
     return f"Without an answer by {instant(request.expires_at, now)}, {on_expiry(request.kind, request.auto_approve)}."
@@ -186,91 +186,91 @@ def _escalation(request: RequestState, now: int) -> tuple[str, ...]:
     return (f"From {instant(at, now)} on, {listed([clean(name) for name in others])} can answer too.",)
 
 
-def _reason(news: News, seat: Seat) -> str:
-    """Why somebody is told."""
+def _reason(news: News, slot: Seat) -> str:
+    """Return why the recipient gets the message."""
     if news.destination.owner == EVERYBODY:
         return "You get this because the request names no approvers."
-    if news.person is None or seat.group is not None:
-        return f"You get this because you are in the group {clean(seat.group or seat.name).removeprefix('@')}."
-    if not seat.is_own(news.person):
-        return f"You get this because you can answer for {clean(seat.name)}."
+    if news.person is None or slot.group is not None:
+        return f"You get this because you are in the group {clean(slot.group or slot.name).removeprefix('@')}."
+    if not slot.is_own(news.person):
+        return f"You get this because you can answer for {clean(slot.name)}."
     return "You get this because you are an approver of this request."
 
 
-# ------------------------------------------------------------------------ one outcome
+# ------------------------------------------------------------------------- one result
 
 
-def _outcome(news: News, address: str) -> Letter:
-    [outcome] = news.outcomes
-    request, told = outcome.request, _sentence(outcome)
+def _result_message(news: News, address: str) -> Letter:
+    [result] = news.outcomes
+    request, text = result.request, _result_sentence(result)
     notes = ("You get this because you started the run.",)
     if request is None:
-        page = f"{address}/runs/{outcome.run_id}"
-        return Letter(told.removesuffix("."), (told,), page, "Look at the run", notes, news.at)
+        page = f"{address}/runs/{result.run_id}"
+        return Letter(text.removesuffix("."), (text,), page, "Look at the run", notes, news.at)
     page, subject = f"{address}/requests/{request.id}", subject_of(request, news.at)
-    return Letter(subject, (told, prompt_of(request)), page, "Look at it", notes, news.at, request.id, outcome.is_reply)
+    return Letter(subject, (text, prompt_of(request)), page, "Look at it", notes, news.at, request.id, result.is_reply)
 
 
-def _sentence(outcome: Outcome) -> str:
-    request = outcome.request
+def _result_sentence(result: Outcome) -> str:
+    request = result.request
     if request is None:
-        run = f"of {clean(outcome.workflow)}" if outcome.title is None else f"“{_line(outcome.title)}”"
-        return f"Your run {run} {ending(outcome.status)}."
+        run = f"of {clean(result.workflow)}" if result.title is None else f"“{_one_line(result.title)}”"
+        return f"Your run {run} {ending(result.status)}."
     if request.status == "expired":
         return "Expired without a decision."
     return f"{request.status.capitalize()} by {listed([clean(one['by']) for one in decode(request.responses)])}."
 
 
-# ---------------------------------------------------------------------------- several
+# ----------------------------------------------------------------------------- digest
 
 
-def _digest(news: News, address: str, links: Sequence[str]) -> Letter:
-    questions, outcomes = news.questions, news.outcomes
-    more = "more than " if len(questions) >= COUNTED else ""
-    verb = "needs" if len(questions) == 1 else "need"
-    waiting = f"{more}{count(len(questions), 'request')} {verb} your answer"
-    ended = f"{count(len(outcomes), 'result')} of your runs"
+def _digest_message(news: News, address: str, links: Sequence[str]) -> Letter:
+    requests, results = news.questions, news.outcomes
+    more = "more than " if len(requests) >= COUNTED else ""
+    verb = "needs" if len(requests) == 1 else "need"
+    waiting = f"{more}{count(len(requests), 'request')} {verb} your answer"
+    ended = f"{count(len(results), 'result')} of your runs"
     paragraphs = list[Listing]()
-    if questions:
-        subjects = [subject_of(one.request, news.at) for one in questions[:LISTED]]
-        paragraphs.append(_list(waiting, subjects, len(questions), links))
-    if outcomes:
-        paragraphs.append(_list(ended, [_item(one) for one in outcomes[:LISTED]], len(outcomes)))
+    if requests:
+        subjects = [subject_of(one.request, news.at) for one in requests[:LISTED]]
+        paragraphs.append(_listing(waiting, subjects, len(requests), links))
+    if results:
+        paragraphs.append(_listing(ended, [_result_item(one) for one in results[:LISTED]], len(results)))
     subject, page, button = waiting, "inbox", "Open your inbox"
-    if not questions:
+    if not requests:
         subject, page, button = ended, "runs", "Look at the runs"
-        if len({one.run_id for one in outcomes}) == 1:
-            subject, page, button = _sentence(outcomes[-1])[:-1], f"runs/{outcomes[-1].run_id}", "Look at the run"
+        if len({one.run_id for one in results}) == 1:
+            subject, page, button = _result_sentence(results[-1])[:-1], f"runs/{results[-1].run_id}", "Look at the run"
     return Letter(subject[0].upper() + subject[1:], tuple(paragraphs), f"{address}/{page}", button, (), news.at)
 
 
-def _item(outcome: Outcome) -> str:
-    about = "" if outcome.request is None else f" {_heading(outcome.request)}"
-    return _sentence(outcome) + about
+def _result_item(result: Outcome) -> str:
+    about = "" if result.request is None else f" {_heading(result.request)}"
+    return _result_sentence(result) + about
 
 
-def _list(title: str, lines: Sequence[str], number: int, links: Sequence[str] = ()) -> Listing:
-    led = zip_longest(lines, links[: len(lines)], fillvalue="")
-    return Listing(f"{title[0].upper()}{title[1:]}:", tuple(led), number - len(lines))
+def _listing(title: str, lines: Sequence[str], number: int, links: Sequence[str] = ()) -> Listing:
+    items = zip_longest(lines, links[: len(lines)], fillvalue="")
+    return Listing(f"{title[0].upper()}{title[1:]}:", tuple(items), number - len(lines))
 
 
-# ------------------------------------------------------------------------------ words
+# ------------------------------------------------------------------------- formatting
 
 
 def clean(text: str) -> str:
-    """What somebody else wrote, without secrets and with everything in sight."""
+    """Return untrusted text with secrets redacted and invisible characters marked."""
     return mark_invisible(redact_text(text, fully=True))
 
 
 def prompt_of(request: RequestState | Request) -> str:
-    """The question, as far as it fits, and what approvers have changed since."""
-    text, changed = clean(request.prompt), _changed(request)
-    text = text if len(text) <= _PROMPT_CHARACTERS else text[:_PROMPT_CHARACTERS] + "…"
-    return f"{text}\n\nChanged: {changed[:_CHANGE_CHARACTERS]}" if changed else text
+    """Return the prompt, truncated if necessary, and what approvers have changed since."""
+    text, changed = clean(request.prompt), _change_summary(request)
+    text = text if len(text) <= _MAX_PROMPT_CHARACTERS else text[:_MAX_PROMPT_CHARACTERS] + "…"
+    return f"{text}\n\nChanged: {changed[:_MAX_CHANGE_CHARACTERS]}" if changed else text
 
 
-def _changed(request: RequestState | Request) -> str:
-    """What approvers have changed; empty if nothing."""
+def _change_summary(request: RequestState | Request) -> str:
+    """Return a summary of what approvers have changed; "" if nothing."""
     if isinstance(request, Request):
         return clean(summary(changes_of(request)))
     if not is_changed(request):
@@ -279,18 +279,18 @@ def _changed(request: RequestState | Request) -> str:
 
 
 def _heading(request: RequestState) -> str:
-    changed = _changed(request)
-    return _line(request.prompt) + (f" (changed: {_line(changed)})" if changed else "")
+    changed = _change_summary(request)
+    return _one_line(request.prompt) + (f" (changed: {_one_line(changed)})" if changed else "")
 
 
-def _line(text: str) -> str:
-    """The same in one short line: nothing of it can end a header."""
+def _one_line(text: str) -> str:
+    """Return the text as one short line, so that nothing in it can end a header."""
     line = " ".join(clean(text).split())
-    return line if len(line) <= _SUBJECT_CHARACTERS else line[: _SUBJECT_CHARACTERS - 1] + "…"
+    return line if len(line) <= _MAX_SUBJECT_CHARACTERS else line[: _MAX_SUBJECT_CHARACTERS - 1] + "…"
 
 
 def instant(at: int, now: int) -> str:
-    """An instant in the time zone of the server."""
+    """Format an instant in the server's time zone."""
     moment = to_datetime(at).astimezone()
     day = f"{moment:%a}" if moment - to_datetime(now) < _SOON else f"{moment.day} {moment:%b %Y}"
     return f"{day} {moment:%H:%M %Z}"

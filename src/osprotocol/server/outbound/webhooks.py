@@ -1,4 +1,4 @@
-"""`Sending`: signs what webhooks are told, and posts it."""
+"""`Sending`: signs webhook payloads and posts them."""
 
 from __future__ import annotations
 
@@ -22,64 +22,63 @@ if TYPE_CHECKING:
 
 
 class Sending:
-    """The connections to webhooks; use it with ``async with``.
+    """Sends to webhook endpoints and owns the connections; use it with ``async with``.
 
     Args:
-        clock: for the time in signatures.
-        count: called after each try, with the webhook's name and whether it succeeded.
+        clock: for the timestamps in signatures.
     """
 
     def __init__(self, clock: Clock, count: Callable[[str, bool], None] = lambda name, ok: None) -> None:
         self._clock = clock
         self._count = count
         self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
-        self._posters: dict[bool, Poster] = {}
+        self._poster_by_private: dict[bool, Poster] = {}
 
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        for poster in self._posters.values():
+        for poster in self._poster_by_private.values():
             await poster.close()
 
     async def send(self, webhook: Webhook, deliveries: list[Delivery]) -> list[SendResult]:
-        """Try some deliveries at the same time; gives what came of each."""
+        """Try the deliveries concurrently, and return the result of each."""
         return list(await asyncio.gather(*(self._deliver(webhook, one) for one in deliveries)))
 
     async def _deliver(self, webhook: Webhook, delivery: Delivery) -> SendResult:
         try:
             return await self._post(webhook, delivery.id, delivery.body)
-        except Exception as error:  # noqa: BLE001 - the answers of the other deliveries must count
+        except Exception as error:  # noqa: BLE001 - the results of the other deliveries must count
             self._errors.report(f"cannot send to webhook {webhook.name}", error)
             self._count(webhook.name, False)
             return SendResult(f"unexpected {type(error).__name__}; see the server's log")
 
     async def test(self, webhook: Webhook) -> SendResult:
-        """Send a message that tells of nothing."""
+        """Send a test payload."""
         body = encode_payload("webhook.test", self._clock.now(), {"webhook": webhook.name})
         return await self._post(webhook, f"test-{Ids().token_id()}", body)
 
     async def _post(self, webhook: Webhook, id: str, body: str) -> SendResult:
         now, data = self._clock.now(), body.encode()
-        secrets, at = [webhook.secret], str(now // US_PER_S)
+        secrets, timestamp = [webhook.secret], str(now // US_PER_S)
         if webhook.old_secret is not None and now < (webhook.old_until or 0):
             secrets.append(webhook.old_secret)
         headers = {
             "Content-Type": "application/json",
             "User-Agent": f"osprotocol/{__version__}",
             "webhook-id": id,
-            "webhook-timestamp": at,
-            "webhook-signature": " ".join(sign(secret, id, at, data) for secret in secrets),
+            "webhook-timestamp": timestamp,
+            "webhook-signature": " ".join(sign(secret, id, timestamp, data) for secret in secrets),
         }
-        answer = await self._poster(private=bool(webhook.private)).post(webhook.url, headers, data)
-        self._count(webhook.name, answer.problem is None)
-        return answer
+        result = await self._poster(private=bool(webhook.private)).post(webhook.url, headers, data)
+        self._count(webhook.name, result.problem is None)
+        return result
 
     def _poster(self, *, private: bool) -> Poster:
         from osprotocol.server.outbound.http import Poster  # most servers have no webhooks, and need no HTTP client
 
-        if private not in self._posters:
-            self._posters[private] = Poster(private=private)
-        return self._posters[private]
+        if private not in self._poster_by_private:
+            self._poster_by_private[private] = Poster(private=private)
+        return self._poster_by_private[private]

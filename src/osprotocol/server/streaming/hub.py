@@ -1,7 +1,7 @@
-"""`Hub`: one reader of what happens to all runs, for any number of live streams.
+"""`Hub`: one reader of the events of all runs, for any number of live streams.
 
-Each event is made JSON once, for all of them. When it is quiet an event is told at once, under load at most every
-`Pace.batch_s`.
+Each event is encoded once for all streams. An idle hub publishes an event at once; under load it publishes at most
+every `Pace.batch_s`.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ from osprotocol.server.settings import ServerSettings
 from osprotocol.server.streaming.frames import Batch, Entry
 from osprotocol.server.streaming.subscription import Subscription
 
-_WORKFLOWS_KNOWN = 10_000
-_AGAIN_S = 1.0
+_MAX_CACHED_RUNS = 10_000
+_READ_RETRY_S = 1.0
 _RETRY_AFTER_S = 5
 
 E = TypeVar("E", Entry, Event)
@@ -32,15 +32,15 @@ E = TypeVar("E", Entry, Event)
 
 @dataclass(frozen=True, slots=True)
 class Pace:
-    """How often live streams do things, in seconds.
+    """The intervals of live streams, in seconds.
 
     Attributes:
-        batch_s: under load, events are sent this often.
-        log_s: new log lines of a run that somebody watches are looked for this often while something happens.
-        idle_log_s: and this often while it stands still.
-        heartbeat_s: a stream without events gets a comment this often.
-        recheck_s: whether the person of a stream may still read is asked this often.
-        end_s: log lines are stored a few times a second, so a run's last ones are waited for this long.
+        batch_s: between two batches of events, under load.
+        log_s: between two polls for new log lines of a streamed run, while the run is active.
+        idle_log_s: the same while the run is idle.
+        heartbeat_s: between two keep-alive comments on a stream without events.
+        recheck_s: between two checks that the stream's principal may still read.
+        end_s: how long to wait for a run's last log lines, which are stored only a few times a second.
     """
 
     batch_s: float = 0.05
@@ -52,17 +52,17 @@ class Pace:
 
 
 class Hub:
-    """Live events of a server. It reads only while somebody listens.
+    """Publishes a server's live events to its streams. It reads only while it has subscribers.
 
     Args:
-        engine: the runs.
-        settings: how many streams there may be.
-        pace: how often things happen.
+        engine: the source of the events.
+        settings: the limits on open streams.
+        pace: the intervals.
 
     Attributes:
-        sent: events and log lines sent to streams so far.
-        resets: streams that were too far behind and had to start anew so far.
-        errors: the log of the hub and its streams.
+        sent: the number of events and log lines sent to streams so far.
+        resets: the number of streams that were reset so far because they fell too far behind.
+        errors: the error log of the hub and its streams.
     """
 
     def __init__(self, engine: Engine, settings: ServerSettings, pace: Pace | None = None) -> None:
@@ -72,132 +72,132 @@ class Hub:
         self.sent = 0
         self.resets = 0
         self._subscriptions: set[Subscription] = set()
-        self._workflows: dict[str, str] = {}
+        self._workflow_by_run: dict[str, str] = {}
         self._head = 0
         self._pending: list[Entry] = []
-        self._flushing: asyncio.Handle | None = None
+        self._flush_handle: asyncio.Handle | None = None
         self._flushed_at = 0.0
-        self._reading: asyncio.Task[None] | None = None
-        self._closed = False
+        self._reader_task: asyncio.Task[None] | None = None
+        self._is_closed = False
         self.errors = ErrorLog("osprotocol.server")
 
     @property
     def streams(self) -> int:
-        """How many are open."""
+        """The number of open streams."""
         return len(self._subscriptions)
 
     async def subscribe(self, who: Principal, run_id: str | None) -> Subscription:
-        """Take part: whatever is committed from now on is told. End it with `leave`.
+        """Subscribe to the events that are committed from now on. End the subscription with `leave`.
 
         Args:
-            who: for whom.
-            run_id: one run only, which the principal sees.
+            who: the subscriber.
+            run_id: limits it to one run, which the principal must be allowed to see.
 
         Raises:
-            TooManyRequestsError: that many streams are open already, of this person or of all.
+            TooManyRequestsError: the limit on open streams is reached, for this person or in total.
         """
-        own = sum(1 for one in self._subscriptions if one.who.name == who.name)
+        own_count = sum(1 for one in self._subscriptions if one.who.name == who.name)
         if len(self._subscriptions) >= self._settings.streams:
             raise TooManyRequestsError(f"live streams (at most {self._settings.streams})", _RETRY_AFTER_S)
-        if own >= self._settings.streams_per_person:
+        if own_count >= self._settings.streams_per_person:
             limit = self._settings.streams_per_person
             raise TooManyRequestsError(f"live streams of {who.name} (at most {limit})", _RETRY_AFTER_S)
         subscription = Subscription(who, run_id)
         self._subscriptions.add(subscription)
         try:
-            head = await self.newest() if self._reading is None else 0
+            head = await self.newest() if self._reader_task is None else 0
         except BaseException:
             self.leave(subscription)
             raise
-        if self._closed:
+        if self._is_closed:
             subscription.finish()
-        elif self._reading is None:
+        elif self._reader_task is None:
             self._head = head
-            self._reading = asyncio.create_task(self._read())
+            self._reader_task = asyncio.create_task(self._read_loop())
         return subscription
 
     def leave(self, subscription: Subscription) -> None:
-        """The stream is over."""
+        """Remove a subscription, and stop reading if it was the last one."""
         self._subscriptions.discard(subscription)
-        if not self._subscriptions and self._reading is not None:
-            self._reading.cancel()
-            self._reading = None
+        if not self._subscriptions and self._reader_task is not None:
+            self._reader_task.cancel()
+            self._reader_task = None
             self._pending.clear()
-            self._workflows.clear()
+            self._workflow_by_run.clear()
 
     async def newest(self) -> int:
-        """The cursor of the newest event of all."""
+        """Return the cursor of the newest event of any run, or 0."""
         found = await self._engine.read_events(None, 0, -1)
         return found[-1].cursor if found else 0
 
     async def close(self) -> None:
-        """End every stream; browsers and clients connect again to the next server."""
-        self._closed = True
-        self._end_all()
-        if self._reading is not None:
-            self._reading.cancel()
-            await asyncio.gather(self._reading, return_exceptions=True)
+        """End every stream; browsers and clients reconnect to the next server."""
+        self._is_closed = True
+        self._finish_all()
+        if self._reader_task is not None:
+            self._reader_task.cancel()
+            await asyncio.gather(self._reader_task, return_exceptions=True)
 
-    def _end_all(self) -> None:
+    def _finish_all(self) -> None:
         for subscription in self._subscriptions:
             subscription.finish()
 
-    async def _read(self) -> None:
+    async def _read_loop(self) -> None:
         while True:
             try:
                 events = cast(AsyncGenerator[Event, None], self._engine.events(None, self._head))
                 async with aclosing(events):
                     async for event in events:
-                        self._take(event)
+                        self._enqueue(event)
             except EngineClosedError:
-                self._end_all()
+                self._finish_all()
                 return
-            except Exception as error:  # noqa: BLE001 - nothing must end it for good
+            except Exception as error:  # noqa: BLE001 - no error may end the reader
                 self.errors.report("cannot read events, trying again", error)
-                await asyncio.sleep(_AGAIN_S)
+                await asyncio.sleep(_READ_RETRY_S)
 
-    def _take(self, event: Event) -> None:
+    def _enqueue(self, event: Event) -> None:
         self._head = event.cursor
         try:
             self._pending.append(Entry(event))
-        except Exception as error:  # noqa: BLE001 - a stream that stands still is worse than an event that is left out
+        except Exception as error:  # noqa: BLE001 - a stalled stream is worse than an omitted event
             self.errors.report(f"live streams leave out an event of run {event.run_id}", error)
-        if self._flushing is None:
+        if self._flush_handle is None:
             loop = asyncio.get_running_loop()
             wait_s = self._flushed_at + self.pace.batch_s - monotonic_s()
-            # Events that are committed together are read in one round of the loop, so they go out together too.
-            self._flushing = loop.call_soon(self._flush) if wait_s <= 0 else loop.call_later(wait_s, self._flush)
+            # Events of one commit are read in one iteration of the event loop, so they are sent together too.
+            self._flush_handle = loop.call_soon(self._flush) if wait_s <= 0 else loop.call_later(wait_s, self._flush)
 
     def _flush(self) -> None:
-        entries, self._pending, self._flushing = self._pending, [], None
+        entries, self._pending, self._flush_handle = self._pending, [], None
         self._flushed_at = monotonic_s()
-        by_run = {subscription.run_id: list[Entry]() for subscription in self._subscriptions}
+        entries_by_run = {subscription.run_id: list[Entry]() for subscription in self._subscriptions}
         for entry in entries:
-            if entry.run_id in by_run:
-                by_run[entry.run_id].append(entry)
-        batches = {run_id: Batch(own) for run_id, own in {**by_run, None: entries}.items() if own}
+            if entry.run_id in entries_by_run:
+                entries_by_run[entry.run_id].append(entry)
+        batch_by_run = {run_id: Batch(own) for run_id, own in {**entries_by_run, None: entries}.items() if own}
         for subscription in self._subscriptions:
-            if subscription.run_id in batches:
-                subscription.put(batches[subscription.run_id])
+            if subscription.run_id in batch_by_run:
+                subscription.put(batch_by_run[subscription.run_id])
 
     def scope_of(self, who: Principal) -> Scope:
-        """What removes other workflows from the events that a principal sees."""
+        """Return the scope that removes other workflows from the events that a principal sees."""
         return Scope(self._engine, who)
 
     async def seen(self, who: Principal, events: Iterable[E]) -> list[E]:
-        """Those events of runs that a principal sees; that runs were deleted is told nobody."""
+        """Return the events that a principal may see. Events about deleted runs are omitted."""
         found = [event for event in events if event.run_id]
         if who.workflows is None:
             return found
-        known = {run_id: await self._workflow_of(run_id) for run_id in {event.run_id for event in found}}
-        return [event for event in found if known[event.run_id] in who.workflows]
+        workflow_by_run = {run_id: await self._workflow_of(run_id) for run_id in {event.run_id for event in found}}
+        return [event for event in found if workflow_by_run[event.run_id] in who.workflows]
 
     async def _workflow_of(self, run_id: str) -> str | None:
-        if run_id not in self._workflows:
+        if run_id not in self._workflow_by_run:
             try:
-                self._workflows[run_id] = (await self._engine.get(run_id)).read().workflow
+                self._workflow_by_run[run_id] = (await self._engine.get(run_id)).read().workflow
             except RunNotFoundError:
                 return None
-            if len(self._workflows) > _WORKFLOWS_KNOWN:
-                del self._workflows[next(iter(self._workflows))]
-        return self._workflows[run_id]
+            if len(self._workflow_by_run) > _MAX_CACHED_RUNS:
+                del self._workflow_by_run[next(iter(self._workflow_by_run))]
+        return self._workflow_by_run[run_id]

@@ -1,6 +1,6 @@
-"""`EventStream`: the answer to a request for server-sent events.
+"""`EventStream`: the response to a request for server-sent events.
 
-It begins with what the client missed, read from the store by pages, and goes on with what the hub tells.
+It first sends the events that the client missed, read from the store in pages, then those that the hub publishes.
 """
 
 from __future__ import annotations
@@ -26,25 +26,25 @@ from osprotocol.server.streaming.subscription import Subscription
 
 _PAGE = 200
 _STUCK_S = 10.0
-_OPENING = b"retry: 1000\n\n"
+_PREAMBLE = b"retry: 1000\n\n"
 _HEADERS = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
 
 
 class _TooSlowError(Exception):
-    """More came than is kept for a client that does not read."""
+    """The subscription's buffer overflowed because the client does not read."""
 
 
 class EventStream(Response):
-    """Live events, until the client goes, the run ends, the person may not read any more or the server stops.
+    """Sends live events until the client disconnects, the run ends, the principal loses access or the server stops.
 
     Args:
-        hub: where they come from.
-        engine: where those that were missed come from.
-        subscription: what is wanted.
-        rights_change: returns when the person may not read any more, or something else than before.
-        is_unchanged: says, before something is sent, whether the rights of the person are still the same.
+        hub: the source of live events.
+        engine: the source of missed events.
+        subscription: selects the events.
+        rights_change: returns when the principal may no longer read, or may read something other than before.
+        is_unchanged: checks, before each chunk is sent, that the principal's permissions are still the same.
         after: number (one run) or cursor (all runs) of the last event that the client has.
-        status: of the run, for the stream of one.
+        status: of the run, if the stream is for one run.
         logs_after: number of the last line of the run's log that the client has.
         previews: send a preview of every value over 64 KiB.
     """
@@ -78,19 +78,24 @@ class EventStream(Response):
         self._status = status
         self._logs_after = logs_after
         self._previews = previews
-        self._sending_parts: asyncio.Task[None] | None = None
+        self._parts_task: asyncio.Task[None] | None = None
         self.init_headers(_HEADERS)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Send until one of both sides is done."""
-        works = (self._send_all(send), _until_gone(receive), self._rights_change(), self._subscription.over.wait())
-        tasks = sending, leaving, refused, _ = [asyncio.create_task(one) for one in works]
+        """Send until either side ends the stream."""
+        coroutines = (
+            self._send_all(send),
+            _wait_for_disconnect(receive),
+            self._rights_change(),
+            self._subscription.over.wait(),
+        )
+        tasks = sending, disconnected, rights_changed, _ = [asyncio.create_task(one) for one in coroutines]
         try:
             await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             self._subscription.finish()
-            # Whoever does not read any more cannot be told that it is over, and the place is needed.
-            await asyncio.wait((sending, leaving), timeout=_STUCK_S, return_when=asyncio.FIRST_COMPLETED)
-            for task in (sending, refused):
+            # A client that has stopped reading never receives the end, and its slot must be freed.
+            await asyncio.wait((sending, disconnected), timeout=_STUCK_S, return_when=asyncio.FIRST_COMPLETED)
+            for task in (sending, rights_changed):
                 if task.done():
                     task.result()
         finally:
@@ -101,14 +106,14 @@ class EventStream(Response):
 
     async def _send_all(self, send: Send) -> None:
         await send({"type": "http.response.start", "status": 200, "headers": self.raw_headers})
-        await send({"type": "http.response.body", "body": _OPENING, "more_body": True})
+        await send({"type": "http.response.body", "body": _PREAMBLE, "more_body": True})
         if self._run_id is not None:
-            self._sending_parts = asyncio.create_task(self._send_parts(self._run_id, send))
+            self._parts_task = asyncio.create_task(self._send_parts(self._run_id, send))
         try:
             async for chunk in self._chunks():
                 await self._send(send, chunk)
         finally:
-            await cancel_all(self._sending_parts)
+            await cancel_all(self._parts_task)
         await send({"type": "http.response.body", "body": b"", "more_body": False})
 
     async def _send(self, send: Send, chunk: bytes) -> None:
@@ -118,20 +123,20 @@ class EventStream(Response):
             self._subscription.finish()
 
     async def _send_parts(self, run_id: str, send: Send) -> None:
-        """What the steps of the run send, as the client reads it: what it is too slow for is left out."""
+        """Send the parts that the run's steps emit, at the client's pace; those that it is too slow for are dropped."""
         try:
             async for part in self._engine.parts(run_id):
                 self._hub.sent += 1
                 await self._send(send, part_frame(part))
         except RunNotFoundError:
-            pass  # it was deleted, which the events tell
+            pass  # the run was deleted; the events report that
         except Exception as error:  # noqa: BLE001 - nobody awaits this task
             self._hub.errors.report("cannot stream what steps send", error)
-            self._subscription.finish()  # the client connects again
+            self._subscription.finish()  # the client reconnects
 
     async def _chunks(self) -> AsyncIterator[bytes]:
         try:
-            async for chunk in self._missed():
+            async for chunk in self._catch_up():
                 yield chunk
             sent_at = monotonic_s()
             async for chunk in self._live_of_all() if self._run_id is None else self._live_of_run(self._run_id):
@@ -141,84 +146,84 @@ class EventStream(Response):
         except _TooSlowError:
             self._hub.resets += 1
             yield note_frame("reset", reason="too-slow")
-        except RunNotFoundError:  # it was deleted, maybe before its last events were read here
+        except RunNotFoundError:  # the run was deleted, maybe before its last events were read here
             yield note_frame("reset", reason="history-gone")
         except OSProtocolError as error:
             self._hub.errors.report("cannot stream events", error)
             yield note_frame("reset", reason="unavailable")
 
-    async def _missed(self) -> AsyncIterator[bytes]:
-        """What the store holds after the last event that the client has."""
+    async def _catch_up(self) -> AsyncIterator[bytes]:
+        """Yield the stored events after the last one that the client has."""
         while not self._subscription.over.is_set():
-            began = monotonic_s()
+            started_s = monotonic_s()
             events = await self._engine.read_events(self._run_id, self._after, _PAGE)
-            batch = await self._untold(Batch([Entry(event) for event in events]))
+            batch = await self._unsent(Batch([Entry(event) for event in events]))
             chunks = self._frames(batch)
             first = await anext(chunks)
-            took_s = monotonic_s() - began
+            took_s = monotonic_s() - started_s
             if first:
                 yield first
             async for chunk in chunks:
                 yield chunk
             if len(events) == _PAGE:
-                # Neither reading the file nor sending to a quick client waits for anything: without a pause a
-                # long history would hold up everybody else. With this one it takes half of the time.
+                # Neither reading the file nor sending to a fast client suspends, so a long history would block the
+                # event loop. With this pause it takes half of the loop's time.
                 await asyncio.sleep(took_s)
             elif self._subscription.go_live():
                 return
 
     async def _live_of_all(self) -> AsyncIterator[bytes]:
-        """What happens to all runs from now on; sometimes nothing."""
+        """Yield the events of all runs from now on. A chunk may be empty."""
         while not self._subscription.over.is_set():
             async for chunk in self._frames(await self._next(self._hub.pace.heartbeat_s)):
                 yield chunk
 
     async def _live_of_run(self, run_id: str) -> AsyncIterator[bytes]:
-        """What happens to the run from now on, with new lines of its log, until it ends; sometimes nothing."""
-        pace, looked_at, look_s = self._hub.pace, 0.0, 0.0
+        """Yield the run's events and new log lines from now on, until it ends. A chunk may be empty."""
+        pace, polled_at, poll_s = self._hub.pace, 0.0, 0.0
         while self._status not in FINAL_STATUSES:
             if self._subscription.over.is_set():
                 return
-            async for chunk in self._frames(await self._next(look_s)):
-                look_s = pace.log_s if chunk else look_s
+            async for chunk in self._frames(await self._next(poll_s)):
+                poll_s = pace.log_s if chunk else poll_s
                 yield chunk
-            if monotonic_s() - looked_at >= look_s:
-                looked_at = monotonic_s()
-                lines = await self._lines(run_id)
-                look_s = pace.log_s if lines or self._status is RunStatus.IN_PROGRESS else pace.idle_log_s
+            if monotonic_s() - polled_at >= poll_s:
+                polled_at = monotonic_s()
+                lines = await self._new_log_frames(run_id)
+                poll_s = pace.log_s if lines or self._status is RunStatus.IN_PROGRESS else pace.idle_log_s
                 yield lines
         await asyncio.sleep(pace.end_s)
-        while lines := await self._lines(run_id):
+        while lines := await self._new_log_frames(run_id):
             yield lines
-        if self._sending_parts is not None:
-            await asyncio.wait((self._sending_parts,))
+        if self._parts_task is not None:
+            await asyncio.wait((self._parts_task,))
         yield note_frame("end", status=self._status)
 
     async def _next(self, timeout_s: float) -> Batch:
-        """What happened since the last call; empty when nothing did for some time."""
+        """Return the next batch of events, or an empty one after the timeout."""
         batch = await self._subscription.next(timeout_s)
         if self._subscription.is_behind:
             raise _TooSlowError
-        return Batch([]) if batch is None else await self._untold(batch)
+        return Batch([]) if batch is None else await self._unsent(batch)
 
-    async def _untold(self, batch: Batch) -> Batch:
-        """Those events that the client does not have yet and that the principal sees."""
+    async def _unsent(self, batch: Batch) -> Batch:
+        """Return the events that the client does not have yet and that the principal may see, and advance past them."""
         of_run, who = self._run_id is not None, self._subscription.who
-        place = attrgetter("number" if of_run else "cursor")
-        if not batch.entries or place(batch.entries[-1]) <= self._after:
+        position = attrgetter("number" if of_run else "cursor")
+        if not batch.entries or position(batch.entries[-1]) <= self._after:
             return Batch([])
-        before, self._after = self._after, place(batch.entries[-1])
-        if place(batch.entries[0]) <= before or who.workflows is not None:
-            batch = Batch(await self._hub.seen(who, [entry for entry in batch.entries if place(entry) > before]))
+        before, self._after = self._after, position(batch.entries[-1])
+        if position(batch.entries[0]) <= before or who.workflows is not None:
+            batch = Batch(await self._hub.seen(who, [entry for entry in batch.entries if position(entry) > before]))
         if who.workflows is not None:
-            batch = Batch([await entry.within(self._scope) for entry in batch.entries])
+            batch = Batch([await entry.scoped(self._scope) for entry in batch.entries])
         if of_run:
             self._status = next((entry.status for entry in reversed(batch.entries) if entry.status), self._status)
         self._hub.sent += len(batch.entries)
         return batch
 
     async def _frames(self, batch: Batch) -> AsyncIterator[bytes]:
-        """At least one chunk, which may be empty. Large values are read one at a time, as the client takes them."""
+        """Yield at least one chunk, which may be empty. Large values are read one at a time, at the client's pace."""
         of_run = self._run_id is not None
         if self._previews or not batch.has_previews:
             yield batch.chunk(of_run=of_run, fully=self._fully)
@@ -231,8 +236,8 @@ class EventStream(Response):
             else:
                 yield entry.frame(of_run=of_run, fully=self._fully)
 
-    async def _lines(self, run_id: str) -> bytes:
-        """New lines of the run's log."""
+    async def _new_log_frames(self, run_id: str) -> bytes:
+        """Return frames for the new lines of the run's log."""
         lines = await self._engine.logs(run_id, self._logs_after, _PAGE)
         if lines:
             self._logs_after = lines[-1].number
@@ -240,6 +245,6 @@ class EventStream(Response):
         return log_frames(run_id, lines)
 
 
-async def _until_gone(receive: Receive) -> None:
+async def _wait_for_disconnect(receive: Receive) -> None:
     while (await receive())["type"] != "http.disconnect":
         pass

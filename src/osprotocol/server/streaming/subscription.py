@@ -1,4 +1,4 @@
-"""`Subscription`: the events that wait to be sent on one live stream, bounded."""
+"""`Subscription`: the bounded buffer of events that wait to be sent on one live stream."""
 
 from __future__ import annotations
 
@@ -9,18 +9,18 @@ from contextlib import suppress
 from osprotocol.server.auth.permissions import Principal
 from osprotocol.server.streaming.frames import Batch
 
-EVENTS_BEHIND = 1_000
-BYTES_BEHIND = 1_048_576
+MAX_BUFFERED_EVENTS = 1_000
+MAX_BUFFERED_BYTES = 1_048_576
 
 
 class Subscription:
-    """One stream's part in the hub.
+    """One stream's subscription to the hub.
 
     Attributes:
-        who: for whom.
-        run_id: the run, for the stream of one.
-        is_live: whether the stream has read all that the store held, and waits for what comes.
-        is_behind: whether more came than is kept for a stream, so that something is missing here.
+        who: the subscriber.
+        run_id: the run, if the stream is for one run.
+        is_live: whether the stream has caught up with the store, and waits for new events.
+        is_behind: whether the buffer overflowed, so that events are missing from it.
         over: set when the stream has to end.
     """
 
@@ -30,38 +30,40 @@ class Subscription:
         self.is_live = False
         self.is_behind = False
         self.over = asyncio.Event()
-        self._waiting: deque[Batch] = deque()
-        self._wake = asyncio.Event()
+        self._buffer: deque[Batch] = deque()
+        self._wakeup = asyncio.Event()
 
     def put(self, batch: Batch) -> None:
-        """Keep what comes. A client that is more than the bounds behind loses its place."""
+        """Buffer a batch. On overflow, drop the buffer and end the stream if it is live."""
         if self.is_behind:
             return
-        self._waiting.append(batch)
-        events = sum(len(one.entries) for one in self._waiting)
-        # A single batch of any size is no sign of a slow client.
-        if len(self._waiting) > 1 and (events > EVENTS_BEHIND or sum(one.size for one in self._waiting) > BYTES_BEHIND):
+        self._buffer.append(batch)
+        events = sum(len(one.entries) for one in self._buffer)
+        # A single batch of any size does not indicate a slow client.
+        if len(self._buffer) > 1 and (
+            events > MAX_BUFFERED_EVENTS or sum(one.size for one in self._buffer) > MAX_BUFFERED_BYTES
+        ):
             self.is_behind = True
-            self._waiting.clear()
+            self._buffer.clear()
             if self.is_live:
                 self.finish()
-        self._wake.set()
+        self._wakeup.set()
 
     def finish(self) -> None:
-        """The stream ends when what waits is sent."""
+        """Signal the stream to end, and wake it if it waits for a batch."""
         self.over.set()
-        self._wake.set()
+        self._wakeup.set()
 
     def go_live(self) -> bool:
-        """The store was read to its end. False if more came meanwhile than is kept: it has to be read again."""
+        """Mark the stream as caught up. Return False if the buffer overflowed meanwhile: read the store again."""
         self.is_live, self.is_behind = not self.is_behind, False
         return self.is_live
 
     async def next(self, timeout_s: float) -> Batch | None:
-        """What is to be sent next, if need be waited for; None when nothing came."""
-        if not self._waiting:
-            self._wake.clear()
+        """Return the next batch, waiting for it if necessary; None if none arrives."""
+        if not self._buffer:
+            self._wakeup.clear()
             with suppress(TimeoutError):
                 async with asyncio.timeout(timeout_s):
-                    await self._wake.wait()
-        return self._waiting.popleft() if self._waiting else None
+                    await self._wakeup.wait()
+        return self._buffer.popleft() if self._buffer else None

@@ -66,7 +66,7 @@ class Desk:
 
     async def press(self, message: Call, name: str, member: str) -> None:
         """A person presses a button, and the run does what comes of that."""
-        await self.clicks.take(click(message, name, member))
+        await self.clicks.handle(click(message, name, member))
         await self.it.client.clock.settle()
 
     async def told(self) -> tuple[str, str]:

@@ -20,7 +20,7 @@ ANN = "U0ANN000"
 
 async def test_a_person_approves_a_request_in_slack(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Also after the connection was lost. The message says so afterwards, and the database has no token."""
-    monkeypatch.setattr(socket, "_LOOK_S", 0.05)
+    monkeypatch.setattr(socket, "_CHECK_INTERVAL_S", 0.05)
     async with FakeSlack() as slack, connect(tmp_path / "runs.db") as client:
         services = services_of(client)
         async with serving(client, services, ServerSettings(port=0, channels=(slack.settings,))):

@@ -38,7 +38,7 @@ async def test_a_rejection_asks_for_the_reason() -> None:
         view = (await it.slack.next("views.open"))["view"]
         assert view["blocks"][0]["text"]["text"] == "Pay 500?"
         assert (await it.request(run)).status == "open"
-        await it.clicks.take(submission(view, "too much", ANN))
+        await it.clicks.handle(submission(view, "too much", ANN))
         request = await it.request(run)
         assert (request.status, request.responses[0].reason) == ("rejected", "too much")
 

@@ -1,4 +1,4 @@
-"""`Slack`: calls to Slack's API."""
+"""`Slack`: the client of Slack's Web API."""
 
 from __future__ import annotations
 
@@ -15,21 +15,21 @@ from osprotocol.server.channels.slack.messages import NO_PREVIEWS, message_of
 from osprotocol.server.channels.threads import in_thread
 from osprotocol.server.settings import SlackSettings
 
-_PATIENCE_S: Final = 15
+_TIMEOUT_S: Final = 15
 RATE_LIMITED: Final = "Slack limits how often the app may call it"
-_USUAL_WAIT_S: Final = 60
-_PASSING: Final = ("ratelimited", "internal_error", "fatal_error", "service_unavailable", "request_timeout")
-_ADVICE: Final = dict.fromkeys(
+_DEFAULT_RETRY_AFTER_S: Final = 60
+_TRANSIENT_ERRORS: Final = ("ratelimited", "internal_error", "fatal_error", "service_unavailable", "request_timeout")
+_ADVICE_BY_ERROR: Final = dict.fromkeys(
     ("channel_not_found", "not_in_channel"), "; check the ID, and invite the app to the channel"
 )
-_PROBLEM_CHARACTERS: Final = 60
+_MAX_ERROR_CHARACTERS: Final = 60
 
 
 class CallError(Exception):
-    """A call that failed.
+    """A call to Slack's API failed.
 
     Attributes:
-        problem: why, for people.
+        problem: the reason, worded for users.
         is_final: the same call would fail again.
     """
 
@@ -39,18 +39,18 @@ class CallError(Exception):
 
 
 class Slack:
-    """The app in Slack.
+    """Calls the API as the Slack app.
 
     Args:
-        settings: its tokens.
-        now: gives the time.
+        settings: the app's tokens.
+        now: returns the current time.
 
     Attributes:
-        web: its client of the API.
-        logger: for what the package says, which has texts of requests in it. Nobody hears it.
+        web: the SDK's client.
+        logger: for the SDK. It is disabled, because the SDK logs the text of requests.
 
     Raises:
-        MissingExtraError: the package for Slack is not installed.
+        MissingExtraError: the Slack SDK is not installed.
     """
 
     def __init__(self, settings: SlackSettings, now: Callable[[], int]) -> None:
@@ -62,26 +62,26 @@ class Slack:
         self.logger = logging.getLogger("osprotocol.slack")
         self.logger.disabled = True
         self.web = WebClient(
-            settings.bot, base_url=settings.url, timeout=_PATIENCE_S, logger=self.logger, retry_handlers=[]
+            settings.bot, base_url=settings.url, timeout=_TIMEOUT_S, logger=self.logger, retry_handlers=[]
         )
 
     def limited_until(self, method: str) -> int | None:
-        """Until when Slack has asked not to call a method; None if it may be called."""
+        """Return the instant until which Slack rate-limits a method; None if it may be called."""
         until = self._limited_until.get(method, 0)
         return until if until > self._now() else None
 
     async def call(self, method: str, **fields: Any) -> dict[str, Any]:
-        """What Slack answers to a call.
+        """Call a method of the API and return its response.
 
         Raises:
-            CallError: it failed.
+            CallError: the call failed.
         """
         return await in_thread(lambda: self._call(method, fields), "osprotocol-slack")
 
-    def send(self, to: str, letter: Letter) -> str | None:
-        """Send a letter, which takes a while; gives why that failed, or None."""
+    def send(self, to: str, message: Letter) -> str | None:
+        """Send a message, blocking; return why that failed, or None."""
         try:
-            self._call("chat.postMessage", {"channel": to, **message_of(letter).fields, **NO_PREVIEWS})
+            self._call("chat.postMessage", {"channel": to, **message_of(message).fields, **NO_PREVIEWS})
         except CallError as error:
             return error.problem
         return None
@@ -98,15 +98,15 @@ class Slack:
                 until = self._now() + _retry_after_s(error.response.headers) * US_PER_S
                 self._limited_until[method] = max(until, self._limited_until.get(method, 0))
                 raise CallError(RATE_LIMITED, is_final=False) from None
-            code = str(error.response.get("error"))[:_PROBLEM_CHARACTERS]
-            is_final = error.response.status_code == HTTPStatus.OK and code not in _PASSING
-            raise CallError(f"Slack answered {code}{_ADVICE.get(code, '')}", is_final=is_final) from None
+            code = str(error.response.get("error"))[:_MAX_ERROR_CHARACTERS]
+            is_final = error.response.status_code == HTTPStatus.OK and code not in _TRANSIENT_ERRORS
+            raise CallError(f"Slack answered {code}{_ADVICE_BY_ERROR.get(code, '')}", is_final=is_final) from None
         except (SlackClientError, OSError, HTTPException, ValueError):
             raise CallError("no connection to Slack", is_final=False) from None
         return data if isinstance(data, dict) else {}
 
 
 def _retry_after_s(headers: Mapping[str, Any]) -> int:
-    """The seconds in ``Retry-After``; a minute if it has none."""
+    """Return the seconds in ``Retry-After``; a minute if it has none."""
     text = next((str(value).strip() for name, value in headers.items() if name.lower() == "retry-after"), "")
-    return int(text) if text.isascii() and text.isdecimal() and len(text) <= 6 else _USUAL_WAIT_S
+    return int(text) if text.isascii() and text.isdecimal() and len(text) <= 6 else _DEFAULT_RETRY_AFTER_S

@@ -1,7 +1,7 @@
-"""`Clicks`: what people press in Slack.
+"""`Clicks`: handles button presses and modal submissions from Slack.
 
-To be in the channel gives nobody a vote. The Slack account must be an address of a user, who has proved to own it;
-then the vote is judged like any other.
+Membership of a channel grants no vote. The Slack account must be an address of a user who has proved to own it; the
+vote is then checked like any other.
 """
 
 from __future__ import annotations
@@ -47,16 +47,16 @@ class _NoVoteError(Exception):
 
 
 class Click(NamedTuple):
-    """A button that somebody pressed.
+    """A button press in a message or a modal.
 
     Attributes:
         member: the ID of the Slack account.
-        channel: where.
+        channel: the ID of the Slack channel.
         version: of the request that the message showed.
-        approved: the vote; None if the reason for a rejection is yet to be asked.
+        approved: the vote; None if the reason for a rejection must be asked for first.
         reason: of a rejection.
-        trigger: lets a window open, for three seconds.
-        message: in which the button is; "" if it is in a window.
+        trigger: allows opening a modal, for three seconds.
+        message: the ID of the message with the button; "" if the button is in a modal.
     """
 
     member: str
@@ -68,9 +68,9 @@ class Click(NamedTuple):
     message: str = ""
 
 
-def click_in(told: dict[str, Any]) -> Click | None:
-    """What Slack tells of; None for anything but a vote, such as the button Open."""
-    match told:
+def parse_click(payload: dict[str, Any]) -> Click | None:
+    """Parse an interaction payload; return None for anything but a vote, such as the button Open."""
+    match payload:
         case {
             "type": "block_actions",
             "user": {"id": str(member)},
@@ -84,17 +84,17 @@ def click_in(told: dict[str, Any]) -> Click | None:
         case {
             "type": "view_submission",
             "user": {"id": str(member)},
-            "view": {"callback_id": "reject", "private_metadata": str(kept), "state": {"values": values}},
+            "view": {"callback_id": "reject", "private_metadata": str(metadata), "state": {"values": values}},
         }:
-            request_id, seen, channel = decode(kept)
+            request_id, seen, channel = decode(metadata)
             reason = (values["reason"]["reason"]["value"] or "").strip() or None
             return Click(member, channel, Version(request_id, seen), False, reason)
         case _:
             return None
 
 
-class _Here(ServingFor):
-    """The parts of the server for a person who comes by no HTTP request."""
+class _SlackCaller(ServingFor):
+    """The server, scoped to a principal that has no HTTP request."""
 
     def __init__(self, serving: Serving, who: Principal) -> None:
         self.whole, self._who = serving, who
@@ -106,45 +106,45 @@ class _Here(ServingFor):
 
 
 class Clicks:
-    """Takes votes from Slack.
+    """Records votes from Slack.
 
     Args:
-        board: the messages that they come from.
+        sync: tracks the messages that the votes come from.
         serving: the server.
-        address: of the server, for links.
+        address: the server's URL, for links.
     """
 
-    def __init__(self, board: Board, serving: Serving, address: str) -> None:
-        self._board, self._serving, self._address = board, serving, address
+    def __init__(self, sync: Board, serving: Serving, address: str) -> None:
+        self._sync, self._serving, self._address = sync, serving, address
         self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
 
-    async def take(self, told: dict[str, Any]) -> None:
-        """Do what a person pressed. If that is not possible, tell only that person why."""
-        click = click_in(told)
+    async def handle(self, payload: dict[str, Any]) -> None:
+        """Act on an interaction. If that fails, explain why in a message that only this person sees."""
+        click = parse_click(payload)
         if click is None:
             return
         try:
             problem = await self._act(click)
         except _NoVoteError as error:
-            await self._whisper(click, error.message)
+            await self._send_ephemeral(click, error.message)
             return
         except OSProtocolError as error:
             problem = f"Your answer was not recorded: {str(error).removeprefix(f'request {click.version.request}: ')}."
         except CallError as error:
             problem = f"Your answer was not recorded, because {error.problem}. Try again."
-        except Exception as error:  # noqa: BLE001 - a mistake of ours must not end the connection
+        except Exception as error:  # noqa: BLE001 - a bug must not end the connection
             self._errors.report("Slack: a vote failed", error)
             problem = "Your answer was not recorded, because the server had an error."
         if problem:
-            await self._whisper(click, notice(problem))
+            await self._send_ephemeral(click, notice(problem))
 
     async def _act(self, click: Click) -> str:
-        """Vote, or ask for the reason; gives why that is not possible, or ""."""
-        who = await self._find(click.member)
-        here = _Here(self._serving, who)
+        """Vote, or ask for the reason; return why that is not possible, or ""."""
+        who = await self._principal_of(click.member)
+        here = _SlackCaller(self._serving, who)
         request = await here.engine.find_request(click.version.request)
         if click.message:
-            await self._board.find(request.id, click.channel, click.message)
+            await self._sync.ensure_tracked(request.id, click.channel, click.message)
         if request.status != "open":
             return f"{receipt(request, who.name)}. Your answer was not recorded."
         problem = await blocked(here, request)
@@ -152,18 +152,18 @@ class Clicks:
             return problem or _CHANGED
         if click.approved is None:
             view = reason_view(click.version, click.channel, prompt_of(request))
-            await self._board.slack.call("views.open", trigger_id=click.trigger, view=view)
+            await self._sync.slack.call("views.open", trigger_id=click.trigger, view=view)
             return ""
         who.check(Permission.ANSWER)
         with acting_as(who):
             await vote(here, request, click.approved, VoteBody(reason=click.reason, seen=click.version.seen))
         return ""
 
-    async def _find(self, member: str) -> Principal:
-        """The user to whom a Slack account belongs, with the roles of now.
+    async def _principal_of(self, member: str) -> Principal:
+        """Return the principal that owns a Slack account, with its current roles.
 
         Raises:
-            _NoVoteError: there is none, or the user has yet to prove to own it.
+            _NoVoteError: no user has the account, or the user has not yet proved to own it.
         """
         services, address = self._serving.services, self._address
         user = await services.slack_accounts.find_user(member)
@@ -175,9 +175,9 @@ class Clicks:
             raise _NoVoteError(notice(_UNCONFIRMED.format(user.name), "Confirm account", link))
         return Principal.of(user, f"slack {member}", self._serving.settings)
 
-    async def _whisper(self, click: Click, message: Message) -> None:
+    async def _send_ephemeral(self, click: Click, message: Message) -> None:
         try:
-            await self._board.slack.call(
+            await self._sync.slack.call(
                 "chat.postEphemeral", channel=click.channel, user=click.member, **message.fields
             )
         except CallError as error:

@@ -1,4 +1,4 @@
-"""`Board`: the messages in Slack that show requests. Each is rewritten for everybody when its request changes."""
+"""`Board`: posts Slack messages about requests, and updates each for all its readers when its request changes."""
 
 from __future__ import annotations
 
@@ -30,18 +30,18 @@ from osprotocol.server.channels.slack.messages import NO_PREVIEWS, Message, requ
 if TYPE_CHECKING:
     from osprotocol._services.services import Services
 
-_AGAIN_US: Final = 60 * US_PER_S
+_RETRY_US: Final = 60 * US_PER_S
 _DELETED: Final = Message("This request was deleted.", [])
 _OUT_OF_SCOPE: Final = Message("You can no longer see this request.", [])
 
 
 class Board(BackgroundService):
-    """Posts messages, and keeps them up to date. Several servers may do so at the same time.
+    """Posts messages and keeps them up to date. Several servers may do so at the same time.
 
     Args:
-        slack: where they are.
-        services: what they show, and which there are.
-        link: gives the address at which a person, or None for several, answers a request.
+        slack: the API client.
+        services: hold the requests and the list of posted messages.
+        link: returns the URL at which a person answers a request; the person is None for a shared message.
     """
 
     def __init__(self, slack: Slack, services: Services, link: Callable[[str | None, str], Awaitable[str]]) -> None:
@@ -50,17 +50,17 @@ class Board(BackgroundService):
         self._services, self._link = services, link
 
     async def post(self, news: News) -> str | None:
-        """Show the request of some news; gives why that failed, or None."""
-        [question] = news.questions
-        request_id = question.request.id
-        if self.slack.limited_until("chat.postMessage") is not None:  # before a link is made for nothing
+        """Post the message for a single request; return why that failed, or None."""
+        [pending] = news.questions
+        request_id = pending.request.id
+        if self.slack.limited_until("chat.postMessage") is not None:  # before a link is created in vain
             return RATE_LIMITED
-        # A link that answers without a sign-in is as good as a vote.
+        # A link that answers without a sign-in is as good as a vote, so only a confirmed account gets one.
         is_own = news.person is not None and news.destination.to in await self._services.slack_accounts.confirmed(
             news.person
         )
         person = news.person if is_own else None
-        message, state = await self._now(request_id, person, is_reminder=question.is_reminder)
+        message, state = await self._render(request_id, person, is_reminder=pending.is_reminder)
         try:
             sent = await self.slack.call(
                 "chat.postMessage", channel=news.destination.to, **message.fields, **NO_PREVIEWS
@@ -72,40 +72,40 @@ class Board(BackgroundService):
         )
         return None
 
-    async def find(self, request_id: str, channel: str, id: str) -> None:
-        """Bring a message up to date that people still use, but that was forgotten."""
+    async def ensure_tracked(self, request_id: str, channel: str, id: str) -> None:
+        """Track a message again that people still use, but that has dropped off the list."""
         await self._database.commit(partial(track_if_missing, message=ChatMessage(request_id, channel, id)))
 
     async def work(self) -> int | None:
-        """Rewrite what is out of date; gives when to try again what failed."""
+        """Update the outdated messages; return when to retry those that failed."""
         outdated = await self._scan(outdated_messages)
         done = 0
-        for post in outdated:
+        for posted in outdated:
             if self.slack.limited_until("chat.update") is not None:
                 break
-            with self._errors.guard(f"cannot update the Slack message of request {post.request}", unless=is_outage):
-                done += await self._rewrite(post)
+            with self._errors.guard(f"cannot update the Slack message of request {posted.request}", unless=is_outage):
+                done += await self._update(posted)
         if done == len(outdated):
             return None
-        return self.slack.limited_until("chat.update") or self._database.clock.now() + _AGAIN_US
+        return self.slack.limited_until("chat.update") or self._database.clock.now() + _RETRY_US
 
-    async def _rewrite(self, post: ChatMessage) -> bool:
-        message, state = await self._now(post.request, post.person)
-        is_over = not state.startswith("open ")
+    async def _update(self, posted: ChatMessage) -> bool:
+        message, state = await self._render(posted.request, posted.person)
+        is_final = not state.startswith("open ")
         try:
-            await self.slack.call("chat.update", channel=post.channel, ts=post.id, **message.fields)
+            await self.slack.call("chat.update", channel=posted.channel, ts=posted.id, **message.fields)
         except CallError as error:
             if not error.is_final:
                 self._errors.report(f"cannot update messages in Slack, trying again: {error.problem}", error)
                 return False
-            is_over = True  # somebody deleted the message, for example
-        # If another server wrote something older meanwhile, the next look finds that.
-        settled = partial(untrack, message=post) if is_over else partial(track, message=post._replace(shown=state))
-        await self._database.commit(settled)
+            is_final = True  # for example, the message was deleted
+        # If another server wrote an older state meanwhile, the next scan finds that.
+        record = partial(untrack, message=posted) if is_final else partial(track, message=posted._replace(shown=state))
+        await self._database.commit(record)
         return True
 
-    async def _now(self, request_id: str, person: str | None, *, is_reminder: bool = False) -> tuple[Message, str]:
-        """The message about a request as it is now, and the state that it shows."""
+    async def _render(self, request_id: str, person: str | None, *, is_reminder: bool = False) -> tuple[Message, str]:
+        """Return the message about a request's current state, and that state."""
 
         def read(reading: Reading) -> tuple[Request, RequestState] | None:
             rows = reading.ask("request_by_id", request_id)

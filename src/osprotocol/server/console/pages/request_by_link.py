@@ -1,4 +1,4 @@
-"""A request as the link in a message shows it, to people who are not signed in."""
+"""The page of a request for people who follow an answer link and are not signed in."""
 
 from __future__ import annotations
 
@@ -18,26 +18,26 @@ _AGAIN = "again"
 
 
 def address_of(request_id: str, code: str) -> str:
-    """Where a link leads."""
+    """Return the path and query of an answer link."""
     return f"/requests/{quote(request_id, safe='')}?{urlencode({FIELD: code})}"
 
 
 async def show(http: Request, who: Principal, question: Question, code: str, **values: Any) -> HTMLResponse:
-    """The request with its answer form; when it was answered, only what came of it.
+    """Render the request with its answer form, or only its outcome once it is answered.
 
     Args:
-        http: what was asked.
-        who: whose link it is.
-        question: the request.
+        http: the HTTP request.
+        who: the owner of the link.
+        question: the request to show.
         code: of the link.
-        values: for the template, with the status of the page.
+        values: template variables, and the status of the response.
     """
     headers = {}
     if http.headers.get("sec-fetch-site") == "cross-site" and _AGAIN not in http.query_params:
-        # From another site a browser comes without its session. Asked by a page of ours, it brings it along, and
-        # whoever is signed in answers as themselves.
+        # A cross-site navigation omits the session cookie. A reload from our own page sends it, so that a person who
+        # is signed in answers as themselves.
         headers["Refresh"] = f"0; url={address_of(question.request.id, code)}&{_AGAIN}=1"
-    there = f"/requests/{quote(question.request.id, safe='')}"
+    request_path = f"/requests/{quote(question.request.id, safe='')}"
     page = {"trouble": "", "field": "", **values}
     return await render(
         http,
@@ -46,6 +46,6 @@ async def show(http: Request, who: Principal, question: Question, code: str, **v
         question=replace(question, payload=payload_of(question.request, who, code)),
         name=who.name,
         link_code=code,
-        sign_in=f"/sign-in?{urlencode({'next': there})}",
+        sign_in=f"/sign-in?{urlencode({'next': request_path})}",
         **page,
     )

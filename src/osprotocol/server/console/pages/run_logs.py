@@ -1,4 +1,4 @@
-"""Pages of a run's log: the newest lines, or those of a level or with a text in them."""
+"""Pages of a run's log: the newest lines, optionally filtered by level, text or step."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ LEVELS = ("debug", "info", "warning", "error", "critical")
 
 
 class LogPage(NamedTuple):
-    """Lines of a log.
+    """One page of a log.
 
     Attributes:
         lines: oldest first.
-        page, pages: from 1, which has the newest lines.
-        found: how many lines there are under this filter.
+        page, pages: counted from 1; page 1 has the newest lines.
+        found: the number of lines that match the filter.
         level, text, key: the filter.
-        failure: number of the line that tells why the run failed; 0 if none does.
+        failure: the number of the line that says why the run failed; 0 if none does.
     """
 
     lines: Sequence[LogLine]
@@ -41,26 +41,26 @@ class LogPage(NamedTuple):
 async def log_page(
     engine: Engine, run: RunSnapshot, *, level: str = "", text: str = "", key: str = "", page: int = 1
 ) -> LogPage:
-    """A page of a run's log.
+    """Return a page of a run's log.
 
     Args:
-        engine: where the log is.
-        run: it, as it stands.
-        level: this one and what is worse; "" for all.
-        text: part of the message, the step or the fields, in any case.
+        engine: holds the log.
+        run: its current snapshot.
+        level: the minimum level; "" for all.
+        text: a substring of the message, the step or the fields; case is ignored.
         key: of the step that wrote the lines; "" for all.
-        page: from 1, which has the newest lines.
+        page: counted from 1; page 1 has the newest lines.
     """
-    worse = LEVELS[LEVELS.index(level) :] if level in LEVELS else ()
-    if not (worse or text or key) and page <= 1:
+    levels = LEVELS[LEVELS.index(level) :] if level in LEVELS else ()
+    if not (levels or text or key) and page <= 1:
         newest = await engine.logs(run.id, 0, -(LINES_PER_PAGE + 1))
         if len(newest) <= LINES_PER_PAGE:
-            return LogPage(newest, failure=_failure_in(newest, run))
-    every = [line async for more in whole_log(engine, run.id) for line in more]
+            return LogPage(newest, failure=_failure_line(newest, run))
+    all_lines = [line async for batch in whole_log(engine, run.id) for line in batch]
     lines = [
         line
-        for line in every
-        if (not worse or line.level in worse or line.level not in LEVELS)
+        for line in all_lines
+        if (not levels or line.level in levels or line.level not in LEVELS)
         and (not key or line.key == key)
         and text.casefold() in f"{line.message} {line.step or ''} {_fields(line)}".casefold()
     ]
@@ -68,11 +68,11 @@ async def log_page(
     page = min(max(page, 1), pages)
     end = len(lines) - (page - 1) * LINES_PER_PAGE
     shown = lines[max(0, end - LINES_PER_PAGE) : end]
-    return LogPage(shown, page, pages, len(lines), level if worse else "", text, key, _failure_in(shown, run))
+    return LogPage(shown, page, pages, len(lines), level if levels else "", text, key, _failure_line(shown, run))
 
 
-def _failure_in(lines: Sequence[LogLine], run: RunSnapshot) -> int:
-    """The last failure of the step that ended the run, else the last error."""
+def _failure_line(lines: Sequence[LogLine], run: RunSnapshot) -> int:
+    """Return the line number of the last failure of the step that ended the run, else of the last error, else 0."""
     if run.status is not RunStatus.FAILED or run.error is None:
         return 0
     position = run.error.details.get("position")
@@ -81,7 +81,7 @@ def _failure_in(lines: Sequence[LogLine], run: RunSnapshot) -> int:
 
 
 async def whole_log(engine: Engine, run_id: str) -> AsyncIterator[list[LogLine]]:
-    """Every line that is kept of a run, in pieces."""
+    """Yield every stored log line of a run, in batches."""
     after = 0
     while lines := await engine.logs(run_id, after, 1_000):
         yield lines
@@ -93,7 +93,7 @@ def _fields(line: LogLine) -> str:
 
 
 def log_text(line: LogLine) -> str:
-    """A line of the downloaded file: one line without control sequences, whatever the message holds."""
+    """Format a line for the downloaded file: a single line without control sequences, whatever the message holds."""
     step = f" [{line.step}]" if line.step else ""
     fields = f" {_fields(line)}" if line.fields else ""
     plain = f"{to_iso(from_datetime(line.at))} {line.level}{step} {line.message}{fields}"

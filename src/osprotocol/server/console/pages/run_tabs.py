@@ -1,4 +1,4 @@
-"""What the tabs of a run's page show: its timeline, its log, its input and output, its history."""
+"""The content of the tabs on a run's page: timeline, log, input and output, history."""
 
 from __future__ import annotations
 
@@ -26,46 +26,46 @@ from osprotocol.server.state import ServingFor
 
 TABS = {"timeline": "Timeline", "logs": "Log", "values": "Input and output", "events": "History"}
 HISTORY = {"events": "All events", "requests": "Requests", "audit": "Actions of people"}
-"""What the history can be narrowed to. Each is an address of its own."""
+"""The filters of the history tab. Each has its own URL."""
 EVENTS_PER_PAGE = 100
-_MOST = 200
+_MAX_AUDIT_ENTRIES = 200
 
 
 def history_for(who: Principal) -> dict[str, str]:
-    """The parts of the history that somebody may see."""
-    return {key: words for key, words in HISTORY.items() if key != "audit" or who.may(Permission.AUDIT)}
+    """Return the history filters that a principal may use."""
+    return {key: label for key, label in HISTORY.items() if key != "audit" or who.may(Permission.AUDIT)}
 
 
 async def shown_in(
     tab: str, request: Request, here: ServingFor, run: RunSnapshot, timeline: Timeline
 ) -> dict[str, Any]:
-    """What the template of a tab shows."""
+    """Return the template variables of a tab."""
     match tab:
         case "logs":
             return {"logs": await _log(request, here, run)}
         case "values":
             return await _values(here, run)
         case "requests":
-            chosen, cursor = RequestFilter(open=None, run_id=run.id), request.query_params.get("cursor")
-            return {"asked": await here.engine.requests(chosen, _limits.PAGE_SIZE_DEFAULT, cursor)}
+            request_filter, cursor = RequestFilter(open=None, run_id=run.id), request.query_params.get("cursor")
+            return {"asked": await here.engine.requests(request_filter, _limits.PAGE_SIZE_DEFAULT, cursor)}
         case "events":
             return await _events(request, here, run)
         case "audit":
-            return {"entries": (await read_audit(here, run=run.id, limit=_MOST))[0]}
+            return {"entries": (await read_audit(here, run=run.id, limit=_MAX_AUDIT_ENTRIES))[0]}
         case _:
             return await _timeline(request, here, run, timeline)
 
 
 async def _log(request: Request, here: ServingFor, run: RunSnapshot) -> LogPage:
-    asked, after = request.query_params, number_in(request, "after")
-    if after is not None:  # the script follows: only what is new
+    query, after = request.query_params, number_in(request, "after")
+    if after is not None:  # the page's script is following the log: only new lines
         return LogPage(await here.engine.logs(run.id, after, LINES_PER_PAGE))
     return await log_page(
         here.engine,
         run,
-        level=asked.get("level", ""),
-        text=asked.get("q", ""),
-        key=asked.get("of", ""),
+        level=query.get("level", ""),
+        text=query.get("q", ""),
+        key=query.get("of", ""),
         page=number_in(request, "page") or 1,
     )
 
@@ -90,24 +90,24 @@ async def _events(request: Request, here: ServingFor, run: RunSnapshot) -> dict[
     page = min(max(number_in(request, "page") or pages, 1), pages)
     before = (page - 1) * EVENTS_PER_PAGE
     found = await here.engine.read_events(run.id, before, EVENTS_PER_PAGE)
-    # Where events of earlier chapters are deleted, those that come next are on a later page.
+    # If events of earlier chapters were deleted, the read returns events that belong on a later page.
     events = [event for event in found if event.number <= before + EVENTS_PER_PAGE]
     return {"events": events, "page": page, "pages": pages}
 
 
 async def _timeline(request: Request, here: ServingFor, run: RunSnapshot, timeline: Timeline) -> dict[str, Any]:
-    asked = request.query_params
-    chosen, cause = timeline.find(asked["step"]) if "step" in asked else None, cause_of(run, timeline)
+    query = request.query_params
+    chosen, cause = timeline.find(query["step"]) if "step" in query else None, cause_of(run, timeline)
     selected = chosen or cause
     wish = Wish(
-        only=asked["only"] if asked.get("only") in ("failed", "all") else "",
-        group=asked.get("group", ""),
+        only=query["only"] if query.get("only") in ("failed", "all") else "",
+        group=query.get("group", ""),
         rows=number_in(request, "rows") or 0,
         selected=selected,
     )
     return {
         "picture": waterfall(
-            timeline, now(request), wish, folded={"real": False, "cut": True}.get(asked.get("scale", ""))
+            timeline, now(request), wish, folded={"real": False, "cut": True}.get(query.get("scale", ""))
         ),
         "only": wish.only,
         "selected": selected,
@@ -117,30 +117,30 @@ async def _timeline(request: Request, here: ServingFor, run: RunSnapshot, timeli
 
 
 async def _detail(here: ServingFor, run: RunSnapshot, bar: Bar, *, is_cause: bool) -> dict[str, Any]:
-    """What is known of one bar: its result or error, the question, what can be done from here.
+    """Return the details of one bar: its result or error, its request, and the available actions.
 
-    The error that ended the run is told above, with the button that repeats the step.
+    The error that ended the run is shown further up the page, with the button that retries the step.
     """
     engine = here.engine
     events = await engine.read_events(run.id, bar.event - 1, 1) if bar.event else []
     data = data_of(events)
     detail: dict[str, Any] = {"error": None, "request": None}
     if bar.is_human:
-        with suppress(OSProtocolError):  # asked in the run that this one was made from
+        with suppress(OSProtocolError):  # the request may belong to the run that this one was made from
             detail["request"] = await engine.find_request(bar.key)
     elif bar.state == "failed" or (bar.kind == "child" and bar.outcome not in ("", "completed")):
         error = data.get("error") if bar.kind == "child" else data
         detail["error"] = error or {"type": "", "message": bar.outcome}
     elif bar.outcome == "completed" and "result" in data:
         detail["result"], detail["large"] = data["result"], events[-1].large
-    # A fork takes over what it goes on after, a failure too; a retry does again what ended the run.
-    is_over = bar.outcome not in ("", "abandoned", "failed", "cancelled") and not bar.is_forgotten
+    # A fork inherits the outcomes up to its fork point, failures too; a retry repeats what ended the run.
+    is_finished = bar.outcome not in ("", "abandoned", "failed", "cancelled") and not bar.is_forgotten
     detail["is_cause"] = is_cause
-    detail["can_fork"] = is_over and bar.position is not None and bar.kind != "attention"
+    detail["can_fork"] = is_finished and bar.position is not None and bar.kind != "attention"
     detail["can_retry"] = not is_cause and bar.outcome in ("failed", "cancelled") and ended_by(run, bar.position)
     return detail
 
 
 def data_of(events: list[Event]) -> dict[str, Any]:
-    """What the last of some events holds."""
+    """Return the data of the last event; empty if there is none."""
     return events[-1].data if events and isinstance(events[-1].data, dict) else {}

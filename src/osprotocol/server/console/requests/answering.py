@@ -1,4 +1,4 @@
-"""A request as a person sees it: what is asked, whether they can answer, what each answer means; and answering it."""
+"""A request as one person sees it (prompt, whether they can answer, effect of each answer), and answering it."""
 
 from __future__ import annotations
 
@@ -34,34 +34,33 @@ from osprotocol.server.state import ServingFor
 
 _SKIP_SCHEMA: dict[str, Any] = {"title": "Result of the step"}
 _BLANKS = " \t\n"
-_TITLE_CHARACTERS = 200
-_FOR_THE_ENGINE = ("reason", "key", "tried", "accept")
-"""What a question about code carries for the answer, and nobody has to read."""
+_MAX_TITLE_CHARACTERS = 200
+_INTERNAL_FIELDS = ("reason", "key", "tried", "accept")
+"""Payload fields of an attention request that only the engine needs; they are not shown."""
 
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """A request, ready for a page.
+    """A request, prepared for a page.
 
     Attributes:
-        request: as it is now.
-        run: the run that asks; None when it is gone.
+        request: in its current state.
+        run: the run that asks; None if it was deleted.
         started_by: who started the run, if a person did.
-        title: the first line of what is asked; "" if that is too long for a heading.
-        prompt: the rest of it, as markup; empty without one.
-        payload: what the decision is about, as markup; empty without one.
-        form: of an input's answer, of a payload that may be changed, or of the value that an attention request may be
-            skipped with.
-        blocked: why this person cannot answer, in words; empty when they can.
-        answers_for: in whose place this person would answer; empty where it is their own answer.
-        is_by_link: whether this person came by a link in a message, which only lets them answer.
-        is_typed: whether the form holds what this person typed in.
-        reason: what was typed as the reason.
-        sheet: in which sheet this person decided, when that comes back: ``approve``, ``reject`` or ``delegate``.
-        is_sheet_open: whether it is still in front of the page. It is not if the request has changed.
-        outcome: what came of it, or how this person voted; empty while it waits for this person.
-        following: id of the question that this person has to look at next, once this one is over.
-        obstacles: who cannot answer although they are asked, and which guard has no effect.
+        title: the first line of the prompt; "" if that is too long for a heading.
+        prompt: the rest of the prompt, as markup; empty if there is none.
+        payload: what the decision is about, as markup; empty if there is none.
+        form: for an input's answer, an editable payload, or the value that an attention request may be skipped with.
+        blocked: the text that says why this person cannot answer; empty if they can.
+        answers_for: on whose behalf this person would answer; empty if on their own.
+        is_by_link: whether this person came by an answer link, which only lets them answer.
+        is_typed: whether the form holds what this person entered.
+        reason: the reason that they entered.
+        sheet: the dialog in which they decided, if the page is shown again: ``approve``, ``reject`` or ``delegate``.
+        is_sheet_open: whether that dialog is still open. It is closed if the request has changed.
+        outcome: the request's result, or this person's vote; empty while it waits for this person.
+        following: the id of this person's next request, once this one no longer waits for them.
+        obstacles: the approvers who cannot answer, and the guards that have no effect.
     """
 
     request: Request
@@ -89,17 +88,17 @@ class Question:
 
     @property
     def folded(self) -> str:
-        """How much of what is asked is folded, in words; empty when all of it is in sight."""
+        """The text that says how much of the prompt and payload is collapsed; empty if all is visible."""
         return folded_in(self.prompt, self.payload)
 
     @property
     def answer(self) -> Markup:
-        """What an input was answered with."""
+        """The answer to an input request, as markup."""
         return payload(self.request.answer)
 
     @property
     def afterwards(self) -> str:
-        """What happens now that this person or somebody else has decided."""
+        """The text that says what happens next, now that this person or another one has decided."""
         if self.request.status == "open":
             return "Other people must vote too."
         if self.run is None:
@@ -110,12 +109,12 @@ class Question:
 
     @property
     def can_delegate(self) -> bool:
-        """Whether this person could let another one answer instead."""
+        """Whether this person can delegate the request."""
         return self.can_answer and bool(self.request.approvers) and not self.answers_for and not self.is_by_link
 
     @property
     def excluded(self) -> list[str]:
-        """Who may not answer."""
+        """The people who may not answer."""
         return excluded_from(self.request)
 
     @property
@@ -125,11 +124,11 @@ class Question:
 
     @property
     def is_last_rejection(self) -> bool:
-        """Whether a no of this person would decide it."""
+        """Whether a rejection by this person would decide the request."""
         request = self.request
-        seats = free_seats((*request.approvers, *request.escalate_to), self.excluded)
+        max_approvals = free_seats((*request.approvers, *request.escalate_to), self.excluded)
         rejections = 1 + sum(not response.approved for response in request.responses)
-        too_few = seats is not None and seats - rejections < request.required_approvals
+        too_few = max_approvals is not None and max_approvals - rejections < request.required_approvals
         return rejections >= request.reject_threshold or too_few
 
 
@@ -143,16 +142,16 @@ async def question_of(
     sheet: str = "",
     is_sheet_open: bool = False,
 ) -> Question:
-    """Everything that a page shows of a request.
+    """Return everything that a page shows of a request.
 
     Args:
         here: the server.
-        request: as it is now.
-        entries: what was typed in, when an answer comes back.
-        problems: what is wrong with it.
-        reason: what was typed as the reason.
-        sheet: where it was typed.
-        is_sheet_open: whether that is open again.
+        request: in its current state.
+        entries: the submitted form entries, if the page is shown again after an answer.
+        problems: the validation errors of the entries.
+        reason: the submitted reason.
+        sheet: the dialog in which it was entered.
+        is_sheet_open: whether to open that dialog again.
     """
     try:
         run: RunSnapshot | None = (await here.engine.get(request.run_id)).read()
@@ -160,10 +159,10 @@ async def question_of(
         run = None
     can_skip = request.kind == "attention" and isinstance(request.payload, dict) and "step" in request.payload
     is_editable = request.kind == "approval" and request.schema_ is not None
-    is_shown = request.status == "open" and (request.kind == "input" or can_skip or is_editable)
+    has_form = request.status == "open" and (request.kind == "input" or can_skip or is_editable)
     is_typed = entries is not None
-    outcome, turn = receipt(request, here.who.name), await turn_of(here, request)
-    is_own = isinstance(turn, str) or turn.is_own(here.who.name)
+    outcome, slot_or_reason = receipt(request, here.who.name), await turn_of(here, request)
+    is_own = isinstance(slot_or_reason, str) or slot_or_reason.is_own(here.who.name)
     return Question(
         request=request,
         run=run,
@@ -171,14 +170,14 @@ async def question_of(
         title=title_of(request),
         prompt=prompt_of(request),
         payload=payload_of(request, here.who),
-        form=form_of(request, entries, problems) if is_shown else None,
-        blocked=turn if isinstance(turn, str) else "",
-        answers_for="" if is_own or isinstance(turn, str) else turn.name,
+        form=form_of(request, entries, problems) if has_form else None,
+        blocked=slot_or_reason if isinstance(slot_or_reason, str) else "",
+        answers_for="" if is_own or isinstance(slot_or_reason, str) else slot_or_reason.name,
         is_by_link=here.who.request is not None,
         is_typed=is_typed,
         reason=reason,
         sheet=sheet,
-        is_sheet_open=is_sheet_open and not isinstance(turn, str),
+        is_sheet_open=is_sheet_open and not isinstance(slot_or_reason, str),
         outcome=outcome,
         following=await next_of(here, "mine", request) if outcome else None,
         obstacles=await here.services.open_requests.obstacles(request, strict=here.who.strict)
@@ -188,7 +187,7 @@ async def question_of(
 
 
 async def answered_last(here: ServingFor, was: str | None) -> Question | None:
-    """What somebody has just answered, as the ``was`` of an address names it; None without, or if it is gone."""
+    """Return the request that was just answered, which the URL's ``was`` names; None without one, or if it is gone."""
     try:
         return None if was is None else await question_of(here, await here.engine.find_request(was))
     except OSProtocolError:
@@ -196,22 +195,22 @@ async def answered_last(here: ServingFor, was: str | None) -> Question | None:
 
 
 def title_of(request: Request) -> str:
-    """The first line of what is asked; "" if that is too long for a heading."""
+    """Return the first line of the prompt; "" if that is too long for a heading."""
     line = request.prompt.lstrip(_BLANKS).partition("\n")[0]
-    return line if len(line) <= _TITLE_CHARACTERS else ""
+    return line if len(line) <= _MAX_TITLE_CHARACTERS else ""
 
 
 def prompt_of(request: Request) -> Markup:
-    """What is asked, without the title; folded when it is very long."""
+    """Return the prompt without its title, collapsed if it is very long."""
     text = request.prompt.lstrip(_BLANKS).removeprefix(title_of(request)).strip(_BLANKS)
     return folded(text, characters=2_000, lines=30) if text else Markup("")
 
 
 def payload_of(request: Request, who: Principal, code: str = "") -> Markup:
-    """What the decision is about; empty when nothing is to be read. `code` is that of the link by which they came."""
+    """Return the payload as markup; empty if there is nothing to show. `code` is that of the answer link, if any."""
     value = request.payload
     if request.kind == "attention" and isinstance(value, dict):
-        value = {name: one for name, one in value.items() if name not in _FOR_THE_ENGINE} or None
+        value = {name: one for name, one in value.items() if name not in _INTERNAL_FIELDS} or None
     if request.original is not None:
         value = {"before": request.original, "after": value}
     can_open = not sees_redacted(who)
@@ -219,41 +218,47 @@ def payload_of(request: Request, who: Principal, code: str = "") -> Markup:
 
 
 def form_of(request: Request, entries: Entries | None, problems: Iterable[tuple[str, str]] = ()) -> Form:
-    """The form of a request. It starts with the payload, or with an answer that was refused."""
-    known = request.payload if request.kind == "approval" else request.answer
-    known = ABSENT if known is None or request.large is not None else known
+    """Return the form of a request, prefilled with the payload or with an answer that was rejected."""
+    initial = request.payload if request.kind == "approval" else request.answer
+    initial = ABSENT if initial is None or request.large is not None else initial
     zones = zones_in(request.payload, notes_in(request._editable_annex))
     return Form(
-        schema_of(request), entries, problems, known=known, mark=readers_mark(), zones=zones, prefix=f"q-{request.id}-"
+        schema_of(request),
+        entries,
+        problems,
+        known=initial,
+        mark=readers_mark(),
+        zones=zones,
+        prefix=f"q-{request.id}-",
     )
 
 
 def schema_of(request: Request) -> dict[str, Any]:
-    """Of the answer that a request wants, or of those fields of its payload that may be changed."""
+    """Return the schema of a request's answer, or of the editable fields of its payload."""
     schema = _SKIP_SCHEMA if request.kind == "attention" else request.schema_ or {}
     fields = schema.get("properties")
     if request.kind != "approval" or not isinstance(fields, dict):
         return schema
-    free = {name: field for name, field in fields.items() if not (isinstance(field, dict) and "const" in field)}
-    required = [name for name in schema.get("required", ()) if name in free]
-    return {**schema, "properties": free, "required": required, "additionalProperties": True}
+    editable = {name: field for name, field in fields.items() if not (isinstance(field, dict) and "const" in field)}
+    required = [name for name in schema.get("required", ()) if name in editable]
+    return {**schema, "properties": editable, "required": required, "additionalProperties": True}
 
 
 # ---------------------------------------------------------------------------------------------------- answering
 
 
 async def answer(here: ServingFor, request: Request, sent: Mapping[str, str], entries: Entries) -> Request:
-    """Write an answer for a person. Gives the request as it is then.
+    """Record a person's answer, and return the updated request.
 
     Args:
-        here: the server, for whoever answers.
+        here: the server, scoped to the person who answers.
         request: as it was shown.
-        sent: ``decision``: approve, reject, respond, retry, accept or skip; ``seen``: what the page showed; ``reason``.
-        entries: what was typed in.
+        sent: ``decision``: approve, reject, respond, retry, accept or skip; ``seen``: the version shown; ``reason``.
+        entries: the submitted form entries.
 
     Raises:
-        InvalidAnswerError: what was typed in is no answer to the question.
-        NotPermittedError, RequestError: it does not count, and why.
+        InvalidAnswerError: the entries are not a valid answer.
+        NotPermittedError, RequestError: the answer does not count; the error says why.
     """
     here.who.check(right_to_answer(request.kind))
     if needs_sign_in(here.who, request):
@@ -263,32 +268,32 @@ async def answer(here: ServingFor, request: Request, sent: Mapping[str, str], en
         reason = sent["reason"].strip() or None
         if decision == "approve":
             # A stale form is not read: its untouched fields would get values that this person has not seen.
-            value = _change_in(request, entries) if seen in (request.seen, request.digest) else None
+            value = _edited_payload(request, entries) if seen in (request.seen, request.digest) else None
             body = ApproveBody(reason=reason, seen=seen, value=value)
             return await vote(here, request, True, body)
         if decision == "reject":
             return await vote(here, request, False, VoteBody(reason=reason, seen=seen))
-        is_word = request.kind == "attention" and decision in ("retry", "accept")
-        value = decision if is_word else _value(request, decision, entries)
+        is_plain_decision = request.kind == "attention" and decision in ("retry", "accept")
+        value = decision if is_plain_decision else _answer_value(request, decision, entries)
         return await respond(here, request, RespondBody(value=value, seen=seen))
 
 
 async def delegate(here: ServingFor, request: Request, to: str, reason: str) -> Request:
-    """Let another person answer in this one's place. Gives the request as it is then.
+    """Delegate this person's answer to another person, and return the updated request.
 
     Raises:
-        NotPermittedError, UserNotFoundError, InvalidOptionError, RequestError: it is not possible, and why.
+        NotPermittedError, UserNotFoundError, InvalidOptionError, RequestError: it is not possible; the error says why.
     """
     here.who.check(right_to_answer(request.kind))
     with acting_as(here.who):
         return await hand_on(here, request, DelegateBody(to=to.strip(), reason=reason.strip() or None))
 
 
-def _change_in(request: Request, entries: Entries) -> Any:
-    """What somebody made of the payload of an approval; None if they left it as it was shown.
+def _edited_payload(request: Request, entries: Entries) -> Any:
+    """Return the edited payload of an approval; None if it was left as it was shown.
 
     Raises:
-        InvalidAnswerError: what was typed in does not fit.
+        InvalidAnswerError: the entries are not valid.
     """
     if request.schema_ is None or "form" not in entries:
         return None
@@ -300,11 +305,11 @@ def _change_in(request: Request, entries: Entries) -> Any:
     return value
 
 
-def _value(request: Request, decision: str, entries: Entries) -> Any:
+def _answer_value(request: Request, decision: str, entries: Entries) -> Any:
     is_answer = decision == "respond" or (request.kind == "input" and not decision)
     if not is_answer and not (request.kind == "attention" and decision == "skip"):
         raise InvalidAnswerError(request.run_id, request.id, (("$", "choose approve, reject or answer"),))
-    reading = read(form_of(request, entries), is_typed=not request.gate)
-    if reading.value is ABSENT or reading.problems:
-        raise InvalidAnswerError(request.run_id, request.id, reading.problems)
-    return {"action": "skip", "value": reading.value} if decision == "skip" else reading.value
+    parsed = read(form_of(request, entries), is_typed=not request.gate)
+    if parsed.value is ABSENT or parsed.problems:
+        raise InvalidAnswerError(request.run_id, request.id, parsed.problems)
+    return {"action": "skip", "value": parsed.value} if decision == "skip" else parsed.value

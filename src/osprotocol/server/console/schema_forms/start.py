@@ -1,4 +1,4 @@
-"""Starting a run from what a person typed into the start form."""
+"""Starting a run from the entries of the start form."""
 
 from __future__ import annotations
 
@@ -21,75 +21,77 @@ from osprotocol.server.state import ServingFor
 from osprotocol.workflow import find_workflow
 
 _DURATION = re.compile(r"(\d+(\.\d+)?(ms|s|min|m|h|d)\s*)+")
-_PART = re.compile(r"(\d+(?:\.\d+)?)(ms|s|min|m|h|d)")
+_DURATION_PART = re.compile(r"(\d+(?:\.\d+)?)(ms|s|min|m|h|d)")
 _DECIMAL_COMMA = re.compile(r"(?<=\d),(?=\d\d?\D)")
-_MS = {"ms": 1, "s": 1_000, "m": 60_000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
+_MS_BY_UNIT = {"ms": 1, "s": 1_000, "m": 60_000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
 ACTIONS = (
     ("fail", "the run fails"),
     ("cancel", "the run is cancelled"),
     ("continue", "the run continues, with a log entry"),
 )
-_FIELDS = {"Timeout.ms": "timeout", "RunOptions.labels": "labels", "RunOptions.idempotency_key": "key"}
-_ONCE = re.compile(r"[0-9a-zA-Z]{10,80}")
+_FIELD_BY_OPTION = {"Timeout.ms": "timeout", "RunOptions.labels": "labels", "RunOptions.idempotency_key": "key"}
+_NONCE = re.compile(r"[0-9a-zA-Z]{10,80}")
 
 
-def options_of(asked: Mapping[str, str]) -> tuple[RunOptions | None, list[tuple[str, str]]]:
-    """The options, and the name of each field that is wrong with what is wrong.
+def options_of(entries: Mapping[str, str]) -> tuple[RunOptions | None, list[tuple[str, str]]]:
+    """Parse the run options. Return them, or None, and the name and problem of each invalid field.
 
     Args:
-        asked: ``labels``, one ``name=value`` a line; ``timeout``, for example ``1h30m``; ``on_timeout``: fail, cancel
-            or continue; ``key``, the idempotency key. All may be empty.
+        entries: ``labels``, one ``name=value`` per line; ``timeout``, for example ``1h30m``; ``on_timeout``: fail,
+            cancel or continue; ``key``, the idempotency key. All may be empty.
     """
     problems: list[tuple[str, str]] = []
     labels: dict[str, str] = {}
-    for line in filter(None, map(str.strip, asked["labels"].splitlines())):
+    for line in filter(None, map(str.strip, entries["labels"].splitlines())):
         name, sign, value = line.partition("=")
         if not sign or not name.strip():
             problems.append(("labels", f"{line[:60]!r} must have the form name=value"))
         labels[name.strip()] = value.strip()
-    text, timeout = _DECIMAL_COMMA.sub(".", asked["timeout"].strip().lower()), None
+    text, timeout = _DECIMAL_COMMA.sub(".", entries["timeout"].strip().lower()), None
     if text and not _DURATION.fullmatch(text):
         problems.append(("timeout", f"{text[:40]!r} is not a duration; use 30s, 5m, 1h30m or 7d"))
     if problems:
         return None, problems
     try:
         if text:
-            milliseconds = round(sum(float(number) * _MS[unit] for number, unit in _PART.findall(text)))
-            action: Any = asked["on_timeout"] if asked["on_timeout"] in dict(ACTIONS) else "fail"
+            milliseconds = round(
+                sum(float(number) * _MS_BY_UNIT[unit] for number, unit in _DURATION_PART.findall(text))
+            )
+            action: Any = entries["on_timeout"] if entries["on_timeout"] in dict(ACTIONS) else "fail"
             timeout = Timeout(ms=milliseconds, on_timeout=action)
-        return RunOptions(timeout=timeout, labels=labels, idempotency_key=asked["key"] or None), []
+        return RunOptions(timeout=timeout, labels=labels, idempotency_key=entries["key"] or None), []
     except InvalidOptionError as error:
-        return None, [(_FIELDS[error.option], error.problem)]
+        return None, [(_FIELD_BY_OPTION[error.option], error.problem)]
 
 
-async def start(here: ServingFor, name: str, form: Form | None, options: RunOptions, once: str) -> str:
-    """Start a run; gives its id. The same form sent again gives the same run, and with other entries another one.
+async def start(here: ServingFor, name: str, form: Form | None, options: RunOptions, nonce: str) -> str:
+    """Start a run and return its id. Resubmitting a form returns the same run, unless its entries have changed.
 
     Raises:
-        InvalidValueError: the input does not fit, with the path of each problem.
-        UnknownWorkflowError: it cannot be started here.
+        InvalidValueError: the input is not valid; it has the path of each problem.
+        UnknownWorkflowError: the workflow cannot be started here.
     """
-    data = _data(name, form)
-    sent = digest(data + encode(options.to_wire()).encode())[:16]
-    key = f"{here.who.name} form {once} {sent}" if _ONCE.fullmatch(once) else None
+    data = _input_json(name, form)
+    fingerprint = digest(data + encode(options.to_wire()).encode())[:16]
+    key = f"{here.who.name} form {nonce} {fingerprint}" if _NONCE.fullmatch(nonce) else None
     try:
         with acting_as(here.who, reply_key=key, reply_digest=""):
             update: Update = await here.engine.start(name, data, options)
     except DuplicateRequestError:
-        known = await here.services.idempotency.find_response(key or "")
-        if known is None or known.run is None:
+        response = await here.services.idempotency.find_response(key or "")
+        if response is None or response.run is None:
             raise
-        return str(known.run)
+        return str(response.run)
     return update.run_id
 
 
-def _data(name: str, form: Form | None) -> bytes:
-    """JSON of the input, as the workflow's type has it."""
+def _input_json(name: str, form: Form | None) -> bytes:
+    """Return the input as JSON, validated and serialized by the workflow's parameter types."""
     workflow = find_workflow(name)
-    reading = Reading(ABSENT, ()) if form is None else read(form, is_typed=True)
-    if reading.problems:
-        raise InvalidValueError(f"input of workflow {name!r}", reading.problems)
-    fields = {} if form is None or reading.value is ABSENT else named(reading.value, form.schema)
+    parsed = Reading(ABSENT, ()) if form is None else read(form, is_typed=True)
+    if parsed.problems:
+        raise InvalidValueError(f"input of workflow {name!r}", parsed.problems)
+    fields = {} if form is None or parsed.value is ABSENT else named(parsed.value, form.schema)
     text = encode(fields)
     if len(text.encode()) > _limits.PAYLOAD_BYTES:
         raise InvalidValueError(f"input of workflow {name!r}", (("$", "is too large"),))
