@@ -87,7 +87,7 @@ MODULES: Final = {
     "server.identity": "server.auth.authenticator",
     "server.old_clients": "server.http.old_clients",
     "server.openapi": "server.http.openapi",
-    "server.parameters": "server.http.parameters",
+    "server.parameters": "server.query_parameters",
     "server.passwords": "server.auth.passwords",
     "server.problems": "server.http.problems",
     "server.push": "server.outbound.push",
@@ -105,12 +105,25 @@ MODULES: Final = {
 """Today's module for each old path. `serving` and `create_app` could only be called with `_engine.books.Books`."""
 
 NAMES: Final[dict[str, dict[str, str]]] = {
+    "cli.commands.accounts": {"books_of": "cli.session.services_of"},
     "cli.interactive.display": {"state_text": "_text.status.state_text"},
+    "cli.interactive.forms": {"standing_text": "votes_and_expiry_text"},
     "server.console.requests.answering": {"receipt": "_text.status.receipt"},
+    "server.console.requests.documents": {"Shown": "DocumentLink"},
+    "server.console.requests.payload": {"is_part": "is_block"},
+    "server.console.schema_forms.fields": {
+        "Reading": "server.console.schema_forms.parsing.Reading",
+        "read": "server.console.schema_forms.parsing.read",
+    },
+    "server.console.schema_forms.prefill": {"MOST_ROWS": "MAX_ROWS"},
     "server.console.summaries.headline": {
         "error_line": "_text.status.error_line",
         "error_text": "_text.status.error_text",
+        "if_nobody": "expiry_sentences",
         "status_words": "_text.status.status_words",
     },
+    "server.console.timelines.groups": {"MOST": "MAX_ROWS", "MOST_ALONE": "MAX_UNGROUPED"},
+    "server.console.visible": {"visible_text": "_invisible.mark_invisible"},
+    "server.http.responses": {"json_of": "protocol._wire.json_of"},
 }
 """For each of today's modules, its old names: the new name, with its module if that is another one."""

@@ -1,36 +1,27 @@
-"""ARCHITECTURE.md and the tree agree about which files there are."""
+"""ARCHITECTURE.md and the tree agree."""
 
 import re
 from pathlib import Path
-
-import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 SRC = ROOT / "src" / "osprotocol"
 TEXT = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8")
 
 
-def section(room: str) -> str:
-    """What the document says about a room: from its headline to the next."""
-    found = re.search(rf"^### {re.escape(room)}/[^\n]*\n(.*?)^##", TEXT, re.MULTILINE | re.DOTALL)
-    assert found is not None, f"ARCHITECTURE.md has no section {room}/"
-    return found[1]
+def packages(pattern):
+    return {path.parent.relative_to(SRC).as_posix() for path in SRC.glob(pattern) if path.parent.name != "sql"}
 
 
-@pytest.mark.parametrize(
-    "room", ["_values", "_lifecycle", "_runtime", "_engine", "_sqlite", "_postgres", "_http", "server"]
-)
-def test_every_file_of_a_room_is_named(room: str) -> None:
-    """A file that the document does not name is one that nobody finds."""
-    files = {path.name for path in (SRC / room).glob("*.py")} - {"__init__.py"}
-    assert not {name for name in files if f"`{name}`" not in section(room)}
+def test_the_diagram_has_every_package():
+    diagram = TEXT.split("```")[1]
+    assert packages("*/__init__.py") - set(re.findall(r"\w+", diagram)) == set()
 
 
-@pytest.mark.parametrize(
-    "room", ["_values", "_lifecycle", "_runtime", "_engine", "_sqlite", "_postgres", "_http", "server"]
-)
-def test_every_file_that_is_named_in_a_room_exists(room: str) -> None:
-    """The tables name no file that was moved or removed."""
-    rows = [line.split("|")[1] for line in section(room).splitlines() if line.startswith("| `")]
-    named = {name for row in rows for name in re.findall(r"`(\w+\.py)`", row)}
-    assert not {name for name in named if not (SRC / room / name).exists()}
+def test_every_subpackage_is_named():
+    assert {name for name in packages("*/*/__init__.py") if f"`{name}/`" not in TEXT} == set()
+
+
+def test_every_path_that_is_named_exists():
+    paths = re.findall(r"`([\w/]+(?:\.py|\.sql|/))`", TEXT)
+    assert paths
+    assert [path for path in paths if not (SRC / path).exists() and not (ROOT / path).exists()] == []

@@ -17,9 +17,9 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Any
 
-from osprotocol._values.schema_refs import resolve
-
 from pydantic_core import from_json, to_json
+
+from osprotocol._values.schema_refs import resolve
 
 OTHER_NAMES = "x-otherNames"
 """A key in an object's JSON Schema: maps alternative keys to the name of the property that they are read as."""
