@@ -26,8 +26,8 @@ from osprotocol._engine.views.lists import RequestPage, RunPage
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS
 from osprotocol._postgres.address import read_address
 from osprotocol._postgres.connection import Connection
-from osprotocol._postgres.queries import WORDS, Queries
-from osprotocol._postgres.reader import PostgresReading
+from osprotocol._postgres.queries import DIALECT, Queries
+from osprotocol._postgres.reader import PostgresReader
 from osprotocol._postgres.watermark import Watermark
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.protocol.run import RunStatus
@@ -112,7 +112,7 @@ async def _result(execution: Any) -> Any:
     return await execution.result
 
 
-class _Explaining(PostgresReading):
+class _Explaining(PostgresReader):
     """Prints how the server finds what is asked."""
 
     def _query(self, query: str, arguments: tuple[object, ...]) -> list[tuple[Any, ...]]:
@@ -129,14 +129,14 @@ def _explain(url: str) -> None:
     print("\nclaim:\n")
     reading.rows("ready_runs", ('["quick"]', 0, 0, "[]", 100))
     pages: dict[str, RunPage | RequestPage] = {
-        "list": RunPage(Filter(), 50, None, WORDS),
-        "list of those that wait": RunPage(Filter(status=(RunStatus.AWAITING,)), 50, None, WORDS),
-        "list of a workflow": RunPage(Filter(workflow="quick"), 50, None, WORDS),
+        "list": RunPage(Filter(), 50, None, DIALECT),
+        "list of those that wait": RunPage(Filter(status=(RunStatus.AWAITING,)), 50, None, DIALECT),
+        "list of a workflow": RunPage(Filter(workflow="quick"), 50, None, DIALECT),
         "inbox": RequestPage(RequestFilter(open=True), 50, None, time.time_ns() // 1_000),
     }
     for what, page in pages.items():
         print(f"\n{what}:\n")
-        with reading.as_of_one_commit():
+        with reading.snapshot():
             page.read(reading)
     reading.release()
 

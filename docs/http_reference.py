@@ -10,7 +10,7 @@ from pydantic_core import to_json
 from osprotocol.protocol._camel import to_camel
 from osprotocol.server.app import api
 from osprotocol.server.auth.permissions import GRANTS, Permission
-from osprotocol.server.http.openapi import ANYWHERE
+from osprotocol.server.http.openapi import COMMON_ERRORS
 
 _ATTRIBUTE = re.compile(r"^    ([a-z_, ]+): (.*(?:\n {8,}.*)*)", re.MULTILINE)
 _HOST = "http://127.0.0.1:8321"
@@ -88,7 +88,7 @@ def _operation(method: str, path: str, operation: dict[str, Any]) -> list[str]:
     for status, answer in operation["responses"].items():
         kinds = answer.get("content", {})
         if "application/problem+json" in kinds:
-            if answer["description"] in (*ANYWHERE.values(), "`not-signed-in`", "`store`"):
+            if answer["description"] in (*COMMON_ERRORS.values(), "`not-signed-in`", "`store`"):
                 continue  # docs/http-api.md says them once
             bad.append(f"{status} ({answer['description']})")
         else:

@@ -9,7 +9,7 @@ from typing import Any
 
 from osprotocol import Context, testing, workflow
 from osprotocol._services.notifications.dispatcher import NotificationDispatcher
-from osprotocol._services.notifications.outbox import News
+from osprotocol._services.notifications.outbox import Digest
 from osprotocol._services.notifications.recipients import PUSH, Kind
 from osprotocol.execution import Execution
 from osprotocol.protocol.reach import Address
@@ -36,7 +36,7 @@ class Office:
     def __init__(self, client: VirtualClient) -> None:
         self.client, self.engine = client, engine_of(client)
         self.services = services_of(client)
-        self.sent: list[News] = []
+        self.sent: list[Digest] = []
         self.broken = set[str]()
         self.notifier = self.new_notifier()
 
@@ -44,7 +44,7 @@ class Office:
         """One more server, or this one after a crash."""
         return NotificationDispatcher(without_jitter(self.engine.database), self.tell, (*CHANNELS, PUSH), strict=strict)
 
-    async def tell(self, news: News) -> str | None:
+    async def tell(self, news: Digest) -> str | None:
         """What a channel does."""
         self.sent.append(news)
         return "it is down" if news.destination.channel in self.broken else None

@@ -25,7 +25,7 @@ async def until_parked(client: Client, execution: Execution) -> None:
     while True:
         await asyncio.sleep(0.02)
         if not engine.worker.attempts and engine.writer.is_idle:
-            state = await engine.readers.look(lambda reading: reading.load(key))
+            state = await engine.readers.read_small(lambda reading: reading.load(key))
             if state.owner is None and state.ready_at is None and not state.children_moving:
                 return
 

@@ -22,7 +22,7 @@ from osprotocol.protocol._options import span_ms
 from osprotocol.workflow import Workflow
 
 if TYPE_CHECKING:
-    from osprotocol._engine.backend import Machine
+    from osprotocol._engine.backend import Backend
     from osprotocol.client import Client
     from osprotocol.engine import Engine
 
@@ -117,10 +117,10 @@ def connect_hooked(
         from osprotocol._engine.engine import EmbeddedEngine
         from osprotocol._engine.signals import stop_on_sigterm
 
-        shown, path, machine, time = _machine_of(address, here)
+        shown, path, backend, time = _backend_of(address, here)
         engine = EmbeddedEngine(
             path,
-            machine=machine,
+            backend=backend,
             durability=durability,
             concurrency=concurrency,
             clock=clock or time,
@@ -128,7 +128,7 @@ def connect_hooked(
             linger_ms=linger_ms,
             grace_ms=grace_ms,
         )
-        engine.worker.claims.selected = selected
+        engine.worker.claimer.selected = selected
         if url is not None:
             engine.notices.command = f"osp --db {shlex.quote(shown)}"
         try:
@@ -143,21 +143,21 @@ def connect_hooked(
     return Client(open_engine, _has_stopped)
 
 
-def _machine_of(address: str | None, here: Path) -> tuple[str, Path, Machine, Clock]:
+def _backend_of(address: str | None, here: Path) -> tuple[str, Path, Backend, Clock]:
     """What is below the engine, a file or a database that several machines share, and how it is shown to people."""
     if address is not None and is_postgres(address):
         from osprotocol._postgres.address import read_address
-        from osprotocol._postgres.backend import PostgresMachine
+        from osprotocol._postgres.backend import PostgresBackend
         from osprotocol._postgres.clock import ServerClock
         from osprotocol._transfer import save
 
         there = read_address(address)
-        return there.shown, Path(), PostgresMachine(there, save), ServerClock()
-    from osprotocol._sqlite.backend import SqliteMachine
+        return there.shown, Path(), PostgresBackend(there, save), ServerClock()
+    from osprotocol._sqlite.backend import SqliteBackend
     from osprotocol._sqlite.database import find_database
 
     path = find_database(here) if address is None else here / address.removeprefix("sqlite:")
-    return address or str(path), path, SqliteMachine(), SystemClock()
+    return address or str(path), path, SqliteBackend(), SystemClock()
 
 
 def _connect_to_server(url: str, token: str | None, clock: Clock | None, ids: Ids | None) -> Client:

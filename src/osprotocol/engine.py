@@ -17,7 +17,7 @@ from typing import Any, Literal, NamedTuple, Protocol, TypeVar, cast
 
 from osprotocol import _limits
 from osprotocol._lifecycle.commands import Command
-from osprotocol._text.alerts import Notices
+from osprotocol._text.alerts import Alerts
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._previews import Holder
 from osprotocol.protocol.events import Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
@@ -304,7 +304,7 @@ class Engine(Protocol):
     capabilities: Mapping[str, bool]
     person: str
     """Who acts when nothing else is said: the operating-system user, or over HTTP the signed-in person."""
-    notices: Notices
+    notices: Alerts
     """Writes what whoever runs workers, or awaits a run, has to know at once."""
 
     def workflows(self) -> list[WorkflowInfo]:

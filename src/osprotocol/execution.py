@@ -38,7 +38,7 @@ from osprotocol._lifecycle.request_checks import (
 )
 from osprotocol._values.codec import Codec, codec
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import found_in, opened
+from osprotocol._values.large import expanded, large_value_in
 from osprotocol.engine import Engine, Update
 from osprotocol.errors import (
     CancelVetoedError,
@@ -269,8 +269,8 @@ class Execution(Generic[R_co]):
             value = self._value
             if value is None:
                 raise CorruptDatabaseError(f"journal of run {self.id}", "the record of its result is damaged")
-            data = opened(value)
-            if data is value and (found := found_in(value)) is not None:
+            data = expanded(value)
+            if data is value and (found := large_value_in(value)) is not None:
                 data = await self._read(found[0])
             output: R_co = (codec(Any, "result") if self._workflow is None else self._workflow.output).load(data)
             return output

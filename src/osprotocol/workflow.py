@@ -247,7 +247,7 @@ def define_step(function: Callable[..., Any], options: StepOptions) -> StepDefin
 
 
 def _result(annotations: Annotations, what: str) -> Codec[Any]:
-    found = annotations.at_hand("return")
+    found = annotations.resolvable("return")
     return (
         _codec(found["return"], what) if found else deferred(lambda: _codec(annotations.resolve("return", what), what))
     )
@@ -258,7 +258,7 @@ def _title(option: str, text: str, function: Callable[..., Any], annotations: An
     from osprotocol._text.titles import Title
 
     parameters = parameters_of(function)[first:]
-    types = annotations.at_hand(*(one.name for one in parameters))
+    types = annotations.resolvable(*(one.name for one in parameters))
     title = Title(option, text, parameters, types)
     missing = [one.name for one in parameters if one.name in title.names - types.keys()]
 
@@ -376,7 +376,7 @@ class Workflow(Generic[P, R]):
             raise WorkflowDefinitionError(self.name, f"it has no context parameter; {advice}")
         self._annotations = Annotations(function)
         first, *others = parameters
-        kind = self._annotations.at_hand(first.name).get(first.name)
+        kind = self._annotations.resolvable(first.name).get(first.name)
         if kind is not None and getattr(kind, "__name__", "") != "Context" and kind is not Any:
             raise WorkflowDefinitionError(self.name, f"its first parameter is {kind!r}, not a Context; {advice}")
         for one in others:

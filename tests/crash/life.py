@@ -16,9 +16,9 @@ from osprotocol._client.current import leave
 from osprotocol._clock import Clock
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._ids import Ids
-from osprotocol._sqlite.backend import SqliteMachine
+from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.store import Store
-from osprotocol._store.interface import Group
+from osprotocol._store.interface import CommitBatch
 from osprotocol._store.transaction import Operation
 from osprotocol.client import Client
 from osprotocol.engine import Engine
@@ -42,18 +42,18 @@ class MortalStore(Store):
     def begin_at_once(self, operations: list[Operation]) -> bool:
         return True  # `commit` begins, unless its process dies before
 
-    def commit(self, operations: list[Operation]) -> Group:
+    def commit(self, operations: list[Operation]) -> CommitBatch:
         if self.life.is_dead:
-            return Group([])
+            return CommitBatch([])
         self.life.commits += 1
         last = self.life.commits == self.life.dies_at
         if last and not self.life.dies_after:
             self.life.stop()
-            return Group([])
+            return CommitBatch([])
         group = super().commit(operations)
         if last:
             self.life.stop()
-            return Group([])
+            return CommitBatch([])
         return group
 
 
@@ -101,7 +101,7 @@ class Life:
             clock=self.clock,
             linger_ms=self._linger_ms,
             ids=self._ids,
-            machine=MortalMachine(self),
+            backend=MortalMachine(self),
         )
         self.engine = engine
         await engine.begin(worker=self._worker, log_level=logging.INFO)
@@ -142,7 +142,7 @@ class Life:
             engine.writer.is_idle
             and not engine.worker.tasks.pending
             and not engine.callbacks._runners
-            and all(attempt.is_still or attempt.unwinding for attempt in engine.worker.attempts.values())
+            and all(attempt.is_idle or attempt.unwinding for attempt in engine.worker.attempts.values())
         )
 
     async def settle(self) -> bool:
@@ -192,13 +192,13 @@ class Life:
         engine.router.feed.stop()
         engine.timers.stop()
         engine.run_logs._waiting.clear()
-        engine._unattend()
+        engine._stop_monitoring()
         membership = engine._membership
         if membership is not None:
             membership._stopped = True
             if membership._handle is not None:
                 membership._handle.cancel()
-            membership._dismiss()
+            membership._unregister()
 
     async def close(self) -> None:
         """End as a process does that leaves the client's block."""
@@ -206,7 +206,7 @@ class Life:
         self.clock.forget()
 
 
-class MortalMachine(SqliteMachine):
+class MortalMachine(SqliteBackend):
     """A machine whose disk takes nothing of the dead."""
 
     def __init__(self, life: Life) -> None:

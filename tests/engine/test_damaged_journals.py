@@ -39,7 +39,7 @@ async def _begin(client: Client) -> None:
     engine = client._engine
     assert isinstance(engine, EmbeddedEngine)
     worker = engine.worker
-    while not engine.writer.is_idle or worker.attempts or worker.tasks.pending or worker.claims.backlog:  # noqa: ASYNC110 - no event tells it
+    while not engine.writer.is_idle or worker.attempts or worker.tasks.pending or worker.claimer.backlog:  # noqa: ASYNC110 - no event tells it
         await asyncio.sleep(0.001)
 
 

@@ -90,7 +90,7 @@ async def test_a_read_that_nobody_awaits_logs_its_error(faults: Faults) -> None:
     async with testing.connect() as client:
         readers, errors = engine_of(client).readers, []
         for _ in range(2):
-            readers.tell(lambda reading: faults.fail(), lambda _, error: errors.append(error), is_long=True)
+            readers.read_later(lambda reading: faults.fail(), lambda _, error: errors.append(error), is_long=True)
         await until(lambda: len(errors) == 2)
         assert faults.logged == 1
 
@@ -127,7 +127,7 @@ async def test_a_run_that_cannot_begin_is_held_and_the_others_begin(faults: Faul
         assert request.kind == "attention"
         assert "injected" in request.prompt
         worker = engine_of(client).worker
-        assert worker.claims.free_slots == worker.concurrency
+        assert worker.claimer.free_slots == worker.concurrency
 
 
 async def test_a_task_of_the_worker_logs_its_error(faults: Faults) -> None:

@@ -71,7 +71,7 @@ async def test_many_handles_share_one_stream() -> None:
         for iterator in iterators:
             await anext(iterator)
         await until(lambda: all(execution.requests for execution in executions))
-        assert s.served.app.state.serving.hub.streams == 1
+        assert s.served.app.state.shared.hub.streams == 1
         for execution in executions:
             await execution.approve()
         assert [await execution.result for execution in executions] == ["approved"] * 5
@@ -239,6 +239,6 @@ async def test_a_reader_of_events_is_told_that_the_token_was_revoked() -> None:
         await until(lambda: s.client._engine.stream.is_open)  # type: ignore[attr-defined]
         [token] = await s.served.services.tokens.all("ann")
         await s.served.services.tokens.revoke(token.id, by="tests")
-        s.served.app.state.gate.changed()
+        s.served.app.state.authenticator.notify_rights_changed()
         with pytest.raises(NotSignedInError):
             await reading

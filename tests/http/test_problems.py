@@ -6,7 +6,7 @@ import pytest
 
 from osprotocol._http.problems import error_of
 from osprotocol.errors import EngineError, OSProtocolError
-from osprotocol.server.http.problems import answer_of
+from osprotocol.server.http.problems import error_response
 from tests.protocol.error_samples import SAMPLES
 
 WHERE = "http://127.0.0.1:8321"
@@ -15,7 +15,7 @@ WHERE = "http://127.0.0.1:8321"
 @pytest.mark.parametrize("error", SAMPLES, ids=[type(error).__name__ for error in SAMPLES])
 def test_an_error_comes_back_as_it_was(error: OSProtocolError) -> None:
     """An error made a problem document and back has the same class, facts, attributes and text."""
-    back = error_of(json.loads(bytes(answer_of(error).body)), WHERE)
+    back = error_of(json.loads(bytes(error_response(error).body)), WHERE)
     assert type(back) is type(error)
     assert (back.args, vars(back), str(back)) == (error.args, vars(error), str(error))
 

@@ -75,7 +75,7 @@ async def test_a_delete_is_sent_once() -> None:
 async def test_too_many_requests_are_asked_again_later() -> None:
     """A refusal that says when to come back is obeyed, and the question asked again then."""
     async with site() as s:
-        throttle = s.served.app.state.gate.throttle
+        throttle = s.served.app.state.authenticator.rate_limiter
         [token] = await s.served.services.tokens.all("ann")
 
         def ask_for_ever() -> None:

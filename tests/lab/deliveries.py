@@ -25,10 +25,10 @@ from osprotocol._services.webhooks import outbox
 from osprotocol._services.webhooks.dispatcher import WebhookDispatcher
 from osprotocol._services.webhooks.outbox import Delivery
 from osprotocol._sqlite.queries import QUERIES
-from osprotocol._sqlite.reader import SqliteReading
+from osprotocol._sqlite.reader import SqliteReader
 from osprotocol._sqlite.transaction import Ids, SqliteTransaction
 from osprotocol._store.consumers import Webhook
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from tests.lab.harness import Harness, Tally, Violation, main
 from tests.lab.tables import opened
 from tests.lifecycle.situations import start_command
@@ -57,7 +57,7 @@ class World:
 
     def __init__(self, number: int, connection: apsw.Connection, tally: Tally) -> None:
         self.chance = random.Random(f"deliveries {number}")
-        self.connection, self.reading, self.ids = connection, SqliteReading(Path("memory"), connection), Ids()
+        self.connection, self.reading, self.ids = connection, SqliteReader(Path("memory"), connection), Ids()
         self.tally = tally
         self.now = START_US
         self.is_calm = self.is_down = False
@@ -70,7 +70,7 @@ class World:
             connection.execute(f"DELETE FROM {table}")
         made = Webhook(NAME, "https://x", EVENTS, 0, "whsec_", None, None, 0, 0, None, 0, None, None, self.now)
         self.event_types = made.event_types
-        self.do(lambda transaction: transaction.change("add_webhook", *made))
+        self.do(lambda transaction: transaction.execute("add_webhook", *made))
 
     # ------------------------------------------------------------------ what happens
 
@@ -261,7 +261,7 @@ class Process:
             self.world.tally.mark(f"died {where}")
             raise Died
 
-    async def _read(self, query: Callable[[Reading], Any]) -> Any:
+    async def _read(self, query: Callable[[Reader], Any]) -> Any:
         """The dispatcher pauses before each read by itself."""
         return query(self.world.reading)
 

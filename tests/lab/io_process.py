@@ -24,10 +24,10 @@ from osprotocol._engine.worker.log_capture import install
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._ids import Ids
 from osprotocol._runtime.core.running_steps import executing_attempt
-from osprotocol._sqlite.backend import SqliteMachine
+from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.database import translated
 from osprotocol._sqlite.store import Store
-from osprotocol._store.interface import Notice
+from osprotocol._store.interface import WriteWatcher
 from osprotocol._store.thread import DatabaseThread
 from osprotocol.client import Client
 from osprotocol.engine import Engine
@@ -165,7 +165,7 @@ class OrderlyThread(DatabaseThread):
         pass
 
 
-class OrderlyMachine(SqliteMachine):
+class OrderlyMachine(SqliteBackend):
     """A machine on which the same happens every time."""
 
     def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> Store:
@@ -174,10 +174,10 @@ class OrderlyMachine(SqliteMachine):
     def new_thread(self, most: int = 1) -> DatabaseThread:
         return OrderlyThread()
 
-    def watch_file(self, path: Path) -> Notice | None:
+    def watch_file(self, path: Path) -> WriteWatcher | None:
         return None
 
-    def attend(self, worker: Worker, log_level: int) -> Callable[[], None]:
+    def monitor(self, worker: Worker, log_level: int) -> Callable[[], None]:
         return install(worker, log_level)
 
 
@@ -201,7 +201,7 @@ class Process(Life):
             linger_ms=self._linger_ms,
             ids=self._ids,
             vfs=self.disk.name,
-            machine=OrderlyMachine(),
+            backend=OrderlyMachine(),
         )
         try:
             await engine.begin(worker=True, log_level=logging.INFO)

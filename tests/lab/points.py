@@ -27,7 +27,7 @@ from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._runtime.core import child_outcomes
 from osprotocol._runtime.core.attempt import Attempt
-from osprotocol._runtime.core.write_buffer import Outbox
+from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.operations import children, steps
 from osprotocol._sqlite import backup, store
 from osprotocol._sqlite.locks import FileLocks
@@ -68,8 +68,8 @@ CALLS = (
     Call("an attempt has ended", Worker, "attempt_ended"),
     # Effects and records
     Call("a step executes", steps, "_try"),
-    Call("a record is queued", Outbox, "record"),
-    Call("a command is queued", Outbox, "send"),
+    Call("a record is queued", WriteBuffer, "record"),
+    Call("a command is queued", WriteBuffer, "send"),
     Call("a retry of a step is judged", steps, "_tries_again"),
     Call("a child is started", children, "_start"),
     Call("a child's outcome is read", child_outcomes, "read_outcomes"),
@@ -90,7 +90,7 @@ CALLS = (
     Call("a callback's turn is taken", Callbacks, "_claim"),
     Call("a callback is called", Callbacks, "call_back"),
     # Upkeep
-    Call("a journal is taken over", retry_fork, "take_over"),
+    Call("a journal is taken over", retry_fork, "retry_or_fork"),
     Call("a run is deleted", retention, "delete"),
     Call("runs are pruned", retention, "prune"),
     Call("a backup is made", store, "backup"),

@@ -72,7 +72,7 @@ class Story:
     @cached_property
     def interesting(self) -> list[list[int]]:
         """Points right after a person was told something; around a sync, around an answer, around a change of names."""
-        found = [[index + 1 for index, fact in self.told if fact.human]]
+        found = [[index + 1 for index, fact in self.told if fact.force_sync]]
         for kinds in (("sync",), ("fact",), ("enter", "leave", "move", "sync folder")):
             numbers = [index for index, op in enumerate(self.history.ops) if op.kind in kinds]
             found.append([number + after for number in numbers for after in (0, 1)])
@@ -94,8 +94,8 @@ class Story:
         told = self.told[: bisect_left(self.told, point, key=lambda one: one[0])]
         if self.recording.durability == "full":
             return [fact.key for _, fact in told], self.last_commit(point)
-        since = max((fact.since for _, fact in told if fact.human), default=0)
-        return [fact.key for index, fact in told if fact.human or index < since], self.last_commit(since)
+        since = max((fact.since for _, fact in told if fact.force_sync), default=0)
+        return [fact.key for index, fact in told if fact.force_sync or index < since], self.last_commit(since)
 
 
 class Bench:

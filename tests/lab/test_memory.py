@@ -186,7 +186,7 @@ async def test_reading_a_long_history_holds_up_nobody() -> None:
     with _folder() as folder:
         async with connect(folder / "runs.db") as client, Served(client) as served:
             await _history(client, 400)
-            hub = served.app.state.serving.hub
+            hub = served.app.state.shared.hub
             ann = Principal("ann", frozenset(Role), "test")
 
             subscription, is_unchanged = await hub.subscribe(ann, None), AsyncMock(return_value=True)

@@ -13,7 +13,7 @@ import pytest
 
 from osprotocol import Context, workflow
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._sqlite.backend import SqliteMachine
+from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol.client import Client
 from osprotocol.engine import Engine
 from tests.lab.disk.images import SECTOR, History, Image
@@ -137,7 +137,7 @@ def test_a_number_makes_the_same_recording_again() -> None:
 async def opened(recorder: Recorder, durability: str) -> Client:
     async def engine() -> Engine:
         made = EmbeddedEngine(
-            recorder.root / "new" / "runs.db", machine=SqliteMachine(), durability=durability, vfs=recorder.vfs
+            recorder.root / "new" / "runs.db", backend=SqliteBackend(), durability=durability, vfs=recorder.vfs
         )
         await made.begin(worker=True, log_level=logging.INFO)
         return made

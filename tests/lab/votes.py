@@ -15,15 +15,15 @@ from typing import Any, NamedTuple
 
 import apsw
 
-from osprotocol._engine.runs.retry_fork import NewRun, take_over
+from osprotocol._engine.runs.retry_fork import NewRun, retry_or_fork
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
-from osprotocol._lifecycle.eligibility import Seat
+from osprotocol._lifecycle.eligibility import VoterSlot
 from osprotocol._lifecycle.rules import escalates_at
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._sqlite.queries import QUERIES
 from osprotocol._sqlite.transaction import Ids, SqliteTransaction
-from osprotocol._store.directory import seat_in
+from osprotocol._store.directory import voter_slot_in
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
@@ -139,9 +139,9 @@ class History:
     def _add_people(self, transaction: Transaction) -> None:
         for name, person in self.question.people.items():
             row = (name, _known_as(name), '["approver"]', encode(sorted(person.groups)), None, self.now)
-            transaction.change("add_user", *row)
+            transaction.execute("add_user", *row)
             [(key, *_)] = transaction.rows("find_user", _known_as(name))
-            transaction.change("set_away", key, person.deputy, person.back_at)
+            transaction.execute("set_away", key, person.deputy, person.back_at)
 
     def _spelled(self, names: Iterable[str]) -> tuple[str, ...]:
         written = {name: self.chance.choice(spellings) for name, spellings in SPELLINGS.items()}
@@ -220,8 +220,8 @@ class History:
         shown = self._stored()
         is_settled = (escalates_at(shown.rules) or self.now + 1) > self.now  # the page does not see to timers
         if channel.signs_in and question.is_open_at(self.now) and is_settled:
-            seat = seat_in(self._rows, self.request, person, self.now, strict=self.is_strict)
-            if isinstance(seat, Seat) != bool(question.seats(person, self.now, is_strict=self.is_strict)):
+            seat = voter_slot_in(self._rows, self.request, person, self.now, strict=self.is_strict)
+            if isinstance(seat, VoterSlot) != bool(question.seats(person, self.now, is_strict=self.is_strict)):
                 raise Violation(f"the page says {seat} to {person}: {question}")
         self.visited += 1
         approved = chance.random() < 0.7
@@ -316,11 +316,11 @@ class History:
         def change(transaction: Transaction) -> None:
             [(key, *_)] = transaction.rows("find_user", _known_as(name))
             if what == "groups":
-                transaction.change("set_groups", key, encode(sorted(groups)))
+                transaction.execute("set_groups", key, encode(sorted(groups)))
             elif what == "disabled":
-                transaction.change("set_disabled", key, None if is_active else self.now)
+                transaction.execute("set_disabled", key, None if is_active else self.now)
             else:
-                transaction.change("set_away", key, deputy, back_at)
+                transaction.execute("set_away", key, deputy, back_at)
 
         def judge(operation: Operation) -> None:
             _expect_done(operation)
@@ -364,7 +364,7 @@ class History:
         source = self.run
 
         def fork(transaction: Transaction) -> None:
-            self.run = take_over(transaction, source, new).state.key
+            self.run = retry_or_fork(transaction, source, new).state.key
             self._ask(transaction)
 
         self.tally.mark("forked")

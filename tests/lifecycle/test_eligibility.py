@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.eligibility import Standing
+from osprotocol._lifecycle.eligibility import Eligibility
 from osprotocol._values.json import decode
 from osprotocol.errors import InvalidNameError, InvalidOptionError, NotAnApproverError, RequestClosedError
 from tests.lifecycle.situations import SECOND, Story
@@ -20,8 +20,8 @@ def asked(kind: str = "approval", starters: tuple[str, ...] = (), **more: Any) -
     return Story(policy={"starters": starters}).claim().ask(kind, **more).park()
 
 
-def member(person: str, *groups: str) -> Standing:
-    return Standing(frozenset((person, group) for group in groups))
+def member(person: str, *groups: str) -> Eligibility:
+    return Eligibility(frozenset((person, group) for group in groups))
 
 
 def answers(story: Story) -> list[tuple[str, str | None, str | None]]:
@@ -32,8 +32,8 @@ def test_a_member_of_a_named_group_votes() -> None:
     """However the group is spelled; the vote says by which group."""
     story = asked(approvers=("@Finance",))
     with pytest.raises(NotAnApproverError, match="approvers are @Finance"):
-        story.do(c.Vote("ann", True, standing=member("ann", "ops")))
-    story.do(c.Vote("ann", True, standing=member("ann", "finance")))
+        story.do(c.Vote("ann", True, eligibility=member("ann", "ops")))
+    story.do(c.Vote("ann", True, eligibility=member("ann", "finance")))
     assert answers(story) == [("ann", None, "@Finance")]
 
 
@@ -41,7 +41,7 @@ def test_a_member_of_a_named_group_votes() -> None:
 def test_a_group_is_found_however_it_is_written(name: str) -> None:
     """Nobody could approve it otherwise."""
     story = asked(approvers=(name,))
-    story.do(c.Vote("ann", True, standing=member("ann", "finance")))
+    story.do(c.Vote("ann", True, eligibility=member("ann", "finance")))
     assert answers(story) == [("ann", None, name)]
 
 
@@ -86,17 +86,17 @@ def test_four_eyes_holds_for_deputies() -> None:
     """Who may not decide for themselves does not decide for somebody who is away either."""
     story = asked(starters=("bob",), approvers=("ann", "bob", "cy"), four_eyes=True)
     with pytest.raises(NotAnApproverError, match="bob started the run"):
-        story.do(c.Vote("bob", True, standing=Standing(covers=frozenset(("ann",)))))
+        story.do(c.Vote("bob", True, eligibility=Eligibility(deputy_for=frozenset(("ann",)))))
 
 
 def test_a_server_lets_nobody_approve_their_own_run_unless_they_are_named() -> None:
     """Being in a named group is not enough. Inputs are no approvals."""
-    strict = Standing(frozenset((("ann", "finance"),)), restrained=frozenset(("ann",)))
+    strict = Eligibility(frozenset((("ann", "finance"),)), no_self_approval=frozenset(("ann",)))
     for approvers in ((), ("@finance",)):
         with pytest.raises(NotAnApproverError, match="another approver must answer"):
-            asked(starters=("ann",), approvers=approvers).do(c.Vote("ann", True, standing=strict))
-    asked(starters=("ann",), approvers=("ann",)).do(c.Vote("ann", True, standing=strict))
-    asked("input", starters=("ann",)).do(c.Respond("ann", "1", standing=strict))
+            asked(starters=("ann",), approvers=approvers).do(c.Vote("ann", True, eligibility=strict))
+    asked(starters=("ann",), approvers=("ann",)).do(c.Vote("ann", True, eligibility=strict))
+    asked("input", starters=("ann",)).do(c.Respond("ann", "1", eligibility=strict))
 
 
 def test_whoever_got_an_answer_cannot_hand_it_on() -> None:
@@ -106,7 +106,7 @@ def test_whoever_got_an_answer_cannot_hand_it_on() -> None:
     with pytest.raises(NotAnApproverError, match="bob answers for ann, and cannot hand that on"):
         story.do(c.Delegate("bob", "cy"))
     with pytest.raises(NotAnApproverError, match="cannot hand that on"):
-        story.do(c.Delegate("cy", "dan", standing=Standing(covers=frozenset(("ann",)))))
+        story.do(c.Delegate("cy", "dan", eligibility=Eligibility(deputy_for=frozenset(("ann",)))))
 
 
 @pytest.mark.parametrize(
@@ -124,7 +124,7 @@ def test_an_answer_is_not_handed_to_whom_the_server_keeps_from_their_own_run() -
     """Who started the run could do nothing with it."""
     story = asked(starters=("bob",), approvers=("ann",))
     with pytest.raises(InvalidOptionError, match="bob started the run"):
-        story.do(c.Delegate("ann", "bob", standing=Standing(restrained=frozenset(("bob",)))))
+        story.do(c.Delegate("ann", "bob", eligibility=Eligibility(no_self_approval=frozenset(("bob",)))))
 
 
 def test_nothing_is_handed_on_that_anyone_may_answer() -> None:
@@ -151,16 +151,16 @@ def test_nobody_answers_for_a_disabled_person() -> None:
     story = asked(approvers=("ann",))
     story.do(c.Delegate("ann", "bob"))
     with pytest.raises(NotAnApproverError):
-        story.do(c.Vote("bob", True, standing=Standing(disabled=frozenset(("ann",)))))
+        story.do(c.Vote("bob", True, eligibility=Eligibility(disabled=frozenset(("ann",)))))
 
 
 def test_a_member_who_left_the_group_has_handed_on_nothing() -> None:
     """What counts is the group at the instant of the vote."""
     story = asked(approvers=("@finance",))
-    story.do(c.Delegate("ann", "bob", standing=member("ann", "finance")))
+    story.do(c.Delegate("ann", "bob", eligibility=member("ann", "finance")))
     with pytest.raises(NotAnApproverError):
-        story.do(c.Vote("bob", True, standing=member("ann")))
-    story.do(c.Vote("bob", True, standing=member("ann", "finance")))
+        story.do(c.Vote("bob", True, eligibility=member("ann")))
+    story.do(c.Vote("bob", True, eligibility=member("ann", "finance")))
     assert answers(story) == [("bob", "ann", "@finance")]
 
 
@@ -190,9 +190,9 @@ PEOPLE = "abcdef"
 GROUPS = {"x": frozenset("ab"), "y": frozenset("c")}
 
 
-def standing_of(person: str, deputies: dict[str, str]) -> Standing:
+def eligibility_of(person: str, deputies: dict[str, str]) -> Eligibility:
     memberships = frozenset((one, name) for name, members in GROUPS.items() for one in members)
-    return Standing(memberships, frozenset(absent for absent, deputy in deputies.items() if deputy == person))
+    return Eligibility(memberships, frozenset(absent for absent, deputy in deputies.items() if deputy == person))
 
 
 @pytest.mark.parametrize("seed", range(10))
@@ -221,10 +221,10 @@ def test_random_votes_keep_the_rules(seed: int) -> None:
             person, other = random.sample(PEOPLE, 2)
             votes = [(by, owner or by) for by, owner, _ in answers(story)]
             has_seat = person in entitled and person not in {one for vote in votes for one in vote}
-            standing = standing_of(person, deputies)
+            standing = eligibility_of(person, deputies)
             if random.random() < 0.2:
                 try:
-                    story.do(c.Delegate(person, other, standing=standing))
+                    story.do(c.Delegate(person, other, eligibility=standing))
                 except (InvalidOptionError, NotAnApproverError):
                     continue
                 assert has_seat
@@ -234,7 +234,7 @@ def test_random_votes_keep_the_rules(seed: int) -> None:
             if any(by == person for by, _ in votes):
                 continue
             try:
-                story.do(c.Vote(person, random.random() < 0.7, standing=standing))
+                story.do(c.Vote(person, random.random() < 0.7, eligibility=standing))
             except NotAnApproverError:
                 assert not has_seat
                 continue

@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Any
 
 from osprotocol._engine.engine import EmbeddedEngine
-from osprotocol._store.interface import Group
+from osprotocol._store.interface import CommitBatch
 from osprotocol._store.transaction import Operation
-from osprotocol.connect import _machine_of
+from osprotocol.connect import _backend_of
 from osprotocol.engine import Engine
 from tests.crash.clock import ManualClock
 from tests.crash.life import Life
@@ -31,19 +31,19 @@ class Process(Life):
     async def _open(self) -> Engine:
         if not self._is_shared:
             return await super()._open()
-        _, path, machine, _ = _machine_of(self._database, Path())
+        _, path, machine, _ = _backend_of(self._database, Path())
         engine = self.engine = EmbeddedEngine(
-            path, machine=machine, durability="off", clock=self.clock, linger_ms=self._linger_ms, ids=self._ids
+            path, backend=machine, durability="off", clock=self.clock, linger_ms=self._linger_ms, ids=self._ids
         )
         commit = engine.store.commit
 
-        def mortal_commit(operations: list[Operation]) -> Group:
+        def mortal_commit(operations: list[Operation]) -> CommitBatch:
             self.commits += 1
             is_last = self.commits == self.dies_at
-            group = Group([]) if self.is_dead or (is_last and not self.dies_after) else commit(operations)
+            group = CommitBatch([]) if self.is_dead or (is_last and not self.dies_after) else commit(operations)
             if is_last:
                 self.stop()
-            return Group([]) if self.is_dead else group
+            return CommitBatch([]) if self.is_dead else group
 
         engine.store.commit = mortal_commit  # type: ignore[method-assign]
         await engine.begin(worker=self._worker, log_level=logging.INFO)
@@ -59,7 +59,7 @@ class Process(Life):
                 calm = calm + 1 if self._is_still and engine.readers.is_idle else 0
                 await asyncio.sleep(0 if calm else _LOOK_S)
             commits = engine.writer.round
-            if self._worker and await engine.readers.look(lambda db: db.rows(_UNATTENDED, (engine.worker.key,))):
+            if self._worker and await engine.readers.read_small(lambda db: db.rows(_UNATTENDED, (engine.worker.key,))):
                 await asyncio.sleep(_LOOK_S)
             elif self._is_still and engine.writer.round == commits:
                 return

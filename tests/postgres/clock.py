@@ -44,7 +44,7 @@ class SharedClock(VirtualClock):
         """Let each engine ring, and wait until the others have heard that, and so all that it rang before."""
         engines = [engine for engine in self.engines if not engine._closed]
         for engine in engines:
-            heard = {other: other.store.news for other in engines if other is not engine}
+            heard = {other: other.store.external_commits for other in engines if other is not engine}
             if heard:
                 engine.store._listener.send(NotifyPayload())
             while any(not _has_heard(*one) for one in heard.items()):  # noqa: ASYNC110 - a thread brings it about
@@ -56,4 +56,7 @@ def _has_heard(engine: Any, count: int) -> bool:
     if engine._closed:
         return True
     store = engine.store
-    return bool(store.news > count and (engine.router._news == store.news or not engine.router._is_interested()))
+    return bool(
+        store.external_commits > count
+        and (engine.router._external_commits == store.external_commits or not engine.router._is_interested())
+    )

@@ -10,7 +10,7 @@ from osprotocol._clock import SystemClock
 from osprotocol._lifecycle import commands as c
 from osprotocol._postgres.address import read_address
 from osprotocol._postgres.store import Store
-from osprotocol._store.interface import Group
+from osprotocol._store.interface import CommitBatch
 from osprotocol._store.transaction import FunctionOperation, Transaction
 from tests.lifecycle.situations import start_command
 
@@ -28,7 +28,7 @@ def stores(url: str, count: int) -> Iterator[list[Store]]:
             store.close()
 
 
-def commit(store: Store, *runs: Callable[[Transaction], Any]) -> Group:
+def commit(store: Store, *runs: Callable[[Transaction], Any]) -> CommitBatch:
     """Several operations in one transaction."""
     with store.lock:
         return store.commit([FunctionOperation(run) for run in runs])
@@ -55,7 +55,7 @@ def join(store: Store) -> int:
 
     def register(transaction: Transaction) -> int:
         key = int(transaction.rows("add_worker", f"worker-{id(store)}", "test", 0, 0, "{}")[0][0])
-        store.living.register(key)
+        store.liveness.register(key)
         return key
 
     store.owner = commit(store, register).operations[0].result

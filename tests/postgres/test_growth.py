@@ -66,7 +66,7 @@ async def test_an_empty_inbox_reads_no_entry_of_others(database: Any, server: Se
                 owner.execute(f"ANALYZE {schema}.inboxes, {schema}.requests")
             explain = "EXPLAIN (ANALYZE, COSTS OFF) " + QUERIES["requests_in_inboxes"]
             given = ('[["outsider","","approval"]]', 0, 51)
-            plan = [line for (line,) in await engine.readers.ask(lambda reading: reading.rows(explain, given))]
+            plan = [line for (line,) in await engine.readers.read(lambda reading: reading.rows(explain, given))]
     assert [line for line in plan if "Scan using inboxes_pkey" in line and "rows=0" in line], plan
 
 

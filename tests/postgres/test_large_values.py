@@ -15,7 +15,7 @@ from osprotocol._postgres.address import read_address
 from osprotocol._postgres.doctor import examine
 from osprotocol._postgres.store import Store
 from osprotocol._store.transaction import Transaction
-from osprotocol._values.large import Large, stand_in
+from osprotocol._values.large import Large, placeholder_for
 from tests.lifecycle.situations import start_command
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
@@ -56,7 +56,7 @@ def start(store: Store, run_id: str, value: Large) -> int:
 
 def test_a_value_stays_while_anybody_has_it(server: Server) -> None:
     """Two machines start and delete runs with the same value; after each start it can be read."""
-    value, missing, errors = stand_in(b'"%b"' % (b"x" * 300_000)), list[str](), list[BaseException]()
+    value, missing, errors = placeholder_for(b'"%b"' % (b"x" * 300_000)), list[str](), list[BaseException]()
     with stores(f"{server.url}?schema={new_schema()}", 3) as [*two, looker]:
 
         def come_and_go(store: Store, name: str) -> None:

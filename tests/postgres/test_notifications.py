@@ -9,7 +9,7 @@ import pytest
 
 from osprotocol import connect
 from osprotocol._services.notifications.dispatcher import NotificationDispatcher
-from osprotocol._services.notifications.outbox import News
+from osprotocol._services.notifications.outbox import Digest
 from osprotocol.protocol.reach import Address
 from tests.notifying import CHANNELS, asking
 from tests.patience import PATIENCE_S
@@ -22,9 +22,9 @@ pytestmark = pytest.mark.postgres
 
 async def test_two_servers_tell_each_person_once(server: Server) -> None:
     """Whichever of them sends."""
-    url, sent = f"{server.url}?schema={new_schema()}", asyncio.Queue[News]()
+    url, sent = f"{server.url}?schema={new_schema()}", asyncio.Queue[Digest]()
 
-    async def tell(news: News) -> None:
+    async def tell(news: Digest) -> None:
         sent.put_nowait(news)
 
     async with connect(url) as client, connect(url, worker=False) as other:

@@ -12,7 +12,7 @@ from osprotocol._services.services import Services
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.errors import ValueNotFoundError
 from osprotocol.server.auth.permissions import Principal, Role
-from osprotocol.server.auth.scoped_engine import SeenEngine
+from osprotocol.server.auth.scoped_engine import ScopedEngine
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.processes.waiting import until
@@ -42,7 +42,7 @@ async def test_lists_counts_and_the_export_have_the_workflows_of_a_user(server: 
         await run.approve(by="ann")
         await until(lambda: [one.prompt for one in run.requests] == ["Really?"])
         only = frozenset((ours.name, "teams.none"))
-        seen = SeenEngine(engine, Principal("ann", frozenset(Role), "session", only))
+        seen = ScopedEngine(engine, Principal("ann", frozenset(Role), "session", only))
         assert [one.id for one in await seen.list_runs(Filter(), 10, None)] == [run.id]
         assert [one.prompt for one in await seen.requests(RequestFilter(None), 10, None)] == ["Pay?", "Really?"]
         statistics = await seen.statistics()

@@ -183,7 +183,7 @@ def test_a_search_goes_on_to_other_workflows_if_the_oldest_runs_are_locked(url):
 @pytest.mark.usefixtures("only_when_told")
 async def test_runs_that_were_locked_and_not_claimed_are_announced_again(url):
     with stores(url, 2) as [first, second]:
-        await until(lambda: second.news > 0)
+        await until(lambda: second.external_commits > 0)
         waiting(first, 3)
         await until(lambda: second.ready >= 3)
         before = second.ready

@@ -11,7 +11,7 @@ from osprotocol import connect
 from osprotocol._services.background import SendResult
 from osprotocol._services.webhooks.outbox import Delivery
 from osprotocol._store.consumers import Webhook
-from osprotocol.server.outbound.webhooks import Sending
+from osprotocol.server.outbound.webhooks import WebhookSender
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.receiving import Receiving
@@ -26,13 +26,13 @@ async def test_an_event_that_is_committed_late_is_told(server: Server, monkeypat
     Deliveries of different runs are posted at the same time, so their order shows where they are sent, not on arrival.
     """
     sent: list[str] = []
-    post = Sending.send
+    post = WebhookSender.send
 
-    async def send(sending: Sending, webhook: Webhook, deliveries: list[Delivery]) -> list[SendResult]:
+    async def send(sending: WebhookSender, webhook: Webhook, deliveries: list[Delivery]) -> list[SendResult]:
         sent.extend(json.loads(one.body)["data"]["runId"] for one in deliveries)
         return await post(sending, webhook, deliveries)
 
-    monkeypatch.setattr(Sending, "send", send)
+    monkeypatch.setattr(WebhookSender, "send", send)
     async with connect(f"{server.url}?schema={new_schema()}") as client, Receiving() as ci, serving(client) as services:
         await services.webhooks.set("ci", ci.url, ["run.started"], private=True, by="ann")
         with psycopg.connect(server.url) as own:

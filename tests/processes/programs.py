@@ -21,7 +21,7 @@ from typing import Any
 
 from osprotocol import Context, Retry, connect, current_step, step, workflow
 from osprotocol._sqlite.store import Store
-from osprotocol._store.interface import Group
+from osprotocol._store.interface import CommitBatch
 from osprotocol._store.transaction import Operation
 from osprotocol._values.json import decode
 from osprotocol.cli.target import load_workflows
@@ -239,8 +239,8 @@ def _note_commits(kind: Any, ledger: str) -> None:
     commit = kind.commit
     set_witness(ledger)
 
-    def told(store: Any, operations: list[Operation]) -> Group:
-        group: Group = commit(store, operations)
+    def told(store: Any, operations: list[Operation]) -> CommitBatch:
+        group: CommitBatch = commit(store, operations)
         for change in group.changes.values():
             for event in change.events:
                 if event.type == "step.completed":

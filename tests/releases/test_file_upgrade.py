@@ -10,7 +10,7 @@ import pytest
 
 from osprotocol import connect
 from osprotocol._sqlite.database import SCHEMA_VERSION
-from osprotocol._sqlite.replay_check import rehearse
+from osprotocol._sqlite.replay_check import check_replays
 from osprotocol.errors import EngineError, InvalidOptionError, StorageFullError
 from tests.releases import databases
 from tests.releases.catalog import RECORDED, ROOT, check_out, is_in_history
@@ -93,7 +93,7 @@ async def test_a_new_file_gets_no_copy(tmp_path):
 
 
 async def test_a_check_leaves_the_file_alone(file, caplog):
-    assert [one async for one in rehearse(file, "no-such-workflow")] == []
+    assert [one async for one in check_replays(file, "no-such-workflow")] == []
     assert (query(file, "PRAGMA user_version"), copies_of(file), caplog.messages) == (2, [], [])
 
 

@@ -18,7 +18,7 @@ from osprotocol.errors import StoreError
 from osprotocol.protocol.reach import Address
 from osprotocol.server.channels.slack import message_sync, socket
 from osprotocol.server.channels.slack.api import CallError
-from osprotocol.server.outbound.webhooks import Sending
+from osprotocol.server.outbound.webhooks import WebhookSender
 from osprotocol.server.settings import ServerSettings
 from osprotocol.server.streaming import hub
 from tests.faults import Faults
@@ -42,7 +42,7 @@ async def test_a_bad_event_keeps_no_other_from_a_webhook(faults: Faults, tmp_pat
         if failing == "announcing":
             faults.inject(payloads, "delivery_of", lambda _, header, url: header.run == 1)
         else:
-            faults.inject(Sending, "_post", lambda *args: '"told"' in args[-1])
+            faults.inject(WebhookSender, "_post", lambda *args: '"told"' in args[-1])
         _, good = await asyncio.gather(told.start("Tokyo"), quick.start())
         assert json.loads((await ci.next()).body)["data"]["runId"] == good.id
         store = engine_of(client).store
@@ -100,7 +100,7 @@ async def test_a_bad_outcome_hides_no_other(faults: Faults) -> None:
             await run.cancel(by="bo")
         await it.client.clock.settle()
         await it.look()
-        assert [one.run_id for news in it.sent for one in news.outcomes] == [runs[1].id]
+        assert [one.run_id for news in it.sent for one in news.results] == [runs[1].id]
         assert faults.logged == faults.raised > 0
 
 
@@ -113,11 +113,11 @@ async def test_a_slack_message_that_cannot_be_updated_keeps_no_other_outdated(fa
         for run in runs:
             await run.cancel()
         await it.it.client.clock.settle()
-        first = (await engine_of(it.it.client).readers.ask(message_sync.outdated_messages))[0]
+        first = (await engine_of(it.it.client).readers.read(message_sync.outdated_messages))[0]
         faults.inject(it.board.slack, "call", lambda _, **fields: fields["ts"] == first.id, error)
         for _ in range(2):
             assert await it.board.work() is not None
-        assert await engine_of(it.it.client).readers.ask(message_sync.outdated_messages) == [first]
+        assert await engine_of(it.it.client).readers.read(message_sync.outdated_messages) == [first]
         assert faults.logged == 1
 
 
@@ -142,7 +142,7 @@ async def test_a_bad_event_delays_no_other_in_live_streams(faults: Faults, monke
         await live.subscribe(SimpleNamespace(name="ann"), None)
         faults.inject(hub, "Entry", lambda event: event.type != "run.completed")
         await (await quick.start()).result
-        newest = await live.newest()
+        newest = await live.newest_cursor()
         await until(lambda: live._head == newest)
         await live.close()
         assert faults.logged == 1

@@ -15,9 +15,9 @@ from osprotocol._clock import Clock, to_datetime
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._services.audit_log import first_altered_record
 from osprotocol._services.services import Services
-from osprotocol._sqlite.backend import SqliteMachine
+from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.database import open_reader
-from osprotocol._sqlite.reader import SqliteReading
+from osprotocol._sqlite.reader import SqliteReader
 from osprotocol._store.database import Database
 from osprotocol.client import Client
 from osprotocol.engine import Acting, acting
@@ -42,7 +42,7 @@ def services_of(client: Client) -> EngineServices:
 
 async def open_services(path: Path, *, clock: Clock | None = None) -> EngineServices:
     """The services in a file, which is closed with them."""
-    engine = EmbeddedEngine(path, machine=SqliteMachine(), clock=clock)
+    engine = EmbeddedEngine(path, backend=SqliteBackend(), clock=clock)
     try:
         await engine.begin(worker=False, log_level=logging.INFO)
     except BaseException:
@@ -53,9 +53,9 @@ async def open_services(path: Path, *, clock: Clock | None = None) -> EngineServ
 
 def verify_audit(path: Path, head: tuple[int, str] | None = None) -> int | None:
     """As `AuditLog.verify`, on a connection of its own."""
-    reading = SqliteReading(path, open_reader(path))
+    reading = SqliteReader(path, open_reader(path))
     try:
-        with reading.as_of_one_commit():
+        with reading.snapshot():
             return first_altered_record(reading, head)
     finally:
         reading.reader.close()

@@ -15,7 +15,7 @@ import pytest
 
 from osprotocol._sqlite import locks
 from osprotocol._sqlite.locks import FileLocks
-from osprotocol._sqlite.sqlite3_guard import refuse_second_library
+from osprotocol._sqlite.sqlite3_guard import install_sqlite3_guard
 from osprotocol._sqlite.store import Store
 from osprotocol.errors import EngineError, SecondLibraryError, StoreError
 from tests.patience import PATIENCE_S
@@ -179,11 +179,11 @@ def test_a_worker_lives_until_it_is_dismissed(store: Store, other: FileLocks) ->
 
 def test_a_worker_lives_on_when_another_one_with_its_number_could_not_be_stored(store: Store, other: FileLocks) -> None:
     """What was rolled back frees its number, and the next one of this process gets it before the first one hears."""
-    store.living.register(7)
-    store.living.register(7)
-    store.living.unregister(7)
+    store.liveness.register(7)
+    store.liveness.register(7)
+    store.liveness.unregister(7)
     assert other.is_alive(7)
-    store.living.unregister(7)
+    store.liveness.unregister(7)
     assert not other.is_alive(7)
 
 
@@ -217,7 +217,7 @@ def test_pythons_sqlite3_is_refused_the_database_of_this_process(
     store: Store, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """However it is spelled; the error names the file and says what to use."""
-    refuse_second_library()
+    install_sqlite3_guard()
     monkeypatch.chdir(store.path.parent)
     Path("link to runs.db").symlink_to(store.path)
     with pytest.raises(SecondLibraryError, match=r"runs.db.*apsw\.Connection"):
@@ -226,7 +226,7 @@ def test_pythons_sqlite3_is_refused_the_database_of_this_process(
 
 def test_pythons_sqlite3_may_open_anything_else(store: Store, tmp_path: Path) -> None:
     """Also the same database once nobody here works on it."""
-    refuse_second_library()
+    install_sqlite3_guard()
     for name in (":memory:", "", tmp_path / "new.db", os.fsencode(tmp_path / "new.db")):
         sqlite3.connect(name).close()
     store.close()

@@ -19,7 +19,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS, row_of
 from osprotocol._sqlite import database
-from osprotocol._sqlite.queries import QUERIES, WORDS
+from osprotocol._sqlite.queries import DIALECT, QUERIES
 from osprotocol._store.transaction import Transaction
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.errors import EngineError, SchemaTooNewError, StoreError
@@ -428,7 +428,7 @@ def test_a_common_page_finds_its_rows_by_an_index(chosen: Filter | RequestFilter
         return True
 
     store.here.reader.set_exec_trace(trace)
-    page = RunPage(chosen, 10, None, WORDS) if isinstance(chosen, Filter) else RequestPage(chosen, 10, None, 0)
+    page = RunPage(chosen, 10, None, DIALECT) if isinstance(chosen, Filter) else RequestPage(chosen, 10, None, 0)
     page.read(store.here)
     store.close()
     page_sql = next(sql for sql in asked if "ORDER BY" in sql)

@@ -16,7 +16,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.request_checks import approval_request
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._services.services import Services
-from osprotocol._store.directory import may_answer, standing_of
+from osprotocol._store.directory import eligibility_of, may_answer
 from osprotocol.engine import RequestFilter, every
 
 APPROVERS = (
@@ -74,7 +74,7 @@ async def check_inboxes_have_what_the_judge_allows(url: Any) -> None:
         await services.users.change("limited", workflows=["growing"], by="root")
         await services.users.add("gone", ["approver"], by="root")
         await services.users.change("gone", disabled=True, by="root")
-        await engine.writer.execute(lambda one: one.change("connect_user", 1, "ann@example.org", None, None))
+        await engine.writer.execute(lambda one: one.execute("connect_user", 1, "ann@example.org", None, None))
         await services.users.set_away("ann", to_datetime(engine.clock.now()) + timedelta(days=1), "dora", by="root")
         ids = await ask(client, APPROVERS)
         await ask(client, APPROVERS, elsewhere)
@@ -88,10 +88,12 @@ async def check_inboxes_have_what_the_judge_allows(url: Any) -> None:
                 return [
                     one.id
                     for one, of in rows
-                    if may_answer(one, person, standing_of(reading.ask, person, [one], now, strict=False, workflow=of))
+                    if may_answer(
+                        one, person, eligibility_of(reading.query, person, [one], now, strict=False, workflow=of)
+                    )
                 ]
 
-            return await engine.readers.ask(judge)
+            return await engine.readers.read(judge)
 
         async def listed(chosen: RequestFilter) -> list[str]:
             return [one.id async for one in every(lambda cursor: engine.requests(chosen, 3, cursor))]
@@ -102,7 +104,7 @@ async def check_inboxes_have_what_the_judge_allows(url: Any) -> None:
         assert len(await listed(RequestFilter(workflows=frozenset({"growing"})))) == len(APPROVERS) - 1
         for id in ids:
             await (await client.get(id)).cancel()
-        assert await engine.readers.ask(lambda reading: reading.rows("quoted_inbox_names")) != []
+        assert await engine.readers.read(lambda reading: reading.rows("quoted_inbox_names")) != []
         assert len(await listed(RequestFilter())) == len(APPROVERS)
 
 

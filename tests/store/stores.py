@@ -14,7 +14,7 @@ from osprotocol._clock import SystemClock
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._lifecycle import commands as c
 from osprotocol._sqlite.store import Store
-from osprotocol._store.interface import Group
+from osprotocol._store.interface import CommitBatch
 from osprotocol._store.transaction import FunctionOperation, Transaction, checksum
 from tests.lifecycle.situations import Story, start_command
 from tests.patience import PATIENCE_S
@@ -36,7 +36,7 @@ class Small(Store):
         self.pages = pages
         self.commit_all(lambda transaction: self._connected().execute(f"PRAGMA max_page_count = {pages}"))
 
-    def commit_all(self, *runs: Callable[[Transaction], Any]) -> Group:
+    def commit_all(self, *runs: Callable[[Transaction], Any]) -> CommitBatch:
         return commit(self, *runs)
 
 
@@ -51,7 +51,7 @@ def open_store(path: Path) -> Store:
     return Store(path, SystemClock(), "off")
 
 
-def commit(store: Store, *runs: Callable[[Transaction], Any]) -> Group:
+def commit(store: Store, *runs: Callable[[Transaction], Any]) -> CommitBatch:
     """Several operations in one transaction."""
     with store.lock:
         return store.commit([FunctionOperation(run) for run in runs])

@@ -15,7 +15,7 @@ import pytest
 from osprotocol import Context, connect, step, workflow
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.views import lists
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol._store.thread import DatabaseThread
 from osprotocol.client import Client
 from osprotocol.errors import EngineClosedError, RunNotFoundError
@@ -79,12 +79,12 @@ async def test_nothing_waits_for_a_question_that_takes_long(tmp_path: Path) -> N
         begun, over = asyncio.Event(), threading.Event()
         loop = asyncio.get_running_loop()
 
-        def look(reading: Reading) -> int:
+        def look(reading: Reader) -> int:
             loop.call_soon_threadsafe(begun.set)
             assert over.wait(30)
             return len(reading.rows("SELECT key FROM runs"))
 
-        looking = asyncio.create_task(engine.readers.ask(look))
+        looking = asyncio.create_task(engine.readers.read(look))
         await begun.wait()
         execution = await counts.start()
         assert await execution.result == STEPS
@@ -129,7 +129,7 @@ async def test_slices_make_the_same_pages(tmp_path: Path, monkeypatch: pytest.Mo
 async def test_who_waits_is_told_that_the_client_was_closed(tmp_path: Path) -> None:
     """What is being looked for is given up."""
     async with opened(tmp_path) as (_, engine):
-        looking = [asyncio.create_task(engine.readers.ask(lambda reading: reading.rows(ENDLESS))) for _ in range(6)]
+        looking = [asyncio.create_task(engine.readers.read(lambda reading: reading.rows(ENDLESS))) for _ in range(6)]
         await asyncio.sleep(0.01)
     for task in looking:
         with pytest.raises(EngineClosedError):
@@ -140,7 +140,7 @@ async def test_a_question_that_nobody_waits_for_is_given_up(tmp_path: Path) -> N
     """Its thread answers the next one."""
     async with opened(tmp_path) as (client, engine):
         for _ in range(6):
-            looking = asyncio.create_task(engine.readers.ask(lambda reading: reading.rows(ENDLESS)))
+            looking = asyncio.create_task(engine.readers.read(lambda reading: reading.rows(ENDLESS)))
             await asyncio.sleep(0)
             looking.cancel()
         assert (await client.runs()).items == ()
@@ -150,7 +150,7 @@ async def test_an_error_of_a_question_goes_to_who_asked(tmp_path: Path) -> None:
     """The next question is answered as usual."""
     async with opened(tmp_path) as (client, engine):
         with pytest.raises(ZeroDivisionError):
-            await engine.readers.ask(lambda reading: 1 // len(reading.rows("SELECT key FROM runs")))
+            await engine.readers.read(lambda reading: 1 // len(reading.rows("SELECT key FROM runs")))
         with pytest.raises(RunNotFoundError):
             await client.get("nothing")
         assert (await client.runs()).items == ()

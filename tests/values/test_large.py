@@ -10,7 +10,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from osprotocol._values.json import digest, encode
-from osprotocol._values.large import Large, found_in, is_away, last_of, opened, stand_in, text_of, with_last
+from osprotocol._values.large import (
+    Large,
+    expanded,
+    large_value_in,
+    needs_loading,
+    placeholder_for,
+    placeholder_in,
+    text_of,
+    with_last_field,
+)
 from osprotocol.protocol.large import preview
 
 VALUES = st.recursive(
@@ -22,7 +31,7 @@ HEADS = ('{"expired":false,"value":', '{"runId":"r1","status":"completed","error
 
 
 def whole(text: str) -> Any:
-    return json.loads(opened(str(text) if not isinstance(text, Large) else text))
+    return json.loads(expanded(str(text) if not isinstance(text, Large) else text))
 
 
 @given(VALUES)
@@ -30,11 +39,11 @@ def whole(text: str) -> Any:
 def test_no_value_looks_like_a_large_one(value: Any) -> None:
     """Whatever a user gives: alone, as the last field of a record, and beside a large value."""
     text = encode([value, {"digest": "0" * 64, "size": 1, "preview": value}])
-    assert found_in(text) is None
-    assert found_in(with_last(HEADS[0], text)) is None
-    large = stand_in(encode([value] * 3).encode())
-    beside = with_last(f'{{"beside":{text},"value":', large)
-    assert found_in(beside) == (digest(large.data), len(large.data))
+    assert large_value_in(text) is None
+    assert large_value_in(with_last_field(HEADS[0], text)) is None
+    large = placeholder_for(encode([value] * 3).encode())
+    beside = with_last_field(f'{{"beside":{text},"value":', large)
+    assert large_value_in(beside) == (digest(large.data), len(large.data))
     assert whole(beside) == {"beside": json.loads(text), "value": [value] * 3}
 
 
@@ -42,16 +51,21 @@ def test_no_value_looks_like_a_large_one(value: Any) -> None:
 def test_a_record_has_its_value_at_hand_or_away(head: str) -> None:
     """The text that is stored is the same; only who made it need not read the value."""
     data = encode({"pages": ["x" * 1_000] * 3}).encode()
-    text = with_last(head, stand_in(data)) if head else stand_in(data)
+    text = with_last_field(head, placeholder_for(data)) if head else placeholder_for(data)
     stored = str.__str__(text)
     assert type(stored) is str
     assert stored == text
-    assert (is_away(stored), is_away(text), is_away("1"), is_away(None)) == (True, False, False, False)
-    assert found_in(stored) == (digest(data), len(data))
+    assert (needs_loading(stored), needs_loading(text), needs_loading("1"), needs_loading(None)) == (
+        True,
+        False,
+        False,
+        False,
+    )
+    assert large_value_in(stored) == (digest(data), len(data))
     expected = json.loads(data)
     assert whole(text) == ({**json.loads(f"{head}0}}"), head.split('"')[-2]: expected} if head else expected)
     if head:
-        assert last_of(stored) == stand_in(data)
+        assert placeholder_in(stored) == placeholder_for(data)
 
 
 @pytest.mark.parametrize(
@@ -67,7 +81,7 @@ def test_a_record_has_its_value_at_hand_or_away(head: str) -> None:
 )
 def test_a_preview_is_the_beginning(value: Any, shown: Any) -> None:
     """No number is cut, and no character."""
-    found, large = preview(stand_in(encode(value).encode()))
+    found, large = preview(placeholder_for(encode(value).encode()))
     assert found == shown
     assert large is not None
     assert large.size == len(encode(value).encode())
@@ -75,7 +89,7 @@ def test_a_preview_is_the_beginning(value: Any, shown: Any) -> None:
 
 def test_the_text_can_be_made_from_what_is_known_of_the_value() -> None:
     """A client of a server has no more."""
-    text = stand_in(encode("x" * 9_000).encode())
+    text = placeholder_for(encode("x" * 9_000).encode())
     shown, large = preview(text)
     assert large is not None
     assert text_of(large.digest, large.size, shown) == text

@@ -1,4 +1,4 @@
-"""`Machine`: the engine's access to storage, threads and the operating system."""
+"""`Backend`: the engine's access to storage, threads and the operating system."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from osprotocol._clock import Clock
 from osprotocol._engine.worker.log_capture import install
 from osprotocol._engine.worker.watchdog import Watchdog
 from osprotocol._engine.worker.worker import Worker
-from osprotocol._store.interface import Notice, Store
+from osprotocol._store.interface import Store, WriteWatcher
 from osprotocol._store.thread import DatabaseThread
 
 
-class Machine(ABC):
+class Backend(ABC):
     """Provides a store, threads and commit notifications. A simulation runs the same engine on another backend."""
 
     @abstractmethod
@@ -23,14 +23,14 @@ class Machine(ABC):
         """Open the database for this process."""
 
     @abstractmethod
-    def watch_file(self, path: Path) -> Notice | None:
+    def watch_file(self, path: Path) -> WriteWatcher | None:
         """Return a signal for the commits of other processes; None if the system has none."""
 
     def new_thread(self, most: int = 1) -> DatabaseThread:
         """Return up to `most` threads for work that would block the event loop."""
         return DatabaseThread(most)
 
-    def attend(self, worker: Worker, log_level: int) -> Callable[[], None]:
+    def monitor(self, worker: Worker, log_level: int) -> Callable[[], None]:
         """Start the event loop watchdog and the capture of logs. Returns a function that stops both."""
         # Import what workflow code calls now: only workers need it, and it must not delay their first run.
         import_module("osprotocol._runtime.operations.context")

@@ -11,8 +11,8 @@ from osprotocol._engine.worker.membership import Membership
 from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._store.change_feed import ChangeFeed
-from osprotocol._store.interface import Notice, Reading, Store
-from osprotocol._store.reader_pool import Readers
+from osprotocol._store.interface import Reader, Store, WriteWatcher
+from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change
 from osprotocol._store.writer import Writer
 from osprotocol.engine import Listener
@@ -34,12 +34,12 @@ class ChangeRouter:
     def __init__(
         self,
         store: Store,
-        readers: Readers,
+        readers: ReaderPool,
         writer: Writer,
         worker: Worker,
         timers: DueTimers,
         *,
-        watch: Notice | None,
+        watch: WriteWatcher | None,
         on_deleted: Callable[[], None],
     ) -> None:
         self._store = store
@@ -48,7 +48,7 @@ class ChangeRouter:
         self._timers = timers
         self._on_deleted = on_deleted
         self._subscribers: dict[asyncio.Event, None] = {}
-        self._deletions = self._news = 0
+        self._deletions = self._external_commits = 0
         self.listeners = Listeners()
         self.membership: Membership | None = None
         self.feed = ChangeFeed(store, self._is_interested, lambda: writer.is_settled, self.distribute, watch)
@@ -87,8 +87,8 @@ class ChangeRouter:
         if self._store.deletions != self._deletions:
             self._deletions = self._store.deletions
             self.notify_deleted()
-        if self._store.news != self._news:
-            self._news = self._store.news
+        if self._store.external_commits != self._external_commits:
+            self._external_commits = self._store.external_commits
             self.wake_subscribers()
             if self.membership is not None:
                 self.membership.on_notification()
@@ -113,7 +113,7 @@ class ChangeRouter:
                 self._timers.note(due_at)
         if store.ready:
             ready, store.ready = store.ready, 0
-            self._worker.claims.on_ready(ready)
+            self._worker.claimer.on_ready(ready)
 
     def notify_deleted(self) -> None:
         """End the listeners of deleted runs, which would otherwise wait forever."""
@@ -121,15 +121,15 @@ class ChangeRouter:
         self.wake_subscribers()
         watched = list(self.listeners)
 
-        def find_deleted(reading: Reading) -> list[int]:
-            return [key for key in watched if reading.load(key) is None]
+        def find_deleted(reader: Reader) -> list[int]:
+            return [key for key in watched if reader.load(key) is None]
 
         def end_listeners(deleted: list[int] | None, error: BaseException | None) -> None:
             for key in deleted or ():
                 self.listeners.end(key)
 
         if watched:
-            self._readers.tell(find_deleted, end_listeners)
+            self._readers.read_later(find_deleted, end_listeners)
 
     def close(self) -> None:
         """Wake all subscribers and end all listeners, because the engine has closed."""

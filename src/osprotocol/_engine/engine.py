@@ -14,16 +14,16 @@ from typing import Any, TypeVar
 
 from osprotocol import _limits
 from osprotocol._clock import Clock, SystemClock, from_datetime, to_datetime
-from osprotocol._engine.backend import Machine
+from osprotocol._engine.backend import Backend
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.runs import overflow, retention, retry_fork, schedules
 from osprotocol._engine.runs.request_files import read_file, writes_files
 from osprotocol._engine.runs.start import (
     accept_many,
     accept_within,
+    add_starters_command,
     add_starters_within,
     check_same_input,
-    joining,
 )
 from osprotocol._engine.views import events as listing
 from osprotocol._engine.views import failures as endings
@@ -31,7 +31,7 @@ from osprotocol._engine.views import schedules as schedule_views
 from osprotocol._engine.views.lists import RequestPage, RunPage
 from osprotocol._engine.views.lookup import find_request, find_run
 from osprotocol._engine.views.parts import PartsReader
-from osprotocol._engine.views.snapshots import StoredUpdate, shown_request, whole_update, with_whole_value
+from osprotocol._engine.views.snapshots import StoredUpdate, whole_update, wire_request, with_whole_value
 from osprotocol._engine.views.statistics import count
 from osprotocol._engine.views.steps import read_steps, with_running
 from osprotocol._engine.views.workers import worker_info
@@ -49,13 +49,13 @@ from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.votes import check_person
 from osprotocol._store import messages
 from osprotocol._store.database import Database
-from osprotocol._store.interface import Group, Reading
+from osprotocol._store.interface import CommitBatch, Reader
 from osprotocol._store.queries import scalar
-from osprotocol._store.reader_pool import Readers
+from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, Transaction, run_of_row
 from osprotocol._store.writer import Writer
-from osprotocol._text.alerts import Notices
-from osprotocol._values.large import is_large, stand_in
+from osprotocol._text.alerts import Alerts
+from osprotocol._values.large import is_large, placeholder_for
 from osprotocol.engine import (
     EventHead,
     Filter,
@@ -97,18 +97,18 @@ _STARTS_AT_ONCE = 250
 _SYNCED_COMMANDS = (c.Vote, c.Respond, c.Delegate, c.Cancel, c.OpenRequest, c.Pause, c.Resume)
 
 
-def _load(key: int, reading: Reading) -> RunState | None:
-    return reading.load(key)
+def _load(key: int, reader: Reader) -> RunState | None:
+    return reader.load(key)
 
 
-def _read_part(digest: str, number: int, reading: Reading) -> bytes | None:
+def _read_part(digest: str, number: int, reader: Reader) -> bytes | None:
     """Return one part of a large value; None after the last."""
-    part: bytes | None = scalar(reading.rows("value_part", (digest, number)))
+    part: bytes | None = scalar(reader.rows("value_part", (digest, number)))
     return part
 
 
-def _events_after(key: int | None, after: int, ids: dict[int, str], reading: Reading) -> list[Event]:
-    return listing.events_after(reading, key, after, _EVENTS_AT_ONCE, ids)
+def _events_after(key: int | None, after: int, ids: dict[int, str], reader: Reader) -> list[Event]:
+    return listing.events_after(reader, key, after, _EVENTS_AT_ONCE, ids)
 
 
 class EmbeddedEngine:
@@ -127,7 +127,7 @@ class EmbeddedEngine:
         self,
         path: Path,
         *,
-        machine: Machine,
+        backend: Backend,
         durability: str = "full",
         concurrency: int = 100,
         clock: Clock | None = None,
@@ -145,10 +145,10 @@ class EmbeddedEngine:
         self._closing = asyncio.Lock()
         self._options_by_run: dict[str, RunOptions] = {}
         self._key_by_id: dict[str, int] = {}
-        self._machine = machine
-        self.store = self._machine.open_store(path, self.clock, durability, vfs)
-        self.writer = Writer(self.store, self._on_group, self._machine.new_thread())
-        self.readers = Readers(self.store, self._machine.new_thread)
+        self._backend = backend
+        self.store = self._backend.open_store(path, self.clock, durability, vfs)
+        self.writer = Writer(self.store, self._on_commit, self._backend.new_thread())
+        self.readers = ReaderPool(self.store, self._backend.new_thread)
         self.run_logs = RunLogs(self.readers, self.writer, self.clock, lambda: self.router.wake_subscribers())
         self.worker = Worker(
             self.store,
@@ -164,17 +164,17 @@ class EmbeddedEngine:
         self.shutdown = Shutdown(self.worker, grace_ms / 1_000)
         self.callbacks = self.worker.callbacks
         self.timers = DueTimers(self.worker, self.writer, self.clock)
-        self.notices = Notices()
+        self.notices = Alerts()
         self._reporter = AlertReporter(self.store, self.readers, self.clock, self.notices)
         self._membership: Membership | None = None
-        self._unattend: Callable[[], None] = lambda: None
+        self._stop_monitoring: Callable[[], None] = lambda: None
         self.router: ChangeRouter = ChangeRouter(
             self.store,
             self.readers,
             self.writer,
             self.worker,
             self.timers,
-            watch=self._machine.watch_file(Path(f"{path}-wal")),
+            watch=self._backend.watch_file(Path(f"{path}-wal")),
             on_deleted=self._key_by_id.clear,
         )
         self.store.watched_among = self.router.watched_among
@@ -190,10 +190,10 @@ class EmbeddedEngine:
 
     async def begin(self, *, worker: bool, log_level: int) -> None:
         """Register as a worker, or only follow changes if `worker` is False."""
-        admit = self.worker.claims.claim_touched if worker else overflow.admit_queued_runs
+        admit = self.worker.claimer.claim_newly_ready if worker else overflow.admit_queued_runs
         self.store.after = partial(self._before_commit, admit)
         if worker:
-            self._unattend = self._machine.attend(self.worker, log_level)
+            self._stop_monitoring = self._backend.monitor(self.worker, log_level)
             self._membership = Membership(
                 self.store, self.writer, self.worker, self.clock, self.ids, self._on_membership_check
             )
@@ -212,10 +212,10 @@ class EmbeddedEngine:
         for problem, error in transaction.item_errors:
             self.writer.errors.report(problem, error)
 
-    def _on_group(self, group: Group) -> None:
+    def _on_commit(self, group: CommitBatch) -> None:
         for state in group.doubtful:
             self.worker.release_claim(state)
-        self.worker.claims.on_commit(group)
+        self.worker.claimer.on_commit(group)
         self.router.distribute(group.external_changes)
         self.router.distribute(group.changes)
         self._reporter.on_changes(group.changes)
@@ -225,7 +225,7 @@ class EmbeddedEngine:
     async def find(self, run_id: str) -> RunState:
         """Return the run with that id, which may be shortened."""
         self._check_open()
-        return self._cache_key(await self.readers.look(lambda reading: find_run(reading, run_id)))
+        return self._cache_key(await self.readers.read_small(lambda reader: find_run(reader, run_id)))
 
     def _cache_key(self, state: RunState) -> RunState:
         self._key_by_id[state.id] = state.key
@@ -278,15 +278,15 @@ class EmbeddedEngine:
         # Add the listener as soon as the run is stored, so that it misses no change.
         state, is_new = await self.writer.execute(
             lambda transaction: self.worker.accept(transaction, start, options, who),
-            human=True,
+            force_sync=True,
             at_once=lambda stored: self.router.watch(stored[0].key, listener),
         )
         if not is_new:
             state = await self.find(state.id)  # it may have ended in the same commit
         if not is_new and start.idempotency_key is not None:
             await check_same_input(self.readers, defined, start, state)
-        if not is_new and (command := joining(start, state)) is not None:
-            state = (await self.writer.execute(lambda one: one.apply(state.key, command), human=True)).state
+        if not is_new and (command := add_starters_command(start, state)) is not None:
+            state = (await self.writer.execute(lambda one: one.apply(state.key, command), force_sync=True)).state
         self._cache_key(state)
         return StoredUpdate(self.store.here, self.store.owned.get(state.key, state), reply=state.id)
 
@@ -297,7 +297,7 @@ class EmbeddedEngine:
         known = None
         if start.idempotency_key is not None:
             keyed = (start.workflow, start.idempotency_key)
-            rows = await self.readers.look(lambda reading: reading.rows("load_run_by_key", keyed))
+            rows = await self.readers.read_small(lambda reader: reader.rows("load_run_by_key", keyed))
             known = run_of_row(rows[0]) if rows else None
         if known is not None:
             await check_same_input(self.readers, workflow, start, known)
@@ -327,19 +327,21 @@ class EmbeddedEngine:
                     start._replace(id=derived_id(workflow.name, one), idempotency_key=one)
                     for start, one in zip(some, keys, strict=True)
                 ]
-            ids += await self.writer.execute(partial(accept_many, starts=some, who=who), human=True)
+            ids += await self.writer.execute(partial(accept_many, starts=some, who=who), force_sync=True)
         return ids
 
-    async def _commit(self, run: Callable[[Transaction], Change], listener: Listener | None, *, human: bool) -> Update:
+    async def _commit(
+        self, run: Callable[[Transaction], Change], listener: Listener | None, *, force_sync: bool
+    ) -> Update:
         def on_commit(change: Change) -> None:
             self.router.watch(change.state.key, listener)
 
         # Add the listener before anything else can happen to the run, so that it sees even the first change.
-        change = await self.writer.execute(run, human=human, at_once=on_commit)
+        change = await self.writer.execute(run, force_sync=force_sync, at_once=on_commit)
         state = self.store.owned.get(change.state.key)
         if state is None and not change.events:
             # The run already existed, and may have ended in the same commit.
-            state = await self.readers.look(lambda reading: reading.load(change.state.key))
+            state = await self.readers.read_small(lambda reader: reader.load(change.state.key))
         return StoredUpdate(self.store.here, state or change.state, reply=change.state.id)
 
     async def take_over(
@@ -363,7 +365,9 @@ class EmbeddedEngine:
             by=by,
             who=who,
         )
-        return await self._commit(lambda transaction: retry_fork.take_over(transaction, key, new), listener, human=True)
+        return await self._commit(
+            lambda transaction: retry_fork.retry_or_fork(transaction, key, new), listener, force_sync=True
+        )
 
     async def execute(self, run_id: str, command: c.Command) -> Update:
         key = await self._key_of(run_id)
@@ -389,32 +393,32 @@ class EmbeddedEngine:
                 rejections.append(decision.error)
             return decision.state, decision.reply
 
-        state, reply = await self.writer.execute(do, human=isinstance(command, _SYNCED_COMMANDS))
+        state, reply = await self.writer.execute(do, force_sync=isinstance(command, _SYNCED_COMMANDS))
         if rejections:
             raise rejections[0]
         if isinstance(reply, RequestState):
-            reply = shown_request(reply, state.id, state.workflow)
+            reply = wire_request(reply, state.id, state.workflow)
         return StoredUpdate(self.store.here, state, reply=True if reply is None else reply)
 
     async def send(self, message: Message, run_id: str | None = None) -> int:
         who, by = acting.get(), message.by or self.person
         check_person(by)
         if is_large(message.value):
-            message = message._replace(value=stand_in(message.value.encode()))
+            message = message._replace(value=placeholder_for(message.value.encode()))
             self.writer.has_large = True
         if run_id is None:
             self._check_open()
             return await self.writer.execute(
-                lambda transaction: messages.send(transaction, message, by, who), human=True
+                lambda transaction: messages.send(transaction, message, by, who), force_sync=True
             )
         key = await self._key_of(run_id)
         return await self.writer.execute(
-            lambda transaction: messages.send_to(transaction, key, message, by, who), human=True
+            lambda transaction: messages.send_to(transaction, key, message, by, who), force_sync=True
         )
 
     async def schedules(self) -> list[ScheduleInfo]:
         await self._yield_to_loop()
-        return await self.readers.look(partial(schedule_views.all_schedules, now=self.clock.now()))
+        return await self.readers.read_small(partial(schedule_views.all_schedules, now=self.clock.now()))
 
     async def set_schedule(self, schedule: NewSchedule, by: str | None) -> ScheduleInfo:
         return await self._schedule(schedules.put, schedules.new_schedule(schedule, self.clock.now()), by)
@@ -426,10 +430,10 @@ class EmbeddedEngine:
         self._check_open()
         who, by = acting.get(), by or self.person
         check_person(by)
-        done = await self.writer.execute(lambda transaction: act(transaction, about, by=by, who=who), human=True)
+        done = await self.writer.execute(lambda transaction: act(transaction, about, by=by, who=who), force_sync=True)
         if self._membership is not None:
             self.timers.note(done.next_at)
-        return await self.readers.look(partial(schedule_views.info_of, schedule=done, now=self.clock.now()))
+        return await self.readers.read_small(partial(schedule_views.info_of, schedule=done, now=self.clock.now()))
 
     async def backfill(self, name: str, start: datetime, end: datetime, by: str | None) -> list[str]:
         self._check_open()
@@ -437,7 +441,7 @@ class EmbeddedEngine:
         check_person(by)
         return await self.writer.execute(
             lambda transaction: schedules.backfill(transaction, self.worker.starts, name, start, end, by, who),
-            human=True,
+            force_sync=True,
         )
 
     async def _on_membership_check(self, is_oldest: bool) -> None:
@@ -449,11 +453,11 @@ class EmbeddedEngine:
     async def get(self, run_id: str, listener: Listener | None = None) -> Update:
         await self._yield_to_loop()
         if listener is None:
-            return await self.readers.look(partial(self._read_update, run_id))
+            return await self.readers.read_small(partial(self._read_update, run_id))
         # Add the listener before the read, so that it misses nothing in between.
         stop, is_final = self.router.listeners.add(await self._key_of(run_id), listener), True
         try:
-            update = await self.readers.look(partial(self._read_update, run_id))
+            update = await self.readers.read_small(partial(self._read_update, run_id))
             is_final = update.status.is_final
         finally:
             if is_final:
@@ -461,41 +465,41 @@ class EmbeddedEngine:
         self.router.feed.ensure()
         return update
 
-    def _read_update(self, run_id: str, reading: Reading) -> Update:
-        update = whole_update(reading, find_run(reading, run_id))
-        if reading is not self.store.here:
+    def _read_update(self, run_id: str, reader: Reader) -> Update:
+        update = whole_update(reader, find_run(reader, run_id))
+        if reader is not self.store.here:
             update.keep(self.store.here)
         return update
 
     async def list_runs(self, filter: Filter, limit: int, cursor: str | None) -> Page[RunSnapshot]:
-        return await self._fill(RunPage(filter, limit, cursor, self.store.words))
+        return await self._fill(RunPage(filter, limit, cursor, self.store.dialect))
 
     async def requests(self, filter: RequestFilter, limit: int, cursor: str | None) -> Page[Request]:
         return await self._fill(RequestPage(filter, limit, cursor, self.clock.now()))
 
     async def _fill(self, page: RunPage | RequestPage) -> Page[Any]:
         self._check_open()
-        while not await self.readers.ask(page.read):
+        while not await self.readers.read(page.read):
             pass
         return page.page()
 
     async def find_request(self, request_id: str) -> Request:
         await self._yield_to_loop()
-        return await self.readers.look(lambda reading: find_request(reading, request_id))
+        return await self.readers.read_small(lambda reader: find_request(reader, request_id))
 
     def recent_logs(self, run_id: str) -> list[str]:
         self._check_open()
         key = self._key_by_id.get(run_id) or self._cache_key(find_run(self.store.here, run_id)).key
-        rows = self.store.here.shown("newest_logs", (key, _limits.LOG_LINES_IN_MEMORY))
+        rows = self.store.here.rows_for_display("newest_logs", (key, _limits.LOG_LINES_IN_MEMORY))
         return [message for _id, _at, _level, message, *_ in reversed(rows)]
 
     async def logs(self, run_id: str, after: int, limit: int) -> list[LogLine]:
         key = (await self.find(run_id)).key
-        return await self.readers.ask(lambda reading: listing.log_lines(reading, key, after, limit))
+        return await self.readers.read(lambda reader: listing.log_lines(reader, key, after, limit))
 
     async def steps(self, run_id: str) -> list[StepRecord]:
         run = await self.find(run_id)
-        found = await self.readers.ask(lambda reading: read_steps(reading, run))
+        found = await self.readers.read(lambda reader: read_steps(reader, run))
         return with_running(found, self.worker.running.of(run.key))
 
     async def events(self, run_id: str | None, after: int) -> AsyncIterator[Event]:
@@ -506,14 +510,14 @@ class EmbeddedEngine:
         try:
             while True:
                 waiting.clear()
-                found = await self.readers.look(partial(_events_after, key, after, ids))
+                found = await self.readers.read_small(partial(_events_after, key, after, ids))
                 for event in found:
                     after = event.cursor if key is None else event.number
                     yield event
                 if len(found) == _EVENTS_AT_ONCE:
                     await asyncio.sleep(0)  # or reading a long history would block the event loop
                 if key is not None and not found:
-                    state = await self.readers.look(partial(_load, key))
+                    state = await self.readers.read_small(partial(_load, key))
                     if state is None:
                         raise RunNotFoundError(run_id or "")
                     if state.is_final and after >= state.event:
@@ -529,12 +533,12 @@ class EmbeddedEngine:
         key = None if run_id is None else (await self.find(run_id)).key
         self._check_open()
         if limit < 0:
-            return await self.readers.ask(lambda reading: listing.newest_events(reading, key, -limit))
-        return await self.readers.ask(lambda reading: listing.events_after(reading, key, after, limit, {}))
+            return await self.readers.read(lambda reader: listing.newest_events(reader, key, -limit))
+        return await self.readers.read(lambda reader: listing.events_after(reader, key, after, limit, {}))
 
     async def read_heads(self, run_id: str, after: int, limit: int) -> list[EventHead]:
         key = (await self.find(run_id)).key
-        return await self.readers.ask(lambda reading: listing.event_heads(reading, key, after, limit))
+        return await self.readers.read(lambda reader: listing.event_heads(reader, key, after, limit))
 
     async def parts(self, run_id: str) -> AsyncIterator[Part]:
         state, run_by_wakeup = await self.find(run_id), self.worker.running.parts.run_by_wakeup
@@ -546,7 +550,7 @@ class EmbeddedEngine:
             while not reader.is_over:
                 self._check_open()
                 reader.wakeup.clear()
-                found = await self.readers.look(reader.read)
+                found = await self.readers.read_small(reader.read)
                 for part in found:
                     yield part
                 if not found and not reader.is_over:
@@ -558,14 +562,14 @@ class EmbeddedEngine:
     async def whole(self, holder: Holder) -> Holder:
         if not whole_bytes(holder):
             return holder
-        return await self.readers.ask(lambda reading: with_whole_value(reading, holder))
+        return await self.readers.read(lambda reader: with_whole_value(reader, holder))
 
     async def read_value(self, run_id: str, digest: str) -> AsyncIterator[bytes]:
         key, number, read = (await self.find(run_id)).key, 0, sha256()
-        if not await self.readers.look(lambda reading: reading.rows("find_use", (key, digest))):
+        if not await self.readers.read_small(lambda reader: reader.rows("find_use", (key, digest))):
             raise ValueNotFoundError(run_id, digest)
         while True:
-            found = await self.readers.ask(partial(_read_part, digest, number))
+            found = await self.readers.read(partial(_read_part, digest, number))
             if found is None:
                 break
             read.update(found)
@@ -585,7 +589,9 @@ class EmbeddedEngine:
     async def delete(self, run_id: str) -> None:
         run, who = await self.find(run_id), acting.get()
         self.run_logs.flush()
-        await self.writer.execute(lambda transaction: retention.delete(transaction, run.key, run.id, who), human=True)
+        await self.writer.execute(
+            lambda transaction: retention.delete(transaction, run.key, run.id, who), force_sync=True
+        )
         self.router.notify_deleted()
 
     async def prune(self, older_than: datetime | timedelta) -> int:
@@ -599,10 +605,10 @@ class EmbeddedEngine:
         after: int | None = 0
         while after is not None:
             some = partial(retention.prune, before=before, who=who, after=after)
-            count, after = await self.writer.execute(some, human=True)
+            count, after = await self.writer.execute(some, force_sync=True)
             removed += count
         self.router.notify_deleted()
-        await retention.reclaim_space(self.store, self._machine.new_thread())
+        await retention.reclaim_space(self.store, self._backend.new_thread())
         return removed
 
     async def backup(self, target: Path) -> None:
@@ -610,11 +616,11 @@ class EmbeddedEngine:
         await asyncio.to_thread(self.store.backup, target, self.clock.now())
 
     def workflows(self) -> list[WorkflowInfo]:
-        return [known_workflows()[name].info for name in sorted(self.worker.claims.selected or known_workflows())]
+        return [known_workflows()[name].info for name in sorted(self.worker.claimer.selected or known_workflows())]
 
     async def statistics(self) -> Statistics:
         self._check_open()
-        return await self.readers.ask(partial(count, now=self.clock.now()))
+        return await self.readers.read(partial(count, now=self.clock.now()))
 
     async def failures(self, filter: Filter, columns: int) -> Failures:
         return await self._aggregate(endings.failures, filter, columns)
@@ -624,20 +630,22 @@ class EmbeddedEngine:
 
     async def _aggregate(self, aggregate: Callable[..., T], filter: Filter, columns: int) -> T:
         self._check_open()
-        words, now = self.store.words, self.clock.now()
-        return await self.readers.ask(lambda reading: aggregate(reading, filter, columns, words, now))
+        words, now = self.store.dialect, self.clock.now()
+        return await self.readers.read(lambda reader: aggregate(reader, filter, columns, words, now))
 
     async def problems(self) -> list[str]:
         self._check_open()
         try:
-            await self.writer.execute(retention.touch, human=True)  # synced, like a start
+            await self.writer.execute(retention.touch, force_sync=True)  # synced, like a start
         except StoreError as error:
             return [str(error)]
         return []
 
     async def workers(self) -> list[WorkerInfo]:
         await self._yield_to_loop()
-        rows = await self.readers.look(lambda reading: reading.shown("all_workers", (_limits.PAGE_SIZE,)))
+        rows = await self.readers.read_small(
+            lambda reader: reader.rows_for_display("all_workers", (_limits.PAGE_SIZE,))
+        )
         return [worker_info(row, self.clock.now()) for row in rows]
 
     async def evict(self, worker_id: str) -> int:
@@ -660,7 +668,7 @@ class EmbeddedEngine:
         self.run_logs.flush()
         if self._membership is not None and not self.shutdown.keeps_runs:
             await self._membership.leave()
-        self._unattend()
+        self._stop_monitoring()
         try:
             await self.readers.close()
             await self.writer.close()

@@ -27,7 +27,7 @@ from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.votes import check_person, identity
 from osprotocol._tasks import cancel_all
-from osprotocol._text.alerts import Notices
+from osprotocol._text.alerts import Alerts
 from osprotocol.engine import (
     EventHead,
     Filter,
@@ -110,7 +110,7 @@ class HttpEngine:
         self.stream = Stream(self.calls, self._is_interested, self._on_message, self._on_open, self._ring)
         self.watches = Watches(self.calls, self.stream.ensure)
         self._clock = clock or SystemClock()
-        self.notices = Notices()
+        self.notices = Alerts()
         self._workflows: list[WorkflowInfo] = []
         self._logs = RecentLogs()
         self._reading: dict[str, asyncio.Task[None]] = {}

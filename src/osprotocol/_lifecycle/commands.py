@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from osprotocol._lifecycle.eligibility import Standing
+from osprotocol._lifecycle.eligibility import Eligibility
 from osprotocol._lifecycle.policy import Quota
 from osprotocol.protocol.approval import Channel
 
@@ -252,7 +252,7 @@ class Vote(NamedTuple):
     """One person's yes or no. `request_id` None means the only open approval.
 
     `channel` is where a program could vote without that person: the request has to allow it. `value` is JSON of what is
-    approved, if that is not what was asked about. `standing` is what the store says of them, not they.
+    approved, if that is not what was asked about. `eligibility` is what the store says of them, not they.
     """
 
     by: str
@@ -262,7 +262,7 @@ class Vote(NamedTuple):
     seen: str | None = None
     channel: Channel | None = None
     value: str | None = None
-    standing: Standing = Standing()
+    eligibility: Eligibility = Eligibility()
 
 
 class Respond(NamedTuple):
@@ -272,7 +272,7 @@ class Respond(NamedTuple):
     answer: str
     request_id: str | None = None
     seen: str | None = None
-    standing: Standing = Standing()
+    eligibility: Eligibility = Eligibility()
 
 
 class Delegate(NamedTuple):
@@ -282,7 +282,7 @@ class Delegate(NamedTuple):
     to: str
     request_id: str | None = None
     reason: str | None = None
-    standing: Standing = Standing()
+    eligibility: Eligibility = Eligibility()
 
 
 class Reassign(NamedTuple):
@@ -293,7 +293,7 @@ class Reassign(NamedTuple):
     to: str
     request_id: str
     reason: str | None = None
-    standing: Standing = Standing()
+    eligibility: Eligibility = Eligibility()
 
 
 class AddStarters(NamedTuple):

@@ -1,4 +1,4 @@
-"""Who may answer a request, and on whose behalf. Votes, inputs, the inbox and every button use `seat_of`.
+"""Who may answer a request, and on whose behalf. Votes, inputs, the inbox and every button use `voter_slot_of`.
 
 Each person answers at most once, and each approver's voter slot counts once, whoever fills it.
 """
@@ -42,13 +42,13 @@ identity: Callable[[str], str] = _NameCache(
 ).__getitem__
 """Return the form of a name that is used for storage, for sign-in and for checking recorded votes.
 
-Stored data depends on it, so it must not change. To check a new answer, compare with `Standing.key`.
+Stored data depends on it, so it must not change. To check a new answer, compare with `Eligibility.key`.
 """
 name_key: Callable[[str], str] = _NameCache(lambda name: identity(strip_invisible(name))).__getitem__
 """Return the form in which spellings are compared: the `identity` without invisible characters."""
 
 
-class Bar(Enum):
+class DenialReason(Enum):
     """Why a person may not answer. Each value completes a sentence that starts with their name."""
 
     NOT_NAMED = "is not an approver"
@@ -62,27 +62,27 @@ class Bar(Enum):
     OTHER_WORKFLOW = "is limited to other workflows"
 
 
-class Standing(NamedTuple):
+class Eligibility(NamedTuple):
     """What the user directory knows about a person who answers and those they represent. Names are `key` values.
 
     Attributes:
         memberships: (person, group) pairs, for this person and for those who delegated to them.
-        covers: absent users who have this person as their deputy.
+        deputy_for: absent users who have this person as their deputy.
         disabled: those who may no longer answer, so that nobody may on their behalf either.
-        restrained: those who may not approve a run that they started, unless the request names them.
+        no_self_approval: those who may not approve a run that they started, unless the request names them.
         is_at_user: this person is a user whose name begins with ``@``, which the first release allowed.
         aliases: (account address, user name) pairs.
-        barred: those who cannot answer even with direct access to the database, each with the denial reason.
+        denials: those who cannot answer even with direct access to the database, each with the denial reason.
         is_alone: nobody else could approve this person's edit.
     """
 
     memberships: frozenset[tuple[str, str]] = frozenset()
-    covers: frozenset[str] = frozenset()
+    deputy_for: frozenset[str] = frozenset()
     disabled: frozenset[str] = frozenset()
-    restrained: frozenset[str] = frozenset()
+    no_self_approval: frozenset[str] = frozenset()
     is_at_user: bool = False
     aliases: frozenset[tuple[str, str]] = frozenset()
-    barred: frozenset[tuple[str, Bar]] = frozenset()
+    denials: frozenset[tuple[str, DenialReason]] = frozenset()
     is_alone: bool = False
 
     def key(self, name: str) -> str:
@@ -94,7 +94,7 @@ class Standing(NamedTuple):
         return spelled
 
 
-class Seat(NamedTuple):
+class VoterSlot(NamedTuple):
     """A voter slot: the right to give one of a request's answers.
 
     Attributes:
@@ -113,9 +113,9 @@ class Seat(NamedTuple):
 
 
 class _VoterSlots:
-    """The voter slots of one request, for the people that a `Standing` describes."""
+    """The voter slots of one request, for the people that a `Eligibility` describes."""
 
-    def __init__(self, request: RequestState, eligibility: Standing) -> None:
+    def __init__(self, request: RequestState, eligibility: Eligibility) -> None:
         self._request, self._eligibility, self._key = request, eligibility, eligibility.key
         self.rules = parse_rules(request.rules)
         self.answers: list[dict[str, Any]] = decode(request.responses)
@@ -127,39 +127,41 @@ class _VoterSlots:
                 self.names_by_person.setdefault(self._key(name), {})[identity(name)] = name
         self.reassigned = [one for one in self.rules.handed if one.reassigned]
 
-    def own(self, person: str, *, to_reassign: bool = False) -> Seat | Bar:
+    def own(self, person: str, *, to_reassign: bool = False) -> VoterSlot | DenialReason:
         """Return a person's own slot, unless an admin reassigned it; otherwise the denial reason."""
         owner, reassigned_away = self._key(person), {identity(one.by) for one in self.reassigned}
         names = self.names_by_person.get(owner)
         if names is None:
-            return Bar.REASSIGNED if owner in map(self._key, reassigned_away) else self.by_name(person)
+            return DenialReason.REASSIGNED if owner in map(self._key, reassigned_away) else self.by_name(person)
         remaining = sorted(names.keys() - reassigned_away, key=lambda name: (name != identity(person), name))
         slots = [self.by_name(names[name], is_reassigned=to_reassign) for name in remaining]
-        return next((slot for slot in slots if isinstance(slot, Seat)), slots[0] if slots else Bar.REASSIGNED)
+        return next(
+            (slot for slot in slots if isinstance(slot, VoterSlot)), slots[0] if slots else DenialReason.REASSIGNED
+        )
 
-    def by_name(self, name: str, *, is_reassigned: bool = False) -> Seat | Bar:
+    def by_name(self, name: str, *, is_reassigned: bool = False) -> VoterSlot | DenialReason:
         """Return the slot with this name, or the reason why nobody may answer from it."""
         key, rules, eligibility = self._key, self.rules, self._eligibility
         owner = key(name)
         if owner in map(key, rules.not_by):
-            return Bar.NOT_BY
+            return DenialReason.NOT_BY
         if owner in map(key, rules.starters):
             if rules.four_eyes:
-                return Bar.FOUR_EYES
+                return DenialReason.FOUR_EYES
             if (
                 self._request.kind == "approval"
-                and owner in eligibility.restrained
+                and owner in eligibility.no_self_approval
                 and owner not in self.names_by_person
             ):
-                return Bar.OWN_RUN
+                return DenialReason.OWN_RUN
         if self._is_taken(name, is_reassigned):
-            return Bar.TAKEN
+            return DenialReason.TAKEN
         if not self._approvers or owner in self.names_by_person:
-            return Seat(name)
+            return VoterSlot(name)
         for group in () if self._request.at_sign == "person" else filter(is_group, self._approvers):
             if (owner, group_key(group)) in eligibility.memberships:
-                return Seat(name, group)
-        return Bar.NOT_NAMED
+                return VoterSlot(name, group)
+        return DenialReason.NOT_NAMED
 
     def _is_taken(self, name: str, is_reassigned: bool) -> bool:
         """Return whether a slot is used. A person listed twice answers once, unless an admin reassigns one name."""
@@ -171,45 +173,49 @@ class _VoterSlots:
             return bool(used)
         return identity(name) in used if is_reassigned else bool(used - {identity(one.by) for one in self.reassigned})
 
-    def reassigned_to(self, person: str) -> list[Seat | Bar]:
+    def reassigned_to(self, person: str) -> list[VoterSlot | DenialReason]:
         """Return the slots that an admin reassigned to a person."""
         theirs = (one.by for one in self.reassigned if self._key(one.to) == self._key(person))
         return [self.by_name(name, is_reassigned=True) for name in theirs]
 
 
 @reads_stored
-def seat_of(request: RequestState, person: str, eligibility: Standing) -> Seat | Bar:
+def voter_slot_of(request: RequestState, person: str, eligibility: Eligibility) -> VoterSlot | DenialReason:
     """Return the slot from which a person may answer a request now, or the denial reason."""
     voter_slots, me = _VoterSlots(request, eligibility), eligibility.key(person)
     if any(eligibility.key(answer["by"]) == me for answer in voter_slots.answers):
-        return Bar.ANSWERED
-    if request.kind != "attention" and me in (barred := dict(eligibility.barred)):
+        return DenialReason.ANSWERED
+    if request.kind != "attention" and me in (barred := dict(eligibility.denials)):
         return barred[me]
     own = voter_slots.own(person)
-    if isinstance(own, Seat):
+    if isinstance(own, VoterSlot):
         return own._replace(is_alias=identity(own.name) != identity(person))
-    if own not in (Bar.NOT_NAMED, Bar.REASSIGNED):
+    if own not in (DenialReason.NOT_NAMED, DenialReason.REASSIGNED):
         return own
-    if own is Bar.REASSIGNED and (denial := voter_slots.by_name(person)) in (Bar.NOT_BY, Bar.FOUR_EYES, Bar.OWN_RUN):
+    if own is DenialReason.REASSIGNED and (denial := voter_slots.by_name(person)) in (
+        DenialReason.NOT_BY,
+        DenialReason.FOUR_EYES,
+        DenialReason.OWN_RUN,
+    ):
         return denial
     delegators = [one.by for one in voter_slots.rules.handed if not one.reassigned and eligibility.key(one.to) == me]
-    covered = [owner for owner in voter_slots.names_by_person if owner in eligibility.covers]
+    covered = [owner for owner in voter_slots.names_by_person if owner in eligibility.deputy_for]
     others = [
         voter_slots.own(name) for name in (*delegators, *covered) if eligibility.key(name) not in eligibility.disabled
     ]
-    return next((slot for slot in (*voter_slots.reassigned_to(person), *others) if isinstance(slot, Seat)), own)
+    return next((slot for slot in (*voter_slots.reassigned_to(person), *others) if isinstance(slot, VoterSlot)), own)
 
 
 @reads_stored
-def seat_to_reassign(request: RequestState, person: str, eligibility: Standing) -> Seat | Bar:
+def voter_slot_to_reassign(request: RequestState, person: str, eligibility: Eligibility) -> VoterSlot | DenialReason:
     """Return a person's unused slot, now or after escalation, even if they can no longer answer themselves."""
     voter_slots = _VoterSlots(with_later_approvers(request), eligibility)
     own = voter_slots.own(person, to_reassign=True)
-    if own is Bar.TAKEN and any(
+    if own is DenialReason.TAKEN and any(
         eligibility.key(answer["by"]) == eligibility.key(person) for answer in voter_slots.answers
     ):
-        return Bar.ANSWERED
-    return next((slot for slot in (own, *voter_slots.reassigned_to(person)) if isinstance(slot, Seat)), own)
+        return DenialReason.ANSWERED
+    return next((slot for slot in (own, *voter_slots.reassigned_to(person)) if isinstance(slot, VoterSlot)), own)
 
 
 def with_later_approvers(request: RequestState) -> RequestState:
@@ -220,7 +226,7 @@ def with_later_approvers(request: RequestState) -> RequestState:
     return request._replace(approvers=encode([*decode(request.approvers), *rules.escalate_to]))
 
 
-def required_of(request: RequestState) -> int:
+def required_approvals_of(request: RequestState) -> int:
     """Return how many approvals are needed. With four eyes, an edited payload needs a second person."""
     if request.required > 1 or request.kind != "approval" or request.answer is None:
         return request.required
@@ -244,7 +250,7 @@ def slot_owner(answer: Mapping[str, Any]) -> str:
     return owner
 
 
-def free_seats(approvers: Sequence[str], excluded: Iterable[str], people: Iterable[str] = ()) -> int | None:
+def max_approvals_of(approvers: Sequence[str], excluded: Iterable[str], people: Iterable[str] = ()) -> int | None:
     """Return how many people can approve at most; None if there is no bound, because anyone or a group may.
 
     `people` are names that are known not to be groups, even if they begin with ``@``.
@@ -260,7 +266,7 @@ def check_quorum(approvers: Sequence[str], required: int, excluded: Sequence[str
     Raises:
         InvalidOptionError: there are too few approvers.
     """
-    max_approvals = free_seats(approvers, excluded)
+    max_approvals = max_approvals_of(approvers, excluded)
     if max_approvals is not None and required > max_approvals:
         people = set(map(identity, approvers))
         without = sorted({name for name in excluded if identity(name) in people})
@@ -295,7 +301,7 @@ def verdict_of(
     if approvals >= required:
         return "approved"
     people = approvers if at_sign == "person" else [slot_owner(vote) for vote in votes if not vote.get("group")]
-    max_approvals = free_seats(approvers, excluded, people)
+    max_approvals = max_approvals_of(approvers, excluded, people)
     return (
         "rejected"
         if rejections >= threshold or (max_approvals is not None and max_approvals - rejections < required)

@@ -17,7 +17,7 @@ from osprotocol.errors import LimitExceededError
 _US_PER_MS = 1_000
 
 
-def check_one_more(run_id: str, count: int) -> None:
+def check_open_request_limit(run_id: str, count: int) -> None:
     """Check that a run with `count` open requests may open another.
 
     Raises:
@@ -37,7 +37,7 @@ def open_request(transition: Transition, command: OpenRequest) -> None:
     rules = _rules(transition, command)
     check_quorum((*command.approvers, *rules.escalate_to), command.required, rules.excluded)
     if command.kind != "attention":
-        check_one_more(state.id, state.open_requests)
+        check_open_request_limit(state.id, state.open_requests)
     number = state.event + len(transition.events) + 1
     expires_at = None if command.timeout_ms is None else transition.now + command.timeout_ms * _US_PER_MS
     request = RequestState(

@@ -109,11 +109,11 @@ def approval_request(
         auto_approve=config.auto_approve_on_timeout,
         channels=config.channels,
         on_reject=on_reject,
-        **who_may(config),
+        **eligibility_fields(config),
     )
 
 
-def who_may(config: ApprovalConfig) -> dict[str, Any]:
+def eligibility_fields(config: ApprovalConfig) -> dict[str, Any]:
     """Return the `OpenRequest` fields for who may answer, from when, and how often they are reminded."""
     names = ("approvers", "four_eyes", "not_by", "escalate_ms", "escalate_to", "remind_ms")
     return {name: getattr(config, name) for name in names}
@@ -121,7 +121,11 @@ def who_may(config: ApprovalConfig) -> dict[str, Any]:
 
 def rules_of(config: ApprovalConfig) -> tuple[dict[str, Any], ...]:
     """Return the eligibility rules other than the approvers, as replay compares them; empty if there are none."""
-    rules = {name: value for name, value in who_may(config).items() if name not in ("approvers", "remind_ms") and value}
+    rules = {
+        name: value
+        for name, value in eligibility_fields(config).items()
+        if name not in ("approvers", "remind_ms") and value
+    }
     return (rules,) if rules else ()
 
 

@@ -7,7 +7,7 @@ from typing import Any, cast
 
 from osprotocol._clock import to_datetime
 from osprotocol._lifecycle.edits import is_changed, payload_of
-from osprotocol._lifecycle.eligibility import required_of
+from osprotocol._lifecycle.eligibility import required_approvals_of
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.schema import as_shown
 from osprotocol._lifecycle.spending import account_of, is_for_budget
@@ -197,7 +197,7 @@ def request_of(state: RequestState, run_id: str, workflow: str) -> Request:
         escalate_to=() if rules.escalated else rules.escalate_to,
         escalates_at=None if rules.escalated else _moment(rules.escalate_at),
         delegations=tuple(Delegation(**one._asdict()) for one in rules.handed) if rules.handed else (),
-        required_approvals=required_of(state),
+        required_approvals=required_approvals_of(state),
         reject_threshold=state.threshold,
         auto_approve_on_timeout=bool(state.auto_approve),
         channels=tuple(decode(state.channels)),

@@ -20,16 +20,16 @@ from osprotocol._lifecycle.commands import (
     Vote,
 )
 from osprotocol._lifecycle.eligibility import (
-    Bar,
-    Seat,
-    Standing,
+    DenialReason,
+    Eligibility,
+    VoterSlot,
     is_group,
     name_key,
-    required_of,
-    seat_of,
-    seat_to_reassign,
+    required_approvals_of,
     slot_owner,
     verdict_of,
+    voter_slot_of,
+    voter_slot_to_reassign,
 )
 from osprotocol._lifecycle.eligibility import identity as identity
 from osprotocol._lifecycle.policy import with_starters
@@ -38,7 +38,7 @@ from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.transition import Transition
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import is_large, stand_in
+from osprotocol._values.large import is_large, placeholder_for
 from osprotocol.errors import (
     AmbiguousRequestError,
     ChannelNotAllowedError,
@@ -84,7 +84,7 @@ def decided_by(status: str, answered: Sequence[str]) -> str | None:
     return answered[-1] if answered and status in _DECIDED_BY_PEOPLE else None
 
 
-def check_winner(run_id: str, is_final: bool, request_id: str, status: str, answered: Sequence[str]) -> None:
+def check_not_decided(run_id: str, is_final: bool, request_id: str, status: str, answered: Sequence[str]) -> None:
     """Report who decided first, when an answer finds no open request of its kind. Takes the latest such request.
 
     Raises:
@@ -119,7 +119,7 @@ def _ready_to_answer(
     kinds: tuple[str, ...],
     by: str,
     seen: str | None,
-    eligibility: Standing,
+    eligibility: Eligibility,
 ) -> tuple[RequestState, str] | None:
     """Return the request and the person's key; None if the answer is too late, which sets `transition.error`."""
     check_person(by)
@@ -147,24 +147,24 @@ def _escalate_if_due(transition: Transition, request: RequestState) -> RequestSt
     return request if escalation is None or transition.now < escalation else escalate(transition, request)
 
 
-def _voter_slot(transition: Transition, request: RequestState, command: Vote | Respond | Delegate) -> Seat:
+def _voter_slot(transition: Transition, request: RequestState, command: Vote | Respond | Delegate) -> VoterSlot:
     """Return the voter slot that the command's author answers from.
 
     Raises:
         NotAnApproverError: they have no slot.
         InvalidNameError: the name is that of a group.
     """
-    if request.at_sign == "group" and not command.standing.is_at_user:
+    if request.at_sign == "group" and not command.eligibility.is_at_user:
         check_not_group(command.by)
-    slot = seat_of(request, command.by, command.standing)
-    if isinstance(slot, Bar):
-        why = "" if slot is Bar.NOT_NAMED else slot.value
+    slot = voter_slot_of(request, command.by, command.eligibility)
+    if isinstance(slot, DenialReason):
+        why = "" if slot is DenialReason.NOT_NAMED else slot.value
         raise NotAnApproverError(transition.state.id, request.id, command.by, tuple(decode(request.approvers)), why)
     return slot
 
 
 def _response_record(
-    transition: Transition, slot: Seat, by: str, approved: bool | None, reason: str | None
+    transition: Transition, slot: VoterSlot, by: str, approved: bool | None, reason: str | None
 ) -> dict[str, Any]:
     """Return an answer in its stored form."""
     record = {"by": by, "approved": approved, "reason": reason, "at": to_iso(transition.now)}
@@ -176,7 +176,7 @@ def vote(transition: Transition, command: Vote) -> None:
     found = _find_request(transition, command.request_id, ("approval",))
     command = edits.with_current_fields(found, command)
     version = edits.version_meant(found, command)
-    ready = _ready_to_answer(transition, command.request_id, ("approval",), command.by, version, command.standing)
+    ready = _ready_to_answer(transition, command.request_id, ("approval",), command.by, version, command.eligibility)
     if ready is None:
         return
     request, person = ready
@@ -196,7 +196,9 @@ def vote(transition: Transition, command: Vote) -> None:
     rules, vote_status = parse_rules(request.rules), "approved" if command.approved else "rejected"
     approvers = decode(request.approvers)
     approvers = [*approvers, *rules.escalate_to] if approvers else []
-    verdict = verdict_of(responses, approvers, required_of(request), request.threshold, rules.excluded, request.at_sign)
+    verdict = verdict_of(
+        responses, approvers, required_approvals_of(request), request.threshold, rules.excluded, request.at_sign
+    )
     request = request._replace(responses=encode(responses))
     data = {"requestId": request.id, "by": command.by, "vote": vote_status, "reason": command.reason}
     if verdict is not None:
@@ -213,7 +215,7 @@ def _has_voted(transition: Transition, request: RequestState, person: str, comma
     Raises:
         VoteConflictError: they cast the opposite vote.
     """
-    key = command.standing.key
+    key = command.eligibility.key
     previous = next((one["approved"] for one in decode(request.responses) if key(one["by"]) == person), None)
     if previous is not None and previous is not command.approved:
         raise VoteConflictError(transition.state.id, request.id, command.by, "approved" if previous else "rejected")
@@ -226,7 +228,7 @@ def _edit_payload(transition: Transition, request: RequestState, command: Vote, 
         voters = [response["by"] for response in decode(request.responses)]
         raise RequestClosedError(transition.state.id, request.id, request.status, decided_by(request.status, voters))
     request = edits.change_to(request, value)
-    if command.standing.is_alone and edits.is_changed(request):
+    if command.eligibility.is_alone and edits.is_changed(request):
         problem = (
             "with four_eyes another person must approve a change, and nobody else can; approve or reject it as it is"
         )
@@ -238,7 +240,7 @@ def _edit_payload(transition: Transition, request: RequestState, command: Vote, 
 
 def respond(transition: Transition, command: Respond) -> None:
     ready = _ready_to_answer(
-        transition, command.request_id, ("input", "attention"), command.by, command.seen, command.standing
+        transition, command.request_id, ("input", "attention"), command.by, command.seen, command.eligibility
     )
     if ready is None:
         return
@@ -268,21 +270,23 @@ def respond(transition: Transition, command: Respond) -> None:
 
 def deliver(transition: Transition, command: Deliver) -> None:
     """Deliver a message to the request that waits for it, unless that request has expired."""
-    ready = _ready_to_answer(transition, command.request_id, ("message",), command.by, None, Standing())
+    ready = _ready_to_answer(transition, command.request_id, ("message",), command.by, None, Eligibility())
     if ready is not None:
-        response = _response_record(transition, Seat(command.by), command.by, None, None)
+        response = _response_record(transition, VoterSlot(command.by), command.by, None, None)
         sent = {} if command.sent is None else {"sent": {"at": command.sent[0], "afterEvent": command.sent[1]}}
         _close_with_answer(transition, ready[0], response, command.value, {"message": command.number, **sent})
 
 
 def delegate(transition: Transition, command: Delegate) -> None:
     """Let another person answer on an approver's behalf."""
-    ready = _ready_to_answer(transition, command.request_id, ("approval", "input"), command.by, None, command.standing)
+    ready = _ready_to_answer(
+        transition, command.request_id, ("approval", "input"), command.by, None, command.eligibility
+    )
     if ready is None:
         return
     request, person = ready
     check_person(command.to)
-    run_id, key = transition.state.id, command.standing.key
+    run_id, key = transition.state.id, command.eligibility.key
     to = key(command.to)
     if request.at_sign != "person":
         check_not_group(command.to)
@@ -292,7 +296,7 @@ def delegate(transition: Transition, command: Delegate) -> None:
     approvers, slot = tuple(decode(request.approvers)), _voter_slot(transition, request, command)
     if not approvers:
         raise InvalidOptionError("to", f"request {request.id} names no approvers, so anyone may answer it already")
-    if person in command.standing.disabled:
+    if person in command.eligibility.disabled:
         why = "does not have the role approver, so a delegate's answer would not count"
         raise NotAnApproverError(run_id, request.id, command.by, approvers, why)
     if not slot.is_own(command.by):
@@ -301,9 +305,9 @@ def delegate(transition: Transition, command: Delegate) -> None:
     rules = parse_rules(request.rules)
     others = tuple(one for one in rules.handed if one.reassigned or key(one.by) != person)
     without_delegation = request._replace(rules=text_of(rules._replace(handed=others)))
-    target_slot = seat_of(without_delegation, command.to, command.standing._replace(covers=frozenset()))
-    if target_slot is not Bar.NOT_NAMED or to == person:
-        why = target_slot.value if isinstance(target_slot, Bar) else "may answer this already"
+    target_slot = voter_slot_of(without_delegation, command.to, command.eligibility._replace(deputy_for=frozenset()))
+    if target_slot is not DenialReason.NOT_NAMED or to == person:
+        why = target_slot.value if isinstance(target_slot, DenialReason) else "may answer this already"
         raise InvalidOptionError("to", "must be another person" if to == person else f"{command.to} {why}")
     delegations = (*others, Handed(command.by, command.to, command.reason))
     request = request._replace(rules=text_of(rules._replace(handed=delegations)))
@@ -315,10 +319,12 @@ def delegate(transition: Transition, command: Delegate) -> None:
 
 def reassign(transition: Transition, command: Reassign) -> None:
     """Move an approver's slot to another person. Stored as a delegation, so the approvers still match the code."""
-    ready = _ready_to_answer(transition, command.request_id, ("approval", "input"), command.by, None, command.standing)
+    ready = _ready_to_answer(
+        transition, command.request_id, ("approval", "input"), command.by, None, command.eligibility
+    )
     if ready is None:
         return
-    request, key = ready[0], command.standing.key
+    request, key = ready[0], command.eligibility.key
     for name in (command.old, command.to):
         check_person(name)
     check_not_group(command.to)
@@ -335,9 +341,9 @@ def reassign(transition: Transition, command: Reassign) -> None:
     ):
         transition.reply = request
         return
-    slot = seat_to_reassign(request, command.old, command.standing)
-    if isinstance(slot, Bar):
-        why = "" if slot is Bar.NOT_NAMED else slot.value
+    slot = voter_slot_to_reassign(request, command.old, command.eligibility)
+    if isinstance(slot, DenialReason):
+        why = "" if slot is DenialReason.NOT_NAMED else slot.value
         raise NotAnApproverError(transition.state.id, request.id, command.old, tuple(decode(request.approvers)), why)
 
     def is_replaced(one: Handed) -> bool:
@@ -346,11 +352,13 @@ def reassign(transition: Transition, command: Reassign) -> None:
     delegations = tuple(one for one in rules.handed if not is_replaced(one))
     if key(slot.name) != key(command.to):  # otherwise the slot returns to the approver whom the request names
         without_delegation = request._replace(rules=text_of(rules._replace(handed=delegations)))
-        target_slot = seat_of(without_delegation, command.to, command.standing._replace(covers=frozenset()))
-        if target_slot not in (Bar.NOT_NAMED, Bar.REASSIGNED):
+        target_slot = voter_slot_of(
+            without_delegation, command.to, command.eligibility._replace(deputy_for=frozenset())
+        )
+        if target_slot not in (DenialReason.NOT_NAMED, DenialReason.REASSIGNED):
             why = (
                 target_slot.value
-                if isinstance(target_slot, Bar)
+                if isinstance(target_slot, DenialReason)
                 else "may answer this already, and has only one answer"
             )
             raise InvalidOptionError("to", f"{command.to} {why}")
@@ -388,7 +396,7 @@ def _close_with_answer(
     transition: Transition, request: RequestState, response: dict[str, Any], answer: str, data: dict[str, Any]
 ) -> None:
     if request.kind != "attention" and is_large(answer):
-        answer = stand_in(answer.encode())
+        answer = placeholder_for(answer.encode())
     request = request._replace(answer=answer, responses=encode([*decode(request.responses), response]))
     close(transition, request, "answered", {"requestId": request.id, "by": response["by"], **data})
 

@@ -19,13 +19,13 @@ class Address(NamedTuple):
     Attributes:
         url: for libpq.
         schema: where our tables are.
-        bell: another URL of the same database, for the connection that is told of others' commits; "off" for none.
+        listen: another URL of the same database, for the connection that is told of others' commits; "off" for none.
         shown: without the password, for people.
     """
 
     url: str
     schema: str
-    bell: str
+    listen: str
     shown: str
 
 
@@ -43,11 +43,11 @@ def read_address(url: str) -> Address:
         settings = dict(parse_qsl(query, keep_blank_values=True, strict_parsing=bool(query)))
     except ValueError:
         raise InvalidOptionError("url", f"{query[:80]!r} after '?' must have the form name=value&name=value") from None
-    schema, bell = settings.pop("schema", "osp"), settings.pop("listen", "")
+    schema, listen = settings.pop("schema", "osp"), settings.pop("listen", "")
     if not _SCHEMA.fullmatch(schema):
         raise InvalidOptionError("url", f"the schema name {schema[:80]!r} is not valid; use a-z, 0-9 and _")
     shown = _PASSWORD.sub(r"\1@", place)
     if schema != "osp":
         shown = f"{shown}?schema={schema}"
     rest = urlencode(settings, quote_via=quote)
-    return Address(f"{place}?{rest}" if rest else place, schema, bell, shown)
+    return Address(f"{place}?{rest}" if rest else place, schema, listen, shown)

@@ -5,13 +5,13 @@ from __future__ import annotations
 from pathlib import Path
 
 from osprotocol._clock import Clock
-from osprotocol._engine.backend import Machine
+from osprotocol._engine.backend import Backend
 from osprotocol._postgres.address import Address
 from osprotocol._postgres.change_queue import ChangeQueue
 from osprotocol._postgres.store import Save, Store
 
 
-class PostgresMachine(Machine):
+class PostgresBackend(Backend):
     """Opens the database at an address. Notifications of its commits replace the watching of a file.
 
     Args:

@@ -13,7 +13,7 @@ from osprotocol._clock import monotonic_s
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RequestState, RunState
 from osprotocol._postgres.connection import Connection, translated
 from osprotocol._postgres.watermark import Watermark
-from osprotocol._store.reader import Reading
+from osprotocol._store.reader import Reader
 from osprotocol._store.transaction import RUN_KEY, RUN_OPEN_REQUESTS, run_of_row
 
 _IN_ORDER = ("events_since", "newest_events", "heads_since")
@@ -23,11 +23,11 @@ _IDLE_S = 3.0
 _RUN = REQUEST_COLUMNS.index("run")
 
 
-class PostgresReading(Reading):
+class PostgresReader(Reader):
     """Runs queries, each against the current state of the database. Used by one thread at a time.
 
     Args:
-        shown: the database, for errors.
+        rows_for_display: the database, for errors.
         connect: returns a connection; called for the first query, and again after the connection was lost.
         watermark: of all events.
         check: called before each query; raises if it is already known that the query cannot succeed.
@@ -78,7 +78,7 @@ class PostgresReading(Reading):
             arguments = (*arguments, self._watermark.advance(reader) if self._as_of is None else self._as_of)
         return reader.rows(query, arguments)
 
-    def shown(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
+    def rows_for_display(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
         """Like `rows`, since PostgreSQL stores no invalid text. Within a snapshot, results are cached."""
         if self._as_of is None:
             return self.rows(query, arguments)
@@ -94,13 +94,13 @@ class PostgresReading(Reading):
         self._cache |= {("open_requests", (run, None)): rows for run, rows in requests.items()}
 
     def each(self, query: str) -> Iterator[tuple[Any, ...]]:
-        """Stream the rows of a named query, however many there are; only in `as_of_one_commit`."""
+        """Stream the rows of a named query, however many there are; only in `snapshot`."""
         self._check()
         with translated(self._shown), self._connected().stream(query, _ROWS_AT_ONCE) as rows:
             yield from rows
 
     @contextlib.contextmanager
-    def as_of_one_commit(self) -> Iterator[None]:
+    def snapshot(self) -> Iterator[None]:
         self._check()
         with self._in_use, translated(self._shown):
             # Read before the snapshot is taken, which then has all events up to the watermark.

@@ -29,12 +29,12 @@ from osprotocol._postgres.listener import NotificationListener
 from osprotocol._postgres.migrations import migrate
 from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._postgres.pipeline import Call, Result
-from osprotocol._postgres.queries import WORDS, Queries
-from osprotocol._postgres.reader import PostgresReading, with_requests
+from osprotocol._postgres.queries import DIALECT, Queries
+from osprotocol._postgres.reader import PostgresReader, with_requests
 from osprotocol._postgres.transaction import OutdatedError, PostgresTransaction, WrongAssumptionError
 from osprotocol._postgres.watermark import Watermark, newest_event
 from osprotocol._store.fork_guard import ForkGuard
-from osprotocol._store.interface import Group, merge_changes
+from osprotocol._store.interface import CommitBatch, merge_changes
 from osprotocol._store.transaction import Change, Operation, Transaction, event_of_row
 from osprotocol.errors import EngineClosedError, OSProtocolError, StoreError
 
@@ -62,7 +62,7 @@ class Store:
     """
 
     path = None
-    words = WORDS
+    dialect = DIALECT
     is_local = False
 
     def __init__(self, address: Address, clock: Clock, durability: str = "full", save: Save | None = None) -> None:
@@ -76,7 +76,7 @@ class Store:
         self.has_external_commits = True
         self.ready = 0
         self.due_at: int | None = None
-        self.news = self.deletions = self.commits = 0
+        self.external_commits = self.deletions = self.commits = 0
         self.heartbeat = Heartbeat()
         self.watermark = Watermark()
         self.change_queue = ChangeQueue()
@@ -88,28 +88,28 @@ class Store:
         self._closed = False
         self._seen_event_by_run: dict[int, int] = {}
         self._newest_seen = 0, 0
-        self._readings: list[PostgresReading] = []
+        self._readings: list[PostgresReader] = []
         self._writer: Connection | None = self._new_connection()
         try:
             migrate(self._writer, address)
             self._keys = Keys(self._writer.backend)
             self.heartbeat.beat(self._writer, clock)  # so a joining worker can claim orphaned runs at once
             self._scanned_to = newest_event(self._writer)  # changes before LISTEN are scanned from here
-            if address.bell not in ("", "off"):
+            if address.listen not in ("", "off"):
                 self._new_listener_connection().close()  # report a wrong URL now
         except BaseException:
             self._writer.close()
             raise
         self._failover = Failover(self._new_connection, self._is_behind)
         self._failover.watched(self._writer)
-        self.here = self._new_reading(self._failover.connect)
+        self.here = self._new_reader(self._failover.connect)
         self._listener = NotificationListener(
             address,
             self.watermark,
             self.heartbeat,
             lambda: self._failover.watched(self._new_listener_connection()),
             self._channel,
-            may_listen=address.bell != "off",
+            may_listen=address.listen != "off",
             on_changes=self.read_changes,
             on_beat=self.beat,
             on_readable=self.wake_readers,
@@ -119,7 +119,7 @@ class Store:
         return Connection(self.address, self._queries)
 
     def _new_listener_connection(self) -> Connection:
-        listener_url = self.address.bell
+        listener_url = self.address.listen
         url = None if listener_url in ("", "off") else listener_url
         return Connection(self.address, self._queries, url=url)
 
@@ -137,7 +137,7 @@ class Store:
         return self._listener.lag_s
 
     @property
-    def living(self) -> Heartbeat:
+    def liveness(self) -> Heartbeat:
         return self.heartbeat
 
     def check_usable(self) -> None:
@@ -162,8 +162,8 @@ class Store:
                 return
             self._closed = True
         self._listener.close()
-        for reading in self._readings:
-            reading.release()
+        for reader in self._readings:
+            reader.release()
         if self._writer is not None:
             self._writer.close()
         self._failover.end()
@@ -174,13 +174,13 @@ class Store:
         """Return False: a commit always waits for another machine."""
         return False
 
-    def commit(self, operations: list[Operation]) -> Group:
+    def commit(self, operations: list[Operation]) -> CommitBatch:
         """Run every operation in one transaction and commit; the caller holds `lock`.
 
         A rejected operation gets its `error`, and the others are committed. If the server rejects the writes of a
         batch, the batch is split into several commits, so that one bad operation does not block the others.
         """
-        group = Group(operations)
+        group = CommitBatch(operations)
         group.external_changes = self.change_queue.take()
         failure = self._try(group)
         cause = None if failure is None else failure.__cause__
@@ -191,7 +191,7 @@ class Store:
                 group.add(self.commit(part))
         return group
 
-    def _try(self, group: Group) -> OSProtocolError | None:
+    def _try(self, group: CommitBatch) -> OSProtocolError | None:
         """Decide and write the whole batch, again after each conflict. Return the error that prevented the commit."""
         operations = group.operations
         doubtful: list[_Sent] = []
@@ -288,7 +288,7 @@ class Store:
         if assumed and dict(connection.rows("latest_events", (list(assumed),))) != assumed:
             raise OutdatedError()
 
-    def _fail(self, group: Group, transaction: PostgresTransaction | None, error: Exception) -> OSProtocolError:
+    def _fail(self, group: CommitBatch, transaction: PostgresTransaction | None, error: Exception) -> OSProtocolError:
         failure = failure_of(error, self.address.shown)
         failure.__cause__ = error if failure is not error else failure.__cause__
         self.owned.clear()
@@ -301,7 +301,7 @@ class Store:
             operation.error = failure
         return failure
 
-    def _succeed(self, group: Group, transaction: PostgresTransaction, unsent: NotifyPayload | None) -> None:
+    def _succeed(self, group: CommitBatch, transaction: PostgresTransaction, unsent: NotifyPayload | None) -> None:
         self.commits += 1
         group.changes = transaction.committed()
         group.claimed = transaction.claimed_runs()
@@ -424,7 +424,7 @@ class Store:
 
     def wake_readers(self) -> None:
         """Signal that something new can be read."""
-        self.news += 1
+        self.external_commits += 1
         self.change_queue.notify()
 
     def beat(self, connection: Connection) -> None:
@@ -435,8 +435,8 @@ class Store:
         if self.heartbeat.revision != revision and self.owner is not None:
             self.wake_readers()
         used = sorted((one for one in self._readings if one is not self.here), key=attrgetter("used_at"))
-        for reading in used[:-1]:
-            reading.release_if_idle()
+        for reader in used[:-1]:
+            reader.release_if_idle()
 
     def poll(self) -> dict[int, Change] | None:
         """Return the changes of other processes; None while a commit is in progress."""
@@ -454,15 +454,15 @@ class Store:
 
     # ------------------------------------------------------------------ reading
 
-    def open_reading(self, is_abandoned: Callable[[], bool]) -> PostgresReading:
+    def open_reader(self, is_abandoned: Callable[[], bool]) -> PostgresReader:
         """Open another read connection, for any thread. It is closed with the store."""
         self.check_usable()
-        return self._new_reading(self._failover.reconnect)
+        return self._new_reader(self._failover.reconnect)
 
-    def _new_reading(self, connect: Callable[[], Connection]) -> PostgresReading:
-        reading = PostgresReading(self.address.shown, connect, self.watermark, self.check_usable)
-        self._readings.append(reading)
-        return reading
+    def _new_reader(self, connect: Callable[[], Connection]) -> PostgresReader:
+        reader = PostgresReader(self.address.shown, connect, self.watermark, self.check_usable)
+        self._readings.append(reader)
+        return reader
 
     def shrink(self) -> bool:
         """Do nothing: autovacuum makes the space of deleted rows reusable."""

@@ -8,11 +8,11 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from osprotocol._clock import from_datetime, to_datetime
-from osprotocol._engine.views.snapshots import shown_request, with_whole_value
+from osprotocol._engine.views.snapshots import wire_request, with_whole_value
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._store.audit import entry_of_row
 from osprotocol._store.database import Database
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._values.redaction import MASK, redact, redact_text
 from osprotocol.errors import InvalidOptionError
@@ -55,9 +55,9 @@ def read_decisions(
     if since is not None and since_at >= until_at:
         raise InvalidOptionError("since", "must be before until")
 
-    def find(reading: Reading) -> list[_RequestRef]:
+    def find(reader: Reader) -> list[_RequestRef]:
         bounds = since_at, until_at
-        rows = [*reading.shown("closed_between", bounds), *reading.shown("voted_between", bounds)]
+        rows = [*reader.rows_for_display("closed_between", bounds), *reader.rows_for_display("voted_between", bounds)]
         found = (one for one in map(_RequestRef._make, rows) if workflows is None or one.workflow in workflows)
         # A request may close between the two queries.
         unique = {(one.request_id, one.workflow): one for one in found}
@@ -72,21 +72,21 @@ def read_decisions(
     return each()
 
 
-def _read_all(found: Sequence[_RequestRef], reading: Reading) -> list[Decision]:
-    return [_read(reading, one) for one in found]
+def _read_all(found: Sequence[_RequestRef], reader: Reader) -> list[Decision]:
+    return [_read(reader, one) for one in found]
 
 
-def _read(reading: Reading, found: _RequestRef) -> Decision:
+def _read(reader: Reader, found: _RequestRef) -> Decision:
     at, run_id = to_datetime(found.at), found.request_id.rpartition("-")[0]
-    rows = reading.shown("audit_of_run", (ALL_ROWS, run_id, None, found.request_id, ALL_ROWS))
+    rows = reader.rows_for_display("audit_of_run", (ALL_ROWS, run_id, None, found.request_id, ALL_ROWS))
     records = [entry for entry in map(entry_of_row, reversed(rows)) if entry.action in _VOTE_ACTIONS]
-    requests = reading.shown("request_by_id", (found.request_id,))
-    run = reading.find(run_id) if requests else None
+    requests = reader.rows_for_display("request_by_id", (found.request_id,))
+    run = reader.find(run_id) if requests else None
     if run is None or found.workflow is None:
         return _decision_of_deleted(at, found.request_id, run_id, [record for record in records if record.at <= at])
-    request = shown_request(RequestState._make(requests[0]), run.id, run.workflow)
+    request = wire_request(RequestState._make(requests[0]), run.id, run.workflow)
     if whole_bytes(request):
-        request = with_whole_value(reading, request)
+        request = with_whole_value(reader, request)
     # An idempotency key gives a new run the ids of a deleted one.
     return _decision_of(at, request, [record for record in records if record.at >= to_datetime(run.created_at)])
 

@@ -15,7 +15,7 @@ from osprotocol._services.accounts.users import Users
 from osprotocol._services.audit_export import read_decisions
 from osprotocol._store.audit import entry_of_row, first_break
 from osprotocol._store.database import Database
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol.engine import Acting
 from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.audit import Decision
@@ -37,7 +37,7 @@ class AuditLog:
         Survives a crash: the record.
         """
         actor = Acting(_storable(by), _storable(via))
-        await self._database.write(lambda transaction: transaction.note(action, actor, None, detail))
+        await self._database.write(lambda transaction: transaction.audit(action, actor, None, detail))
 
     async def entries(
         self,
@@ -58,20 +58,20 @@ class AuditLog:
         user = None if by is None else await self._users.find(by)
         by = by if user is None else user.name
 
-        def read(reading: Reading) -> list[tuple[Any, ...]]:
-            run_id = None if run is None else _full_id(reading, run)
+        def read(reader: Reader) -> list[tuple[Any, ...]]:
+            run_id = None if run is None else _full_id(reader, run)
             request_id = request
             if request is not None:
                 request_run, _, number = request.rpartition("-")
-                request_run = _full_id(reading, request_run)
+                request_run = _full_id(reader, request_run)
                 request_id, run_id = f"{request_run}-{number}", run_id or request_run
             if run_id is None and workflows is None:
-                return reading.shown("audit_page", (start, by, limit))
+                return reader.rows_for_display("audit_page", (start, by, limit))
             if run_id is None:
-                return _rows_of_workflows(reading, workflows or (), start, by, limit)
-            if workflows is not None and ((state := reading.find(run_id)) is None or state.workflow not in workflows):
+                return _rows_of_workflows(reader, workflows or (), start, by, limit)
+            if workflows is not None and ((state := reader.find(run_id)) is None or state.workflow not in workflows):
                 return []
-            return reading.shown("audit_of_run", (start, run_id, by, request_id, limit))
+            return reader.rows_for_display("audit_of_run", (start, run_id, by, request_id, limit))
 
         rows = await (self._database.read_small(read) if workflows is None else self._database.read(read))
         return [entry_of_row(row) for row in rows]
@@ -88,7 +88,7 @@ class AuditLog:
             head: an earlier result of `head`. Without it, a log that was truncated or rebuilt from the start passes.
         """
         async with self._verify_lock:  # it is slow: concurrent calls must occupy only one reader thread
-            return await self._database.read(lambda reading: first_altered_record(reading, head))
+            return await self._database.read(lambda reader: first_altered_record(reader, head))
 
     def export_decisions(
         self, since: datetime | None, until: datetime | None, workflows: Container[str] | None = None
@@ -97,29 +97,29 @@ class AuditLog:
         return read_decisions(self._database, since, until, workflows)
 
 
-def first_altered_record(reading: Reading, head: tuple[int, str] | None) -> int | None:
+def first_altered_record(reader: Reader, head: tuple[int, str] | None) -> int | None:
     """Return the number of the first record that breaks the hash chain or differs from `head`."""
-    broken = first_break(reading.each("whole_audit"))
+    broken = first_break(reader.each("whole_audit"))
     if broken is None and head is not None and head != (0, ""):
         number, expected_hash = head
-        broken = None if reading.rows("audit_hash", (number,)) == [(expected_hash,)] else number
+        broken = None if reader.rows("audit_hash", (number,)) == [(expected_hash,)] else number
     return broken
 
 
 def _rows_of_workflows(
-    reading: Reading, workflows: Collection[str], before: int, by: str | None, limit: int
+    reader: Reader, workflows: Collection[str], before: int, by: str | None, limit: int
 ) -> list[tuple[Any, ...]]:
     in_workflows = one_of("(SELECT workflow FROM runs WHERE id = a.run)", workflows)
     sql = (
         "SELECT id, at, by, via, action, run, request, detail, hash FROM audit a "  # noqa: S608 - fixed
         f"WHERE id < ? AND by = coalesce(?, by) AND {in_workflows} ORDER BY id DESC LIMIT ?"
     )
-    return reading.shown(sql, (before, by, *workflows, limit))
+    return reader.rows_for_display(sql, (before, by, *workflows, limit))
 
 
-def _full_id(reading: Reading, run: str) -> str:
+def _full_id(reader: Reader, run: str) -> str:
     with suppress(RunNotFoundError):  # the log also has records of deleted runs
-        return find_run(reading, run).id
+        return find_run(reader, run).id
     return run
 
 

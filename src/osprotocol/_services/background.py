@@ -10,7 +10,7 @@ from typing import Final, NamedTuple, Self, TypeVar
 from osprotocol._clock import US_PER_S, monotonic_s
 from osprotocol._error_log import ErrorLog
 from osprotocol._store.database import Database
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol._tasks import cancel_all
 from osprotocol.errors import EngineClosedError
 
@@ -62,7 +62,7 @@ class BackgroundService(ABC):
     async def __aexit__(self, *exception: object) -> None:
         await self.stop()
 
-    async def _scan(self, query: Callable[[Reading], T]) -> T:
+    async def _scan(self, query: Callable[[Reader], T]) -> T:
         """Run a read whose cost grows with the database; its duration sets the next pause."""
         started_s = monotonic_s()
         result = await self._database.read(query)

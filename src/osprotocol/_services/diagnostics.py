@@ -15,7 +15,7 @@ class Diagnostics:
 
     async def decision_statistics(self) -> Decisions:
         """Return statistics on how promptly requests are answered."""
-        return await self._database.read(lambda reading: count_decisions(reading, self._database.clock.now()))
+        return await self._database.read(lambda reader: count_decisions(reader, self._database.clock.now()))
 
     async def deadlocks(self) -> list[tuple[Holder, ...]]:
         """Return the cycles of runs that wait for each other's slots."""

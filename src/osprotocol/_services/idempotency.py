@@ -39,7 +39,7 @@ class IdempotencyKeys:
         """Store the response to a request. If the request changed a run, its key was committed with that change."""
 
         def store(transaction: Transaction) -> None:
-            transaction.change("forget_replies", transaction.now - REPLY_KEPT_US)
-            transaction.change("answer_reply", key, digest, transaction.now, status, body)
+            transaction.execute("forget_replies", transaction.now - REPLY_KEPT_US)
+            transaction.execute("answer_reply", key, digest, transaction.now, status, body)
 
         await self._database.write(store)

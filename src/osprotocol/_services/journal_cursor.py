@@ -10,7 +10,7 @@ from collections.abc import Callable, Container
 from typing import Final, Generic, NamedTuple, TypeVar
 
 from osprotocol._lifecycle.state import Event
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
 
 T = TypeVar("T")
@@ -58,7 +58,7 @@ class JournalCursor:
 
     def read(
         self,
-        reading: Reading,
+        reader: Reader,
         cursor: int,
         types: Container[str],
         items_of: Callable[[EventHeader], list[T]],
@@ -68,14 +68,14 @@ class JournalCursor:
         """Read the next page of events. Return the batch that the caller must store; None if there is none.
 
         Args:
-            reading: the database.
+            reader: the database.
             cursor: the stored cursor. When it or `types` has changed, reading restarts there.
             types: the event types that the consumer handles.
             items_of: returns the items for an event of these types.
             max_items: stop once there are this many.
         """
         position = self._position if self._valid_for == (cursor, types) else cursor
-        headers, items = _read_page(reading, position), list[T]()
+        headers, items = _read_page(reader, position), list[T]()
         self.has_more = len(headers) == _PAGE_EVENTS
         for header in headers:
             position = header.id
@@ -90,13 +90,13 @@ class JournalCursor:
         return None
 
 
-def peek(reading: Reading, cursor: int, types: Container[str]) -> tuple[int, int | None]:
+def peek(reader: Reader, cursor: int, types: Container[str]) -> tuple[int, int | None]:
     """Return how far a cursor can move without passing an event of some types, and the instant of that event.
 
     The instant is None if there is no such event among the next `_MAX_UNSTORED_EVENTS`.
     """
     for _ in range(0, _MAX_UNSTORED_EVENTS, _PAGE_EVENTS):
-        headers = _read_page(reading, cursor)
+        headers = _read_page(reader, cursor)
         for header in headers:
             if header.type in types:
                 return cursor, header.at
@@ -106,9 +106,11 @@ def peek(reading: Reading, cursor: int, types: Container[str]) -> tuple[int, int
     return cursor, None
 
 
-def read_event(reading: Reading, header: EventHeader) -> Event | None:
+def read_event(reader: Reader, header: EventHeader) -> Event | None:
     """Return the whole event, without verifying its checksum; None if it was deleted."""
-    for event_id, _run, *columns, _checksum in reading.shown("events_of_run", (header.run, header.number - 1, 1)):
+    for event_id, _run, *columns, _checksum in reader.rows_for_display(
+        "events_of_run", (header.run, header.number - 1, 1)
+    ):
         if event_id == header.id:
             return Event._make(columns)
     return None
@@ -120,5 +122,5 @@ def end_of_journal(transaction: Transaction) -> int:
     return int(event_id)
 
 
-def _read_page(reading: Reading, after: int) -> list[EventHeader]:
-    return list(map(EventHeader._make, reading.rows("heads_since", (after, _PAGE_EVENTS))))
+def _read_page(reader: Reader, after: int) -> list[EventHeader]:
+    return list(map(EventHeader._make, reader.rows("heads_since", (after, _PAGE_EVENTS))))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from osprotocol._store.database import Database
-from osprotocol._store.directory import Ask
+from osprotocol._store.directory import Query
 from osprotocol._store.transaction import Transaction
 
 
@@ -15,19 +15,19 @@ class Settings:
 
     async def get(self, name: str) -> str | None:
         """Return the value of a setting, or None."""
-        return await self._database.read_small(lambda reading: read_setting(reading.ask, name))
+        return await self._database.read_small(lambda reader: read_setting(reader.query, name))
 
     async def set(self, name: str, value: str, *, only_new: bool = False) -> str:
         """Store a setting and return its value. With `only_new`, an existing value is kept and returned."""
 
         def put(transaction: Transaction) -> str:
-            transaction.change("add_setting" if only_new else "put_setting", name, value)
+            transaction.execute("add_setting" if only_new else "put_setting", name, value)
             [(stored,)] = transaction.rows("find_setting", name)
             return str(stored)
 
         return await self._database.write(put)
 
 
-def read_setting(fetch: Ask, name: str) -> str | None:
+def read_setting(fetch: Query, name: str) -> str | None:
     """Return the value of a setting, or None."""
     return next((value for (value,) in fetch("find_setting", name)), None)

@@ -5,19 +5,19 @@ from __future__ import annotations
 from pathlib import Path
 
 from osprotocol._clock import Clock
-from osprotocol._engine.backend import Machine
+from osprotocol._engine.backend import Backend
 from osprotocol._sqlite.filewatch import watch_file
-from osprotocol._sqlite.sqlite3_guard import refuse_second_library
+from osprotocol._sqlite.sqlite3_guard import install_sqlite3_guard
 from osprotocol._sqlite.store import Store
-from osprotocol._store.interface import Notice
+from osprotocol._store.interface import WriteWatcher
 
 
-class SqliteMachine(Machine):
+class SqliteBackend(Backend):
     """Opens the store on the local disk, and watches its file for writes."""
 
     def open_store(self, path: Path, clock: Clock, durability: str, vfs: str | None) -> Store:
-        refuse_second_library()
+        install_sqlite3_guard()
         return Store(path, clock, durability, vfs)
 
-    def watch_file(self, path: Path) -> Notice | None:
+    def watch_file(self, path: Path) -> WriteWatcher | None:
         return watch_file(path)

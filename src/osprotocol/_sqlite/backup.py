@@ -18,14 +18,14 @@ from osprotocol.errors import ReadOnlyError
 Using = Callable[[], AbstractContextManager[None]]
 
 
-def backup(source: Path, target: Path, now: int, reading: Using = contextlib.nullcontext) -> None:
+def backup(source: Path, target: Path, now: int, reader: Using = contextlib.nullcontext) -> None:
     """Copy a database with SQLite's online backup; the copy is complete and consistent, and knows that it is one.
 
     Args:
         source: the file.
         target: the new file.
         now: the instant that it says it was made at.
-        reading: around each part of it.
+        reader: around each part of it.
 
     Raises:
         ReadOnlyError: the target exists already or cannot be written.
@@ -39,7 +39,7 @@ def backup(source: Path, target: Path, now: int, reading: Using = contextlib.nul
     except OSError as error:
         raise ReadOnlyError(str(target), error.strerror or str(error)) from None
     with translated(source), contextlib.closing(apsw.Connection(str(partial))) as writing:
-        copy_into(writing, source, reading)
+        copy_into(writing, source, reader)
         writing.execute(QUERIES["put_setting"], (MARK, marker_for(source, now)))
         writing.execute(QUERIES["stop_webhooks"], (now, OFF))
         writing.execute("PRAGMA journal_mode = DELETE")
@@ -47,13 +47,13 @@ def backup(source: Path, target: Path, now: int, reading: Using = contextlib.nul
     sync_folder(target.parent)
 
 
-def copy_into(copy: apsw.Connection, path: Path, reading: Using = contextlib.nullcontext) -> None:
+def copy_into(copy: apsw.Connection, path: Path, reader: Using = contextlib.nullcontext) -> None:
     """Fill a new database with everything that one has, as of one commit, while others work on it."""
     with contextlib.closing(apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READWRITE)) as source:
         copying = copy.backup("main", source, "main")
         try:
             while not copying.done:
-                with reading():
+                with reader():
                     copying.step(1_000)
         finally:
             with contextlib.suppress(apsw.Error):  # it tells once more what a step told

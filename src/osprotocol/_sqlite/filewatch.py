@@ -14,7 +14,7 @@ import threading
 from pathlib import Path
 from typing import Any
 
-from osprotocol._store.interface import Notice
+from osprotocol._store.interface import WriteWatcher
 
 _IN_MODIFY = 0x2
 _IN_NONBLOCK_CLOEXEC = os.O_NONBLOCK | getattr(os, "O_CLOEXEC", 0)
@@ -79,7 +79,7 @@ class _Kqueue:
         os.close(self._file)
 
 
-def watch_file(path: Path) -> Notice | None:
+def watch_file(path: Path) -> WriteWatcher | None:
     """A watch on a file; None where the system offers none."""
     try:
         return _Kqueue(path) if sys.platform == "darwin" else _Inotify(path)

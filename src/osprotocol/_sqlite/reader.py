@@ -13,12 +13,12 @@ from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._sqlite.database import translated
 from osprotocol._sqlite.locks import FileLocks
 from osprotocol._sqlite.queries import QUERIES
-from osprotocol._store.reader import Reading
+from osprotocol._store.reader import Reader
 from osprotocol._store.transaction import run_of_row
 from osprotocol.errors import CorruptDatabaseError
 
 
-class SqliteReading(Reading):
+class SqliteReader(Reader):
     """Runs queries, each against the current state of the database. Used by one thread at a time.
 
     Args:
@@ -48,7 +48,7 @@ class SqliteReading(Reading):
             yield self.reader
 
     @contextlib.contextmanager
-    def as_of_one_commit(self) -> Iterator[None]:
+    def snapshot(self) -> Iterator[None]:
         with self.reading() as reader:
             reader.execute("BEGIN")
             try:
@@ -72,7 +72,7 @@ class SqliteReading(Reading):
     def prepare(self, runs: Sequence[tuple[Any, ...]]) -> None:
         """Do nothing: a query takes microseconds."""
 
-    def shown(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
+    def rows_for_display(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
         """Like `rows`, for display: invalid text gets replacement characters, so that the rest stays readable."""
         try:
             return self.rows(query, arguments)

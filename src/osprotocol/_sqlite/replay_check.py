@@ -23,13 +23,13 @@ from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, causes_of
-from osprotocol._runtime.core.mismatch import Difference, unasked
-from osprotocol._runtime.core.write_buffer import Outbox, Sent
+from osprotocol._runtime.core.mismatch import Difference, uncalled_operation
+from osprotocol._runtime.core.write_buffer import Write, WriteBuffer
 from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.operations.context import execute
 from osprotocol._runtime.replay import read_journal
 from osprotocol._runtime.signals import ChapterEnded
-from osprotocol._sqlite.backend import SqliteMachine
+from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.backup import copy_into
 from osprotocol._sqlite.database import migrate, translated
 from osprotocol._store.queries import ALL_ROWS
@@ -40,23 +40,23 @@ from osprotocol.workflow import Workflow, known_workflows
 
 
 @dataclass(frozen=True, slots=True)
-class Rehearsed:
+class ReplayResult:
     """The result of the replay check for one run.
 
     Attributes:
         problem: why it would stop or fail; None if it would continue.
         difference: where code and journal disagree, if that is the problem.
-        asks_anew: it would withdraw an open request and open a different one.
+        replaces_request: it would withdraw an open request and open a different one.
     """
 
     run_id: str
     workflow: str
     problem: str | None = None
     difference: Difference | None = None
-    asks_anew: bool = False
+    replaces_request: bool = False
 
 
-async def rehearse(database: Path, workflow: str | None) -> AsyncIterator[Rehearsed]:
+async def check_replays(database: Path, workflow: str | None) -> AsyncIterator[ReplayResult]:
     """Replay every unfinished run of a database, or those of one workflow, with the workflows of this process.
 
     Args:
@@ -66,7 +66,7 @@ async def rehearse(database: Path, workflow: str | None) -> AsyncIterator[Rehear
     with tempfile.TemporaryDirectory(prefix="osp-check-") as folder:
         copy = Path(folder) / "runs.db"
         await asyncio.to_thread(_copy, database, copy)
-        engine = EmbeddedEngine(copy, machine=SqliteMachine(), durability="off")
+        engine = EmbeddedEngine(copy, backend=SqliteBackend(), durability="off")
         try:
             last = 0
             while found := engine.store.here.rows("unfinished_runs", (last, workflow, _limits.PAGE_SIZE)):
@@ -76,7 +76,7 @@ async def rehearse(database: Path, workflow: str | None) -> AsyncIterator[Rehear
                         assert state is not None, "nobody else has the copy"
                         yield await _check_run(engine.worker, state)
                     except OSProtocolError as error:  # this run is damaged; the others are still checked
-                        yield Rehearsed(run_id, name, str(error))
+                        yield ReplayResult(run_id, name, str(error))
         finally:
             await engine.close()
 
@@ -89,21 +89,21 @@ def _copy(database: Path, copy: Path) -> None:
         writing.execute("DROP TABLE IF EXISTS replica")
 
 
-async def _check_run(worker: Worker, state: RunState) -> Rehearsed:
+async def _check_run(worker: Worker, state: RunState) -> ReplayResult:
     workflow = known_workflows().get(state.workflow)
     if workflow is None:
         advice = f"if you renamed the function, add @workflow(name={state.workflow!r})"
-        return Rehearsed(state.id, state.workflow, f"The code has no workflow {state.workflow!r}; {advice}")
+        return ReplayResult(state.id, state.workflow, f"The code has no workflow {state.workflow!r}; {advice}")
     rows = worker.store.here.rows("events_of_run", (state.key, state.chapter - 1, ALL_ROWS))
     events = [event_in_journal_row(row) for row in rows]
-    run = Rehearsal(worker, workflow, state, events)
+    run = ReplayCheck(worker, workflow, state, events)
     with contextlib.redirect_stdout(sys.stderr):  # keep what the code prints out of the command's output
         for_nobody().run(run.start, execute(run))
         problem = await run.result()
-    return Rehearsed(state.id, state.workflow, problem, run.difference, bool(run.replaced))
+    return ReplayResult(state.id, state.workflow, problem, run.difference, bool(run.replaced))
 
 
-class Rehearsal(Attempt):
+class ReplayCheck(Attempt):
     """An attempt that unwinds where it would do something new."""
 
     def __init__(self, worker: Worker, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
@@ -144,7 +144,7 @@ class Rehearsal(Attempt):
         """Return no versions: a copy has no workers."""
         return set()
 
-    def differs(self, difference: Difference) -> None:
+    def stop_for_mismatch(self, difference: Difference) -> None:
         self.difference = difference
         self._problem = difference.text
         self.leave(None)
@@ -163,14 +163,14 @@ class Rehearsal(Attempt):
         replay = self.replay
         if not replay.is_over and replay.order[replay.cursor] in replay.recorded:
             position = replay.order[replay.cursor]
-            self.differs(unasked(position, replay.recorded[position], how))
+            self.stop_for_mismatch(uncalled_operation(position, replay.recorded[position], how))
         elif not (error is None or self.cancel_delivered or causes_of(error)):
             # Not for a failure in the journal: such a run fails with the old code as well.
             self._problem = f"It would fail: {how}"
 
 
-class _DiscardingBuffer(Outbox):
+class _DiscardingBuffer(WriteBuffer):
     """A write buffer that discards everything."""
 
-    def _put(self, operation: Sent, *, critical: bool = True, is_seen: bool = True) -> None:
+    def _put(self, operation: Write, *, critical: bool = True, is_seen: bool = True) -> None:
         pass

@@ -18,7 +18,7 @@ from osprotocol.errors import SecondLibraryError
 
 
 @cache
-def refuse_second_library() -> None:
+def install_sqlite3_guard() -> None:
     """Make `sqlite3.connect` reject the databases that this process has open, from now on."""
     sys.addaudithook(_on_event)  # permanent: an audit hook cannot be removed
 

@@ -39,13 +39,13 @@ from osprotocol._sqlite.database import (
     version_of,
 )
 from osprotocol._sqlite.locks import FileLocks, hold_file
-from osprotocol._sqlite.queries import QUERIES, WORDS
-from osprotocol._sqlite.reader import SqliteReading, load_run
+from osprotocol._sqlite.queries import DIALECT, QUERIES
+from osprotocol._sqlite.reader import SqliteReader, load_run
 from osprotocol._sqlite.space import free_some
 from osprotocol._sqlite.transaction import Ids, SqliteTransaction
 from osprotocol._sqlite.upgrade import upgrade, warn_of_restate_copy
 from osprotocol._store.fork_guard import ForkGuard
-from osprotocol._store.interface import Group
+from osprotocol._store.interface import CommitBatch
 from osprotocol._store.transaction import Change, Operation, Transaction, event_of_row
 from osprotocol._values.json import encode
 from osprotocol.errors import (
@@ -71,7 +71,7 @@ class Store:
         hold: gives this process's locks on the file; a simulation has its own.
     """
 
-    words = WORDS
+    dialect = DIALECT
     is_local = True
     lag_s = 0.0
 
@@ -106,12 +106,12 @@ class Store:
         self._errors = ErrorLog()
         self.ready = 0
         self.due_at: int | None = None
-        self.news = 0
+        self.external_commits = 0
         self.watched_among: Callable[[set[int]], set[int]] = lambda runs: runs
         self.commits = 0
         self.deletions = 0
         self.owner: int | None = None
-        self.readings: list[SqliteReading] = []
+        self.readings: list[SqliteReader] = []
         self.after: Callable[[Transaction], None] = lambda transaction: None
         connection = self._connect()
         with translated(path), closed_on_error(connection):
@@ -122,7 +122,7 @@ class Store:
                 warn_of_restate_copy(connection, path)
                 self._files = self._find_files()
                 self._folder = self._look_at_folder()
-                self.here = SqliteReading(path, open_reader(path, vfs=vfs), self.locks, self.check_usable)
+                self.here = SqliteReader(path, open_reader(path, vfs=vfs), self.locks, self.check_usable)
                 with closed_on_error(self.here.reader):
                     self._writer = connection
                     self._notice(connection)
@@ -146,7 +146,7 @@ class Store:
         return connection
 
     @property
-    def living(self) -> FileLocks:
+    def liveness(self) -> FileLocks:
         return self.locks
 
     def check_usable(self) -> None:
@@ -203,7 +203,7 @@ class Store:
             self._closed = True
             self._end_turn()
             last = self._writer or self.here.reader
-            for connection in (self.here.reader, *(reading.reader for reading in self.readings)):
+            for connection in (self.here.reader, *(reader.reader for reader in self.readings)):
                 if connection is not last:
                     give_up(connection)
             with self.locks.released():
@@ -212,14 +212,14 @@ class Store:
 
     # ------------------------------------------------------------------ writing
 
-    def commit(self, operations: list[Operation]) -> Group:
+    def commit(self, operations: list[Operation]) -> CommitBatch:
         """Run every operation in one transaction and commit; the caller holds `lock`.
 
         An operation that is refused has its `error`, the others go through. When the database fails, every operation
         has the error, unless the commit turns out to have happened. A group that meets damage in the file becomes
         several commits, so that the damage keeps nobody else from going on.
         """
-        group = Group(operations)
+        group = CommitBatch(operations)
         failure = self._try(group)
         if isinstance(failure, CorruptDatabaseError) and len(operations) > 1:
             middle = len(operations) // 2
@@ -227,7 +227,7 @@ class Store:
                 group.add(self.commit(part))
         return group
 
-    def _try(self, group: Group) -> OSProtocolError | None:
+    def _try(self, group: CommitBatch) -> OSProtocolError | None:
         """One transaction with the whole group; gives what kept it from being committed."""
         operations = group.operations
         transaction: SqliteTransaction | None = None
@@ -302,7 +302,7 @@ class Store:
     def _begin(self, connection: apsw.Connection, operations: list[Operation]) -> None:
         if not connection.in_transaction:
             self._take_turn(BUSY_MS)
-            self._set_synchronous(connection, any(operation.human for operation in operations))
+            self._set_synchronous(connection, any(operation.force_sync for operation in operations))
             connection.execute("BEGIN IMMEDIATE")
 
     def _take_turn(self, patience_ms: int) -> None:
@@ -325,8 +325,8 @@ class Store:
             self._writer = self._open()
         return self._writer
 
-    def _set_synchronous(self, connection: apsw.Connection, human: bool) -> None:
-        wanted = "full" if human and self._durability == "normal" else self._durability
+    def _set_synchronous(self, connection: apsw.Connection, force_sync: bool) -> None:
+        wanted = "full" if force_sync and self._durability == "normal" else self._durability
         if wanted != self._synchronous:
             set_durability(connection, wanted)
             self._synchronous = wanted
@@ -371,7 +371,7 @@ class Store:
 
     def _changed_since(self, connection: apsw.Connection, since: int) -> dict[int, Change]:
         touched: set[Any] = {key for (key,) in connection.execute(QUERIES["runs_since"], (since,))}
-        self.news += 1
+        self.external_commits += 1
         self.deletions += 0 in touched
         mine = self.watched_among(touched) | (touched & self.owned.keys())
         ready, due_at = connection.execute(QUERIES["left_to_do"], (encode(list(touched)),)).get
@@ -435,10 +435,10 @@ class Store:
 
     # ------------------------------------------------------------------ reading
 
-    def open_reading(self, is_abandoned: Callable[[], bool]) -> SqliteReading:
+    def open_reader(self, is_abandoned: Callable[[], bool]) -> SqliteReader:
         """One more connection for questions, for any thread; it is closed with the store."""
         self.check_usable()
-        reading = SqliteReading(self.path, open_reader(self.path, vfs=self._vfs), self.locks)
-        reading.reader.set_progress_handler(is_abandoned, _LOOK_UP_AFTER)
-        self.readings.append(reading)
-        return reading
+        reader = SqliteReader(self.path, open_reader(self.path, vfs=self._vfs), self.locks)
+        reader.reader.set_progress_handler(is_abandoned, _LOOK_UP_AFTER)
+        self.readings.append(reader)
+        return reader

@@ -6,20 +6,20 @@ import hashlib
 import hmac
 from urllib.parse import quote
 
-from osprotocol._store.reader import Reading
+from osprotocol._store.reader import Reader
 from osprotocol.errors import NotSupportedError
 
 ADDRESS, SECRET = "address", "callback-secret"
 """Settings: the server's last known address, and the secret from which callback URLs and its Web Push key derive."""
 
 
-def url_for(reading: Reading, key: str, name: str) -> str:
+def url_for(reader: Reader, key: str, name: str) -> str:
     """Return the URL that accepts a message for the runs that wait for a key.
 
     Raises:
         NotSupportedError: no server has served this database yet.
     """
-    found = [reading.rows("find_setting", (setting,)) for setting in (ADDRESS, SECRET)]
+    found = [reader.rows("find_setting", (setting,)) for setting in (ADDRESS, SECRET)]
     if not all(found):
         raise NotSupportedError("callback_url()", "embedded", "start 'osp serve' on this database to receive the call")
     (((address,),), ((secret,),)) = found

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from osprotocol._clock import loop_s
 from osprotocol._error_log import ErrorLog
-from osprotocol._store.interface import Notice, Store
+from osprotocol._store.interface import Store, WriteWatcher
 from osprotocol._store.transaction import Change
 
 _POLL_S = 0.025
@@ -30,7 +30,7 @@ class ChangeFeed:
         is_wanted: Callable[[], bool],
         is_free: Callable[[], bool],
         distribute: Callable[[dict[int, Change]], None],
-        watch: Notice | None,
+        watch: WriteWatcher | None,
     ) -> None:
         self._store = store
         # Never poll while a batch is in flight: the older state that it read would be delivered after ours.
@@ -73,7 +73,7 @@ class ChangeFeed:
         else:
             self._handle = self._loop.call_later(self._pause_s, self._poll)
 
-    def _sleep(self, watch: Notice) -> None:
+    def _sleep(self, watch: WriteWatcher) -> None:
         watch.drain()
         self._asleep, self._commits = True, self._store.commits
         self._loop.add_reader(watch.fileno(), self._on_written)

@@ -9,8 +9,8 @@ from typing import Any, TypeVar
 
 from osprotocol._clock import Clock
 from osprotocol._ids import Ids
-from osprotocol._store.interface import Reading, Store
-from osprotocol._store.reader_pool import Readers
+from osprotocol._store.interface import Reader, Store
+from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import FunctionOperation, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol.engine import acting
@@ -31,7 +31,7 @@ class Database:
     def __init__(
         self,
         store: Store,
-        readers: Readers,
+        readers: ReaderPool,
         writer: Writer,
         clock: Clock,
         ids: Ids,
@@ -48,17 +48,17 @@ class Database:
         """The SQLite file; None for PostgreSQL."""
         return self._store.path
 
-    async def read(self, query: Callable[[Reading], T]) -> T:
+    async def read(self, query: Callable[[Reader], T]) -> T:
         """Run a function on a reader thread, against a snapshot that includes every earlier commit."""
-        return await self._readers.ask(query)
+        return await self._readers.read(query)
 
-    async def read_small(self, query: Callable[[Reading], T]) -> T:
+    async def read_small(self, query: Callable[[Reader], T]) -> T:
         """Run a function that reads a few rows: on the event loop where that takes microseconds, else as `read`."""
-        return await self._readers.look(query)
+        return await self._readers.read_small(query)
 
     async def rows(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
         """Return the rows of a named query that reads a few rows."""
-        return await self._readers.look(lambda reader: reader.rows(query, arguments))
+        return await self._readers.read_small(lambda reader: reader.rows(query, arguments))
 
     async def write(self, change: Callable[[Transaction], T]) -> T:
         """Run a function in a transaction, as the caller's `acting` person, and wait until it is synced.
@@ -83,7 +83,7 @@ class Database:
 
     async def commit(self, change: Callable[[Transaction], T]) -> T:
         """As `write`, without a savepoint or an acting person: for background work that rejects nothing."""
-        return await self._writer.execute(change, human=True)
+        return await self._writer.execute(change, force_sync=True)
 
     def write_later(self, change: Callable[[Transaction], object]) -> None:
         """Queue a write without waiting for it. A crash may lose it, and its errors are only logged."""

@@ -6,7 +6,16 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from osprotocol._clock import to_datetime
-from osprotocol._lifecycle.eligibility import Bar, Seat, Standing, group_key, identity, is_group, name_key, seat_of
+from osprotocol._lifecycle.eligibility import (
+    DenialReason,
+    Eligibility,
+    VoterSlot,
+    group_key,
+    identity,
+    is_group,
+    name_key,
+    voter_slot_of,
+)
 from osprotocol._lifecycle.rules import Rules, parse_rules
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._store.queries import scalar
@@ -14,10 +23,10 @@ from osprotocol._values.json import decode
 from osprotocol.errors import CorruptDatabaseError, InvalidOptionError, UserNotFoundError
 from osprotocol.protocol.http import Away, UserInfo
 
-Ask = Callable[..., list[tuple[Any, ...]]]
+Query = Callable[..., list[tuple[Any, ...]]]
 """Returns the rows of a named query, given its name and arguments."""
 _SHOWN = 40  # characters of an unknown name in an error
-_NO_USERS = Standing()
+_NO_USERS = Eligibility()
 
 
 def user_of_row(row: tuple[Any, ...]) -> UserInfo:
@@ -36,7 +45,7 @@ def user_of_row(row: tuple[Any, ...]) -> UserInfo:
     )
 
 
-def find(ask: Ask, name: str) -> tuple[int, UserInfo]:
+def find(ask: Query, name: str) -> tuple[int, UserInfo]:
     """Return the key and the user with that name.
 
     Raises:
@@ -48,7 +57,7 @@ def find(ask: Ask, name: str) -> tuple[int, UserInfo]:
     return scalar(rows), user_of_row(rows[0])
 
 
-def user_called(ask: Ask, name: str) -> UserInfo | None:
+def user_called(ask: Query, name: str) -> UserInfo | None:
     """Return the user with that name, else with that account address. Invisible characters are ignored."""
     plain = name_key(name)
     exact = identity(name) if name.isprintable() else plain
@@ -59,13 +68,13 @@ def user_called(ask: Ask, name: str) -> UserInfo | None:
 def why_unable(user: UserInfo, workflow: str | None = None) -> str | None:
     """Return why a user cannot answer approvals and inputs, as words that follow the name; None if they can."""
     if user.disabled:
-        return Bar.DISABLED.value
+        return DenialReason.DISABLED.value
     if "approver" not in user.roles:
         return "does not have the role approver"
-    return None if workflow is None or user.sees(workflow) else Bar.OTHER_WORKFLOW.value
+    return None if workflow is None or user.sees(workflow) else DenialReason.OTHER_WORKFLOW.value
 
 
-def check_answers(user: UserInfo, option: str, workflow: str | None = None) -> None:
+def check_can_answer(user: UserInfo, option: str, workflow: str | None = None) -> None:
     """Check that a request can be handed on to a user.
 
     Raises:
@@ -76,8 +85,8 @@ def check_answers(user: UserInfo, option: str, workflow: str | None = None) -> N
         raise InvalidOptionError(option, f"{user.name} {problem}")
 
 
-def standing_of(
-    ask: Ask,
+def eligibility_of(
+    ask: Query,
     person: str,
     requests: Iterable[RequestState],
     now: int,
@@ -85,7 +94,7 @@ def standing_of(
     others: Sequence[str] = (),
     strict: bool,
     workflow: str | None = None,
-) -> Standing:
+) -> Eligibility:
     """Return the facts about a person that decide whether they may answer some requests.
 
     Args:
@@ -110,27 +119,29 @@ def standing_of(
         absent = [] if me is None else [name for (name,) in ask("covered_by", me.name, now)]
         users |= {name: user_called(ask, name) for name in {*handers, *absent} - users.keys()}
     return _eligibility_among(users, workflow)._replace(
-        covers=frozenset(map(name_key, absent)), restrained=restrained, is_at_user=me is not None and is_group(me.name)
+        deputy_for=frozenset(map(name_key, absent)),
+        no_self_approval=restrained,
+        is_at_user=me is not None and is_group(me.name),
     )
 
 
-def _eligibility_among(found: Mapping[str, UserInfo | None], workflow: str | None) -> Standing:
+def _eligibility_among(found: Mapping[str, UserInfo | None], workflow: str | None) -> Eligibility:
     users = {name_key(user.name): user for user in found.values() if user is not None}
     if not users:
         return _NO_USERS
     addresses = {name_key(user.account): name for name, user in users.items() if user.account}
     outside = {name for name, user in users.items() if workflow is not None and not user.sees(workflow)}
-    barred = dict.fromkeys(outside, Bar.OTHER_WORKFLOW)
-    barred |= {name: Bar.DISABLED for name, user in users.items() if user.disabled}
-    return Standing(
+    barred = dict.fromkeys(outside, DenialReason.OTHER_WORKFLOW)
+    barred |= {name: DenialReason.DISABLED for name, user in users.items() if user.disabled}
+    return Eligibility(
         memberships=frozenset((name, group_key(group)) for name, user in users.items() for group in user.groups),
         disabled=frozenset(name for name, user in users.items() if why_unable(user, workflow)),
         aliases=frozenset(pair for pair in addresses.items() if pair[0] not in users),
-        barred=frozenset(barred.items()),
+        denials=frozenset(barred.items()),
     )
 
 
-def _has_other_approver(ask: Ask, person: str, workflow: str | None) -> bool:
+def _has_other_approver(ask: Query, person: str, workflow: str | None) -> bool:
     limits = ask("other_approvers", person)
     return any(workflow is None or only is None or workflow in decode(only) for (only,) in limits)
 
@@ -144,21 +155,23 @@ def _readable_rules(requests: Iterable[RequestState]) -> Iterator[Rules]:
             continue
 
 
-def may_answer(request: RequestState, person: str, standing: Standing) -> bool:
+def may_answer(request: RequestState, person: str, eligibility: Eligibility) -> bool:
     """Return whether a person may answer a request now; for a closed request, whether they could have."""
     if request.status != "open":
         request = request._replace(responses="[]")
     try:
-        return isinstance(seat_of(request, person, standing), Seat)
+        return isinstance(voter_slot_of(request, person, eligibility), VoterSlot)
     except CorruptDatabaseError:
         return True  # everyone sees it, marked as damaged
 
 
-def seat_in(ask: Ask, request_id: str, person: str, now: int, *, strict: bool = False) -> Seat | Bar | None:
+def voter_slot_in(
+    ask: Query, request_id: str, person: str, now: int, *, strict: bool = False
+) -> VoterSlot | DenialReason | None:
     """Return the voter slot from which a person may answer a request now, or the denial reason; None if it is gone."""
     rows = ask("request_by_id", request_id)
     if not rows:
         return None
     request = RequestState._make(rows[0])
     ((workflow,),) = ask("workflow_of_run", request.run) or [(None,)]
-    return seat_of(request, person, standing_of(ask, person, [request], now, strict=strict, workflow=workflow))
+    return voter_slot_of(request, person, eligibility_of(ask, person, [request], now, strict=strict, workflow=workflow))

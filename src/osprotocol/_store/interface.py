@@ -10,12 +10,12 @@ from typing import Any, Protocol
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._store.queries import Words
-from osprotocol._store.reader import Reading as Reading
+from osprotocol._store.queries import Dialect
+from osprotocol._store.reader import Reader as Reader
 from osprotocol._store.transaction import Change, Operation, Transaction
 
 
-class Group:
+class CommitBatch:
     """A finished group commit: its operations with their outcomes, its changes, and earlier ones of other processes."""
 
     __slots__ = ("changes", "claimed", "doubtful", "external_changes", "operations")
@@ -27,7 +27,7 @@ class Group:
         self.doubtful: list[RunState] = []
         self.external_changes: dict[int, Change] = {}
 
-    def add(self, later: Group) -> None:
+    def add(self, later: CommitBatch) -> None:
         """Merge the batch that was committed right after this one, so that both are reported together."""
         for changes in (later.external_changes, later.changes):
             for number, (state, events) in enumerate(self.claimed):
@@ -48,7 +48,7 @@ def merge_changes(known: dict[int, Change], more: dict[int, Change]) -> None:
         known[key] = change if before is None else Change(change.state, [*before.events, *change.events])
 
 
-class Living(Protocol):
+class Liveness(Protocol):
     """Tracks which workers are alive, independently of their clocks."""
 
     @property
@@ -77,7 +77,7 @@ class Store(Protocol):
     """One process's handle on the database of runs.
 
     Attributes:
-        words: its SQL dialect.
+        dialect: its SQL dialect.
         lock: held during a commit.
         owner: the key of this process's worker.
         owned: the runs that this worker owns.
@@ -86,10 +86,10 @@ class Store(Protocol):
         has_external_commits: another process has committed since this was set to False.
         ready: about how many runs other processes have left unclaimed since this was set to 0.
         due_at: the earliest due instant among the runs that other processes changed since this was set to None.
-        news, deletions, commits: counters of other processes' commits, of deletions of runs, and of own commits.
+        external_commits, deletions, commits: count commits of other processes, deletions of runs, and own commits
     """
 
-    words: Words
+    dialect: Dialect
     lock: threading.Lock
     owner: int | None
     owned: dict[int, RunState]
@@ -98,7 +98,7 @@ class Store(Protocol):
     has_external_commits: bool
     ready: int
     due_at: int | None
-    news: int
+    external_commits: int
     deletions: int
     commits: int
 
@@ -107,7 +107,7 @@ class Store(Protocol):
         """The database file; None for a server."""
 
     @property
-    def here(self) -> Reading:
+    def here(self) -> Reader:
         """The reader for queries on the event loop itself."""
 
     @property
@@ -119,7 +119,7 @@ class Store(Protocol):
         """How long it takes to notice other processes' commits if they have to be polled for; else zero."""
 
     @property
-    def living(self) -> Living:
+    def liveness(self) -> Liveness:
         """The liveness of workers."""
 
     def check_usable(self) -> None:
@@ -128,7 +128,7 @@ class Store(Protocol):
     def check_file(self, *, closely: bool = True) -> None:
         """Raise if the database was removed or replaced."""
 
-    def commit(self, operations: list[Operation]) -> Group:
+    def commit(self, operations: list[Operation]) -> CommitBatch:
         """Run all operations in one transaction. Rejected operations get their `error`."""
 
     async def join_within(self, connection: Any, start: Start, quota: Quota) -> tuple[int, str] | None:
@@ -149,7 +149,7 @@ class Store(Protocol):
     def is_behind(self) -> bool:
         """Return whether there were commits since the last `poll`."""
 
-    def open_reading(self, is_abandoned: Callable[[], bool]) -> Reading:
+    def open_reader(self, is_abandoned: Callable[[], bool]) -> Reader:
         """Open another reader, for any thread. It aborts a query once `is_abandoned` returns True."""
 
     def backup(self, target: Path, now: int) -> None:
@@ -165,7 +165,7 @@ class Store(Protocol):
         """Close all connections. Committed data stays."""
 
 
-class Notice(Protocol):
+class WriteWatcher(Protocol):
     """A file descriptor that becomes readable when another process has written.
 
     Attributes:

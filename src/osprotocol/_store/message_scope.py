@@ -81,8 +81,8 @@ def detach(transaction: Transaction, deleted: Collection[RunState]) -> None:
             origin = decode(text)
             if run_id not in ids and origin["runId"] in ids:
                 scope = scope_of(transaction, transaction.state(key))
-                transaction.change("set_origin", key, encode({**origin, _SCOPE: list(scope)}))
-    transaction.change("forget_setting", _WATERMARK)
+                transaction.execute("set_origin", key, encode({**origin, _SCOPE: list(scope)}))
+    transaction.execute("forget_setting", _WATERMARK)
 
 
 def forget_old(transaction: Transaction) -> None:
@@ -94,8 +94,8 @@ def forget_old(transaction: Transaction) -> None:
     watermark, found_at = decode(scalar(stored)) if stored else (0, 0)
     if abs(now - found_at) >= _RECHECK_US:
         watermark, found_at = _watermark(transaction), now
-        transaction.change("put_setting", _WATERMARK, encode([watermark, found_at]))
-    if transaction.change("forget_messages", min(now, found_at) - KEPT_US, watermark):
+        transaction.execute("put_setting", _WATERMARK, encode([watermark, found_at]))
+    if transaction.execute("forget_messages", min(now, found_at) - KEPT_US, watermark):
         transaction.release_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
 
 

@@ -12,7 +12,7 @@ from osprotocol._store.message_scope import forget_old, scope_of
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import LogRow, Transaction
 from osprotocol._values.json import decode, digest, encode
-from osprotocol._values.large import is_away, opened
+from osprotocol._values.large import expanded, needs_loading
 from osprotocol.engine import Acting, Message
 from osprotocol.errors import InvalidAnswerError, InvalidTransitionError
 
@@ -35,7 +35,7 @@ def send(transaction: Transaction, message: Message, by: str, who: Acting | None
     number = _store(transaction, message, by)
     transaction.use_value(-number, message.value)
     detail = {"name": message.name, "key": message.key}
-    transaction.note("message.send", who, None, detail, by=by)
+    transaction.audit("message.send", who, None, detail, by=by)
     transaction.keep()  # if one delivery fails, the message stays for the others
     oldest = {
         request.run: request for request in reversed(transaction.waits_for(topic)) if not _has_expired(request, now)
@@ -105,7 +105,7 @@ def wait_for(transaction: Transaction, key: int, command: c.OpenRequest, after: 
     request: RequestState = transaction.apply(key, command).reply
     transaction.keep()
     # A retry waits again for the message that it consumed at this position.
-    has_returned = transaction.change("return_messages", key, request.position) > 0
+    has_returned = transaction.execute("return_messages", key, request.position) > 0
     _deliver_next(transaction, transaction.state(key), request, 0 if has_returned else after)
     return has_returned
 
@@ -114,7 +114,7 @@ def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> boo
     """Withdraw a wait, and put back a message that it got but the code has not seen. Returns whether it had one."""
     transaction.apply(key, command)
     transaction.keep()
-    if not transaction.change("return_messages", key, command.position):
+    if not transaction.execute("return_messages", key, command.position):
         return False
     for other in transaction.state(key).requests:  # another open wait may want it
         if other.is_open and other.topic is not None:
@@ -123,7 +123,7 @@ def stop_waiting(transaction: Transaction, key: int, command: c.Withdraw) -> boo
     return True
 
 
-def pass_over(transaction: Transaction, key: int, request: RequestState, command: c.RefuseAnswer) -> None:
+def skip_invalid(transaction: Transaction, key: int, request: RequestState, command: c.RefuseAnswer) -> None:
     """Skip a delivered message that the code cannot use, and wait for the next."""
     assert request.topic is not None
     transaction.lock(request.topic)
@@ -135,11 +135,11 @@ def pass_over(transaction: Transaction, key: int, request: RequestState, command
     _deliver_next(transaction, state, next(one for one in state.requests if one.id == request.id))
 
 
-def hand_over(transaction: Transaction, source: int, key: int, kept: set[str]) -> None:
+def inherit_consumed(transaction: Transaction, source: int, key: int, kept: set[str]) -> None:
     """Mark the messages that `source` consumed as consumed by its successor, except at positions that it repeats."""
     for message, position in transaction.rows("taken_by", source):
         if position is None or position in kept:
-            transaction.change("take_message", key, message, None)
+            transaction.execute("take_message", key, message, None)
 
 
 def log_unread(transaction: Transaction) -> None:
@@ -204,19 +204,19 @@ def _deliver(
     deliver = c.Deliver(request.id, by, value, message, sent)
     if _has_expired(request, transaction.now) or not transaction.try_apply(request.run, deliver):
         return False
-    transaction.change("take_message", request.run, message, request.position)
+    transaction.execute("take_message", request.run, message, request.position)
     return True
 
 
 def _problems(request: RequestState, value: str) -> tuple[tuple[str, str], ...]:
     """Validate a message against a wait's schema. The code itself validates a large one that was stored earlier."""
-    if is_away(value):
+    if needs_loading(value):
         return ()
-    return problems_in(decode(opened(value)), decode(request.schema), Strictness.TYPE)
+    return problems_in(decode(expanded(value)), decode(request.schema), Strictness.TYPE)
 
 
 def _log_skipped(transaction: Transaction, request: RequestState, message: int, problem: str) -> None:
-    transaction.change("take_message", request.run, message, None)
+    transaction.execute("take_message", request.run, message, None)
     text = f"skipped a message {request.prompt!r} because its value is not valid: {problem}"
     transaction.log(
         LogRow(request.run, transaction.now, "warning", text, transaction.state(request.run).attempt, None, None)

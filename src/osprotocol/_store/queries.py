@@ -24,7 +24,7 @@ _IN_PAST_CHAPTER = """EXISTS (
 """Whether the child run ``r`` was started before the current chapter of its parent."""
 
 
-class Words(NamedTuple):
+class Dialect(NamedTuple):
     """The SQL fragments that differ between stores. `r` is the table of runs.
 
     Attributes:

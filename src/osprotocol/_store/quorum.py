@@ -9,20 +9,20 @@ from typing import Literal, NamedTuple
 
 from osprotocol._lifecycle.commands import Delegate, Reassign, Respond, Vote
 from osprotocol._lifecycle.eligibility import (
-    Bar,
-    Seat,
+    DenialReason,
+    VoterSlot,
     group_key,
     identity,
     is_group,
     name_key,
-    required_of,
-    seat_of,
-    seat_to_reassign,
+    required_approvals_of,
+    voter_slot_of,
+    voter_slot_to_reassign,
     with_later_approvers,
 )
 from osprotocol._lifecycle.rules import escalates_at, parse_rules
 from osprotocol._lifecycle.state import RequestState, RunState
-from osprotocol._store.directory import Ask, check_answers, standing_of, user_called, user_of_row, why_unable
+from osprotocol._store.directory import Query, check_can_answer, eligibility_of, user_called, user_of_row, why_unable
 from osprotocol._values.json import decode, encode, reads_stored
 from osprotocol.engine import Acting
 from osprotocol.errors import UserNotFoundError
@@ -55,24 +55,26 @@ class Roster:
         strict: a starter may not approve their own run, as long as another user could and they are not named.
     """
 
-    def __init__(self, ask: Ask, now: int, *, strict: bool = False) -> None:
-        self._ask: Ask = cache(ask)
+    def __init__(self, ask: Query, now: int, *, strict: bool = False) -> None:
+        self._ask: Query = cache(ask)
         self._now, self._strict = now, strict
 
     def user(self, name: str) -> UserInfo | None:
         """Return the user with that name or account address."""
         return user_called(self._ask, name)
 
-    def seat(self, request: RequestState, workflow: str, person: str) -> Seat | Bar:
+    def slot(self, request: RequestState, workflow: str, person: str) -> VoterSlot | DenialReason:
         """Return the voter slot from which a person may answer a request, or the denial reason."""
-        standing = standing_of(self._ask, person, [request], self._now, strict=self._strict, workflow=workflow)
-        return seat_of(request, person, standing)
+        eligibility = eligibility_of(self._ask, person, [request], self._now, strict=self._strict, workflow=workflow)
+        return voter_slot_of(request, person, eligibility)
 
     @reads_stored
-    def seat_waiting_for(self, request: RequestState, person: str) -> Seat | None:
+    def voter_slot_waiting_for(self, request: RequestState, person: str) -> VoterSlot | None:
         """Return the voter slot in which a request waits for a person's answer, even if they cannot give it."""
-        slot = seat_to_reassign(request, person, standing_of(self._ask, person, [request], self._now, strict=False))
-        return slot if isinstance(slot, Seat) else None
+        slot = voter_slot_to_reassign(
+            request, person, eligibility_of(self._ask, person, [request], self._now, strict=False)
+        )
+        return slot if isinstance(slot, VoterSlot) else None
 
     # ------------------------------------------------------------------- quorum
 
@@ -81,8 +83,8 @@ class Roster:
         anew = request._replace(responses="[]")
         escalation = escalates_at(request.rules)
         is_escalated = escalation is not None and escalation <= self._now
-        slot = self.seat(with_later_approvers(anew) if is_escalated else anew, workflow, editor)
-        if isinstance(slot, Bar):
+        slot = self.slot(with_later_approvers(anew) if is_escalated else anew, workflow, editor)
+        if isinstance(slot, DenialReason):
             return False  # the vote is rejected for that
         changed = anew._replace(responses=encode([{"by": editor, "onBehalfOf": slot.name, "approved": True}]))
         only_users = all(map(self.user, (editor, *_people_in(with_later_approvers(request)))))
@@ -100,8 +102,8 @@ class Roster:
             if person in people or (only_users and (user is None or why_unable(user, workflow))):
                 continue
             people.add(person)
-            slot = self.seat(request, workflow, name)
-            if isinstance(slot, Seat):
+            slot = self.slot(request, workflow, name)
+            if isinstance(slot, VoterSlot):
                 owner = self.user(slot.name)
                 is_reassigned = any(one.reassigned and one.by == slot.name for one in parse_rules(request.rules).handed)
                 slots.add(identity(slot.name) if is_reassigned or owner is None else name_key(owner.name))
@@ -163,7 +165,7 @@ class Roster:
         for name in (*_people_in(request), *(one.to for one in parse_rules(request.rules).handed if one.reassigned)):
             user = self.user(name)
             why = None if user is None else why_unable(user, workflow)
-            if why is not None and self.seat_waiting_for(request, name) is not None:
+            if why is not None and self.voter_slot_waiting_for(request, name) is not None:
                 found[name] = why
         return found
 
@@ -185,27 +187,27 @@ class Roster:
         unable, first_names = self.unable(request, workflow), dict[str, str]()
         yield from (f"{name} {why}" for name, why in unable.items())
         for name in _people_in(request):
-            user, slot = self.user(name), self.seat(request, workflow, name)
+            user, slot = self.user(name), self.slot(request, workflow, name)
             first = first_names.setdefault(name_key(name if user is None else user.name), name)
             if identity(first) != identity(name):
                 yield f"{first} and {name} are one person"
-            elif slot in (Bar.NOT_BY, Bar.FOUR_EYES):
+            elif slot in (DenialReason.NOT_BY, DenialReason.FOUR_EYES):
                 yield f"{name} is excluded"
-            elif user is None and isinstance(slot, Seat) and self._has_approvers and not is_group(name):
+            elif user is None and isinstance(slot, VoterSlot) and self._has_approvers and not is_group(name):
                 yield f"{name} is not a user"
         for group in filter(is_group, decode(request.approvers) if request.at_sign != "person" else ()):
             members = [one for one in self._everybody if group_key(group) in map(group_key, one.groups)]
             yield f"{group} has {len(members) or 'no'} member{'s' * (len(members) != 1)}"
             for one in members:
-                slot = self.seat(request, workflow, one.name)
-                if slot is not Bar.ANSWERED and (why := why_unable(one, workflow)):
+                slot = self.slot(request, workflow, one.name)
+                if slot is not DenialReason.ANSWERED and (why := why_unable(one, workflow)):
                     yield f"{one.name} {why}"
-                elif slot in (Bar.NOT_BY, Bar.FOUR_EYES, Bar.OWN_RUN):
+                elif slot in (DenialReason.NOT_BY, DenialReason.FOUR_EYES, DenialReason.OWN_RUN):
                     yield f"{one.name} is excluded"
 
 
 def _missing(request: RequestState) -> int:
-    return max(1, required_of(request) - sum(bool(one["approved"]) for one in decode(request.responses)))
+    return max(1, required_approvals_of(request) - sum(bool(one["approved"]) for one in decode(request.responses)))
 
 
 def _people_in(request: RequestState) -> list[str]:
@@ -213,7 +215,7 @@ def _people_in(request: RequestState) -> list[str]:
     return [name for name in decode(request.approvers) if request.at_sign != "group" or not is_group(name)]
 
 
-def with_standing(ask: Ask, command: Answering, state: RunState, who: Acting | None, now: int) -> Answering:
+def with_eligibility(ask: Query, command: Answering, state: RunState, who: Acting | None, now: int) -> Answering:
     """Return the command with the eligibility of its people as of this commit, which no caller can supply.
 
     Raises:
@@ -231,14 +233,16 @@ def with_standing(ask: Ask, command: Answering, state: RunState, who: Acting | N
     if isinstance(command, Delegate | Reassign):
         user = user_called(ask, command.to)
         if user is not None:
-            check_answers(user, "to", state.workflow)
+            check_can_answer(user, "to", state.workflow)
         elif needs_account:
             raise UserNotFoundError(command.to[:_SHOWN])
-    standing = standing_of(ask, person, state.requests, now, others=others, strict=strict, workflow=state.workflow)
+    eligibility = eligibility_of(
+        ask, person, state.requests, now, others=others, strict=strict, workflow=state.workflow
+    )
     if isinstance(command, Vote) and command.value is not None:
         meant = (one for one in state.requests if one.is_open and command.request_id in (None, one.id))
         request = next((one for one in meant if one.kind == "approval"), None)
         if request is not None and parse_rules(request.rules).four_eyes:
             is_alone = Roster(ask, now, strict=strict).is_alone(request, state.workflow, person)
-            standing = standing._replace(is_alone=is_alone)
-    return command._replace(standing=standing)
+            eligibility = eligibility._replace(is_alone=is_alone)
+    return command._replace(eligibility=eligibility)

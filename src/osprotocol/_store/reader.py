@@ -1,4 +1,4 @@
-"""`Reading`: runs named queries, and builds the state of runs from their rows."""
+"""`Reader`: runs named queries, and builds the state of runs from their rows."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from osprotocol._lifecycle.state import RUN_COLUMNS, Event, RequestState, RunSta
 from osprotocol._store.transaction import checksum, event_in_journal_row, event_of_row, run_of_row
 from osprotocol._values.json import digest as digest_of
 from osprotocol._values.json import encode
-from osprotocol._values.large import Large, found_in
+from osprotocol._values.large import Large, large_value_in
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.run import RunStatus
 
@@ -19,19 +19,19 @@ Rows = Callable[[str, tuple[Any, ...]], list[tuple[Any, ...]]]
 """Returns the rows of a named query."""
 
 
-class Reading(ABC):
+class Reader(ABC):
     """A read-only connection that runs named queries, for one thread at a time. Each store has its own subclass."""
 
     @abstractmethod
     def rows(self, query: str, arguments: Iterable[object] = ()) -> list[tuple[Any, ...]]:
         """Return the rows of a named query."""
 
-    def ask(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
+    def query(self, query: str, *arguments: object) -> list[tuple[Any, ...]]:
         """As `rows`, with the arguments given one by one."""
         return self.rows(query, arguments)
 
     @abstractmethod
-    def shown(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
+    def rows_for_display(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
         """As `rows`, for display: a damaged value does not hide the rest."""
 
     @abstractmethod
@@ -39,7 +39,7 @@ class Reading(ABC):
         """Iterate over the rows of a named query without loading them all."""
 
     @abstractmethod
-    def as_of_one_commit(self) -> AbstractContextManager[None]:
+    def snapshot(self) -> AbstractContextManager[None]:
         """Run all queries in the block against one snapshot."""
 
     @abstractmethod
@@ -51,17 +51,17 @@ class Reading(ABC):
         state = run_of_row(row)
         if not state.open_requests:
             return state
-        rows = self.shown("open_requests", (state.key, None))
+        rows = self.rows_for_display("open_requests", (state.key, None))
         return state.but(requests=tuple(map(RequestState._make, rows)))
 
     def find(self, run_id: str) -> RunState | None:
         """Return the run with that id."""
-        rows = self.shown("load_run_by_id", (run_id,)) if run_id.isascii() else []
+        rows = self.rows_for_display("load_run_by_id", (run_id,)) if run_id.isascii() else []
         return self.with_requests(rows[0]) if rows else None
 
     def load(self, key: int) -> RunState | None:
         """Return the run with that key."""
-        rows = self.shown("load_run", (key,))
+        rows = self.rows_for_display("load_run", (key,))
         return self.with_requests(rows[0]) if rows else None
 
     def result_of(self, state: RunState) -> str | None:
@@ -138,11 +138,11 @@ def input_in(rows: Rows, started: Event) -> bytes:
     text = started.value or "null"
     if isinstance(text, Large):
         return text.data
-    large = found_in(text)
+    large = large_value_in(text)
     return text.encode() if large is None else _read_value(rows, large[0])
 
 
-def newest_of(find: Callable[[str], RunState | None], run_id: str) -> RunState | None:
+def last_successor(find: Callable[[str], RunState | None], run_id: str) -> RunState | None:
     """Return the last run in a run's chain of successors, or the run itself; None if it does not exist."""
     newest, following = None, find(run_id)
     while following is not None:

@@ -1,4 +1,4 @@
-"""`Readers`: runs reads where they delay no run, which is off the event loop unless they are quick."""
+"""`ReaderPool`: runs reads where they delay no run, which is off the event loop unless they are quick."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Any, TypeVar
 
 from osprotocol._error_log import ErrorLog, is_refusal
-from osprotocol._store.interface import Reading, Store
+from osprotocol._store.interface import Reader, Store
 from osprotocol._store.thread import DatabaseThread
 from osprotocol.errors import EngineClosedError, OSProtocolError
 
@@ -18,7 +18,7 @@ _MOST = 4
 """Statistics and the audit check take seconds, and each runs one at a time. That leaves two for other reads."""
 
 
-class Readers:
+class ReaderPool:
     """Runs the reads of one event loop: at most `_MOST` at once, and the others in order.
 
     Args:
@@ -30,7 +30,7 @@ class Readers:
         self._store = store
         self._threads = new_thread(_MOST)
         self._own = threading.local()
-        self._free: list[Reading] = []
+        self._free: list[Reader] = []
         self._pending: set[asyncio.Future[Any]] = set()
         self._closed = False
         self._errors = ErrorLog()
@@ -41,24 +41,24 @@ class Readers:
         """Whether no read is pending."""
         return not self._pending
 
-    async def ask(self, query: Callable[[Reading], T]) -> T:
+    async def read(self, query: Callable[[Reader], T]) -> T:
         """Run a function on a reader thread, against a snapshot that includes every earlier commit."""
         return await self._enqueue(query)
 
-    async def look(self, query: Callable[[Reading], T]) -> T:
-        """As `ask`, for a read of a few rows. Where that takes microseconds, it runs at once on the event loop."""
+    async def read_small(self, query: Callable[[Reader], T]) -> T:
+        """As `read`, for a read of a few rows. Where that takes microseconds, it runs at once on the event loop."""
         if self._store.is_local:
             return query(self._store.here)
         return await self._enqueue(query)
 
-    def tell(
+    def read_later(
         self,
-        query: Callable[[Reading], T],
+        query: Callable[[Reader], T],
         on_result: Callable[[T | None, BaseException | None], None],
         *,
         is_long: bool = False,
     ) -> None:
-        """As `look`, or `ask` if `is_long`, for callers that cannot await: `on_result` gets the result or the error.
+        """As `read_small`, or `read` if `is_long`, without awaiting: `on_result` gets the result or the error.
 
         It may be called before this returns.
         """
@@ -85,7 +85,7 @@ class Readers:
         else:
             on_result(found, None)
 
-    def _enqueue(self, query: Callable[[Reading], T]) -> asyncio.Future[T]:
+    def _enqueue(self, query: Callable[[Reader], T]) -> asyncio.Future[T]:
         if self._closed:
             raise EngineClosedError()
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
@@ -94,28 +94,28 @@ class Readers:
         self._threads.do(lambda: self._read(query, future), lambda outcome: self._resolve(future, *outcome))
         return future
 
-    def _read(self, query: Callable[[Reading], T], future: asyncio.Future[T]) -> tuple[T | None, Exception | None]:
+    def _read(self, query: Callable[[Reader], T], future: asyncio.Future[T]) -> tuple[T | None, Exception | None]:
         """Run a read on a thread with its own connection. It is aborted once nothing awaits it."""
-        self._own.future, reading = future, None
+        self._own.future, reader = future, None
         try:
-            reading = self._take_reader()
+            reader = self._take_reader()
             if future.done():
                 return None, None
-            with reading.as_of_one_commit():
-                return query(reading), None
+            with reader.snapshot():
+                return query(reader), None
         except Exception as error:  # noqa: BLE001 - it is passed to the caller
             return None, error
         finally:
             self._own.future = None  # or the thread would keep it alive until its next read
-            if reading is not None:
-                self._free.append(reading)
+            if reader is not None:
+                self._free.append(reader)
 
-    def _take_reader(self) -> Reading:
+    def _take_reader(self) -> Reader:
         """Return the most recently used reader, so that sequential reads need only one connection."""
         try:
             return self._free.pop()
         except IndexError:
-            return self._store.open_reading(self._is_abandoned)
+            return self._store.open_reader(self._is_abandoned)
 
     def _is_abandoned(self) -> bool:
         """Return whether nothing awaits this thread's current read any more."""

@@ -41,9 +41,9 @@ def hold_unfinished_runs(transaction: Transaction) -> bool:
     marker["held"] += sum(_hold(transaction, key, marker["of"], marker["at"]) for key in keys)
     if keys:
         marker["after"] = keys[-1]
-        transaction.change("put_setting", MARK, encode(marker))
+        transaction.execute("put_setting", MARK, encode(marker))
         return True
-    transaction.change("forget_setting", MARK)
+    transaction.execute("forget_setting", MARK)
     _log.warning(
         "this database is a backup of %s, made %s; %d runs were unfinished then and await attention: "
         "'osp inbox --kind attention' lists them, 'osp resume --restored' continues all of them",

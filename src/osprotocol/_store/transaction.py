@@ -40,10 +40,10 @@ from osprotocol._lifecycle.state import (
 )
 from osprotocol._store.audit import LOCAL, AuditRecord, chained, record_of
 from osprotocol._store.queries import ALL_ROWS
-from osprotocol._store.quorum import with_standing
+from osprotocol._store.quorum import with_eligibility
 from osprotocol._values.attachments import WithFiles
 from osprotocol._values.json import encode
-from osprotocol._values.large import Large, found_in
+from osprotocol._values.large import Large, large_value_in
 from osprotocol.engine import Acting
 from osprotocol.errors import CorruptDatabaseError, DuplicateRequestError, RunNotFoundError, StoreError
 from osprotocol.protocol.run import RunStatus
@@ -66,13 +66,13 @@ class Operation:
     """Work to do in a transaction, and a callback for its outcome.
 
     Attributes:
-        human: a person's decision or a start: synced to the disk even at durability ``normal``.
+        force_sync: a person's decision or a start: synced to the disk even at durability ``normal``.
     """
 
     __slots__ = ("error", "result")
     error: BaseException | None
     result: Any
-    human = False
+    force_sync = False
 
     def run(self, transaction: Transaction) -> Any:
         """Do the work. Raising rejects the operation."""
@@ -324,7 +324,7 @@ class Transaction(ABC):
         """Iterate over the rows of a named query."""
 
     @abstractmethod
-    def change(self, query: str, *arguments: object) -> int:
+    def execute(self, query: str, *arguments: object) -> int:
         """Execute a named query that writes. Returns the number of changed rows."""
 
     @abstractmethod
@@ -339,7 +339,7 @@ class Transaction(ABC):
     def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
         """Run a query for many arguments at once, on a store where each would be a round trip.
 
-        Returns the rows that this read. They are cached until the next `change` or new `lock`.
+        Returns the rows that this read. They are cached until the next `execute` or new `lock`.
         """
 
     def preload(self, keys: Iterable[int]) -> None:
@@ -406,7 +406,7 @@ class Transaction(ABC):
         if key is not None:
             state = self.state(key, request_id)
             if isinstance(command, _ANSWERING):
-                command = with_standing(self.rows, command, state, who, self.now)
+                command = with_eligibility(self.rows, command, state, who, self.now)
             decision = decide(state, command, self.now, entries)
         else:
             state, decision = None, decide(None, command, self.now)
@@ -432,7 +432,7 @@ class Transaction(ABC):
                 self._stage(followed, state)
                 pending.extend((followed.state, further) for further in followed.followups)
 
-    def note(
+    def audit(
         self,
         action: str,
         who: Acting | None,
@@ -607,7 +607,7 @@ class Transaction(ABC):
         """Store the large values in the pending rows, and record which runs use them."""
         texts = [(run, event.value) for run, event in self._rows]
         texts += [(request.run, request.answer) for request in self._requests.values()]
-        used = {(found[0], run): _data_of(text) for run, text in texts if text and (found := found_in(text))}
+        used = {(found[0], run): _data_of(text) for run, text in texts if text and (found := large_value_in(text))}
         for request in self._requests.values():
             if isinstance(request.payload, WithFiles):
                 used |= {(digest, request.run): data for digest, data in request.payload.contents.items()}
@@ -619,21 +619,21 @@ class Transaction(ABC):
 
         Other transactions that add or remove a use of the same value wait until this one ends.
         """
-        if (found := found_in(text)) is not None:
+        if (found := large_value_in(text)) is not None:
             self._use(holder, found[0], _data_of(text))
 
     def _use(self, holder: int, digest: str, data: bytes | None) -> None:
         self.lock(f"value {digest}")
         if data is not None and not self.rows("find_value", digest):
             for number, start in enumerate(range(0, len(data) or 1, _PART_BYTES)):
-                self.change("add_value", digest, number, data[start : start + _PART_BYTES])
-        self.change("use_value", holder, digest)
+                self.execute("add_value", digest, number, data[start : start + _PART_BYTES])
+        self.execute("use_value", holder, digest)
 
     def release_values(self, digests: Iterable[str]) -> None:
         """Delete those of some large values that are no longer used."""
         for digest in sorted(digests):
             self.lock(f"value {digest}")
-            self.change("delete_unused_value", digest)
+            self.execute("delete_unused_value", digest)
 
     def _write_audit(self) -> tuple[int, str]:
         """Append the audit records to the chain. Returns the number and hash of the last."""

@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 
 from osprotocol._clock import loop_s
 from osprotocol._error_log import ErrorLog, is_refusal
-from osprotocol._store.interface import Group, Store
+from osprotocol._store.interface import CommitBatch, Store
 from osprotocol._store.thread import DatabaseThread
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
 from osprotocol.errors import EngineClosedError, WrongLoopError
@@ -26,16 +26,16 @@ T = TypeVar("T")
 class _Awaited(Operation):
     """An operation whose outcome a caller awaits."""
 
-    __slots__ = ("_at_once", "_do", "_future", "human")
+    __slots__ = ("_at_once", "_do", "_future", "force_sync")
 
     def __init__(
         self,
         do: Callable[[Transaction], Any],
-        human: bool,
+        force_sync: bool,
         at_once: Callable[[Any], None] | None,
         future: asyncio.Future[Any],
     ) -> None:
-        self._do, self.human, self._at_once, self._future = do, human, at_once, future
+        self._do, self.force_sync, self._at_once, self._future = do, force_sync, at_once, future
 
     def run(self, transaction: Transaction) -> Any:
         return self._do(transaction)
@@ -75,10 +75,10 @@ class Writer:
         thread: runs the commits that would block the loop.
     """
 
-    def __init__(self, store: Store, on_group: Callable[[Group], None], thread: DatabaseThread) -> None:
+    def __init__(self, store: Store, on_commit: Callable[[CommitBatch], None], thread: DatabaseThread) -> None:
         self._store = store
         self._loop = asyncio.get_running_loop()
-        self._on_group = on_group
+        self._on_commit = on_commit
         self._queue: list[Operation] = []
         self._scheduled = False
         self._in_flight = 0
@@ -149,7 +149,7 @@ class Writer:
         self,
         run: Callable[[Transaction], T],
         *,
-        human: bool = False,
+        force_sync: bool = False,
         at_once: Callable[[T], None] | None = None,
     ) -> T:
         """Run a function in a transaction and wait until it is durable. `at_once` is called as soon as it is.
@@ -158,7 +158,7 @@ class Writer:
             OSProtocolError: the operation was rejected, or the database failed.
         """
         future: asyncio.Future[Any] = self._loop.create_future()
-        self.put(_Awaited(run, human, at_once, future))
+        self.put(_Awaited(run, force_sync, at_once, future))
         result: T = await future
         return result
 
@@ -186,16 +186,16 @@ class Writer:
         batch, self._queue = self._queue, []
         self._commit_on_thread(batch, self._timed_commit)
 
-    def _timed_commit(self, batch: list[Operation]) -> Group:
+    def _timed_commit(self, batch: list[Operation]) -> CommitBatch:
         before = loop_s(self._loop)
         finished = self._store.commit(batch)
         # Moving average: one slow sync does not move the work to the thread, a slow disk does.
         self._commit_s = 0.8 * self._commit_s + 0.2 * (loop_s(self._loop) - before) / max(1, len(batch) / _SMALL)
         return finished
 
-    def _finish(self, batch: Group) -> None:
+    def _finish(self, batch: CommitBatch) -> None:
         try:
-            self._on_group(batch)
+            self._on_commit(batch)
         except BaseException as error:  # noqa: BLE001 - the operations must still get their outcomes
             self.errors.report("cannot handle a commit", error)
         for operation in batch.operations:
@@ -219,16 +219,16 @@ class Writer:
 
     # --------------------------------------------------------- on the writer thread
 
-    def _commit_on_thread(self, batch: list[Operation], commit_batch: Callable[[list[Operation]], Group]) -> None:
+    def _commit_on_thread(self, batch: list[Operation], commit_batch: Callable[[list[Operation]], CommitBatch]) -> None:
         self._in_flight += 1
 
-        def commit() -> Group:
+        def commit() -> CommitBatch:
             with self._store.lock:
                 return commit_batch(batch)
 
         self.thread.do(commit, self._on_thread_done)
 
-    def _on_thread_done(self, batch: Group) -> None:
+    def _on_thread_done(self, batch: CommitBatch) -> None:
         self._in_flight -= 1
         self._schedule()  # send what was queued meanwhile before what the callbacks queue
         self._finish(batch)

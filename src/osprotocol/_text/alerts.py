@@ -41,7 +41,7 @@ class _Series:
     timer: asyncio.TimerHandle | None = None
 
 
-class Notices:
+class Alerts:
     """Logs alerts about runs: the first few of each kind individually, then periodic counts of the rest.
 
     A record has the run's id as its attribute ``run_id``.
@@ -109,7 +109,7 @@ class Notices:
             lambda more: f"{more:,} more runs await attention; see: {self.command} inbox",
         )
 
-    def cannot_hold(self, run_id: str, request_id: str, workflow: str, kind: str, problem: str) -> None:
+    def weak_request(self, run_id: str, request_id: str, workflow: str, kind: str, problem: str) -> None:
         """Log, once per workflow and kind, that a request has an ineffective safeguard or too few approvers."""
         if self.is_silent or f"{workflow} {kind}" in self._logged:
             return
@@ -129,7 +129,7 @@ class Notices:
             lambda more: f"{more:,} more runs of workflow {workflow!r} are near the limit of {limit:,} events",
         )
 
-    def unknown(self, workflow: str, count: int, oldest: str) -> None:
+    def unknown_workflow(self, workflow: str, count: int, oldest: str) -> None:
         """Log that runs are waiting for a workflow that no live worker has."""
         runs = f"run {oldest} is waiting" if count == 1 else f"{count:,} runs are waiting, the oldest is {oldest}"
         _log.warning(

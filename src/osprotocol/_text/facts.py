@@ -11,7 +11,7 @@ from typing import Any, Final
 from osprotocol._text.numbers import Mark, shown_to
 from osprotocol._values.attachments import describe
 from osprotocol._values.json import encode
-from osprotocol._values.redaction import hides, redact_text
+from osprotocol._values.redaction import is_secret_field, redact_text
 
 MAX_FACTS: Final = 4
 _FACT_CHARACTERS: Final = 60
@@ -117,7 +117,7 @@ def _leaves(value: Any, mark: Mark, name: str = "") -> Iterator[tuple[str, str]]
         for key, child in value.items():
             if key in money:
                 yield key, money[key]
-            elif not hides(key, child):
+            elif not is_secret_field(key, child):
                 yield from _leaves(child, mark, key)
     elif isinstance(value, list):
         if not any(isinstance(one, dict | list) for one in value):

@@ -16,7 +16,7 @@ from pydantic.json_schema import GenerateJsonSchema
 
 from osprotocol import _limits
 from osprotocol._values.json import encode
-from osprotocol._values.redaction import MASK, branches, hides, is_declared, redact_text
+from osprotocol._values.redaction import MASK, branches, is_declared_secret, is_secret_field, redact_text
 from osprotocol.errors import InvalidOptionError
 
 _FIELD = re.compile(r"[^\W\d]\w*(?:\.\w+|\[[^\[\]]+\])*")
@@ -112,10 +112,10 @@ def _resolve_field(option: str, text: str, parameters: Sequence[Parameter], type
     schemas = _schemas_of(types.get(first, Any))
     for root in schemas:
         found: list[Mapping[str, Any]] = [root]
-        is_secret = is_declared(root, root)
+        is_secret = is_declared_secret(root, root)
         for part in rest:
             found = [inner for one in found for inner in _child_schemas(one, part, root)]
-            is_secret = is_secret or any(is_declared(one, root) for one in found)
+            is_secret = is_secret or any(is_declared_secret(one, root) for one in found)
         kinds = {one.get("type", "null") for schema in found for one in branches(schema, root)} - {"null"}
         if kinds and kinds <= {"object", "array"}:
             raise InvalidOptionError(option, f"{{{text}}} is an object or a list; name a part of it")
@@ -173,7 +173,7 @@ def _value_text(field: _Field, arguments: Mapping[str, Any]) -> str:
             value = value[int(part)]
         else:
             value = _MISSING
-        if value is not _MISSING and (field.is_secret or hides(part, value)):
+        if value is not _MISSING and (field.is_secret or is_secret_field(part, value)):
             return MASK
     if isinstance(value, str):
         return value[:_SCANNED_CHARACTERS]

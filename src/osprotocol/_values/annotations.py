@@ -93,7 +93,7 @@ class Annotations:
                 found = {**frame.f_locals, **found}
         return {name: value for name, value in found.items() if name in words and _can_be_in_a_type(value)}
 
-    def at_hand(self, *names: str) -> dict[str, Any]:
+    def resolvable(self, *names: str) -> dict[str, Any]:
         """Return those of the named annotations that resolve without an import. A missing annotation is `Any`."""
         found = {}
         for name in names:

@@ -34,16 +34,16 @@ class Large(str):
     data: bytes
 
 
-def at_hand(text: str, data: bytes) -> Large:
+def with_loaded_value(text: str, data: bytes) -> Large:
     """Return the text of a record with the JSON of its large value attached."""
     record = Large(text)
     record.data = data
     return record
 
 
-def stand_in(data: bytes) -> Large:
+def placeholder_for(data: bytes) -> Large:
     """Return the placeholder for a value's JSON, with that JSON attached."""
-    return at_hand(text_of(digest(data), len(data), preview_of(data)), data)
+    return with_loaded_value(text_of(digest(data), len(data), preview_of(data)), data)
 
 
 def is_large(text: str) -> bool:
@@ -65,44 +65,44 @@ def preview_of(data: bytes) -> Any:
         return None
 
 
-def is_away(text: str | None) -> bool:
+def needs_loading(text: str | None) -> bool:
     """Return whether a record refers to a large value that is not loaded."""
     return text is not None and text[:1] == " " and type(text) is not Large
 
 
-def found_in(text: str) -> tuple[str, int] | None:
+def large_value_in(text: str) -> tuple[str, int] | None:
     """Return the digest and size of the large value in a record; None if it has none."""
     found = _PLACEHOLDER.search(text) if text[:1] == " " else None
     return None if found is None else (found[1], int(found[2]))
 
 
-def is_all_of(text: str) -> bool:
+def is_placeholder(text: str) -> bool:
     """Return whether a record is only a placeholder."""
     return text.startswith(_PLACEHOLDER_PREFIX)
 
 
-def with_last(head: str, value: str) -> str:
+def with_last_field(head: str, value: str) -> str:
     """Complete a JSON object with a last field whose value may be large. `head` ends where the value begins."""
     text = f"{head}{value}}}"
     if value[:1] != " ":
         return text
-    return at_hand(f" {text}", value.data) if isinstance(value, Large) else f" {text}"
+    return with_loaded_value(f" {text}", value.data) if isinstance(value, Large) else f" {text}"
 
 
-def last_of(text: str) -> str:
-    """Return the placeholder in a record that `with_last` built."""
+def placeholder_in(text: str) -> str:
+    """Return the placeholder in a record that `with_last_field` built."""
     return text[text.index(_PLACEHOLDER_PREFIX) : -1]
 
 
 def value_in(text: str, name: str) -> str | bytes:
-    """Return the value's JSON, with its annex, from a record that `with_last` built. A large value must be loaded."""
+    """Return the JSON and annex of the value in a record of `with_last_field`. A large value must be loaded."""
     return text.data if isinstance(text, Large) else encode(decode(text)[name]) + annex_of(text[:-1])
 
 
-def opened(text: str) -> str | bytes:
+def expanded(text: str) -> str | bytes:
     """Return a record's JSON with its large value in place of the placeholder. That value must be loaded."""
     if not isinstance(text, Large):
         return text
-    if is_all_of(text):
+    if is_placeholder(text):
         return text.data
     return b"%b%b}" % (text[1 : text.index(_PLACEHOLDER_PREFIX)].encode(), text.data)

@@ -116,7 +116,7 @@ def _redact(value: Any, fully: bool, schema: Any, root: Mapping[str, Any], depth
         return MASK
     if schema is not None:
         schema = _resolved(schema, root)
-        if value is not None and is_declared(schema, root):
+        if value is not None and is_declared_secret(schema, root):
             return MASK
     if isinstance(value, str):
         return redact_text(value, fully=fully)
@@ -124,7 +124,7 @@ def _redact(value: Any, fully: bool, schema: Any, root: Mapping[str, Any], depth
         redacted = {
             # A key can be a token too, as in a mapping by token.
             redact_text(str(name)): MASK
-            if fully and hides(name, child)
+            if fully and is_secret_field(name, child)
             else _redact(child, fully, _child_schema(schema, name, root), root, depth + 1)
             for name, child in value.items()
         }
@@ -141,7 +141,7 @@ def _redact(value: Any, fully: bool, schema: Any, root: Mapping[str, Any], depth
     return value
 
 
-def hides(name: object, child: Any) -> bool:
+def is_secret_field(name: object, child: Any) -> bool:
     """Return whether a value is secret because of its name."""
     kind = secrecy_of_name(str(name))
     if kind is None or child is None or isinstance(child, bool):
@@ -170,7 +170,7 @@ def branches(schema: Mapping[str, Any], root: Mapping[str, Any]) -> list[Mapping
     return found
 
 
-def is_declared(schema: Mapping[str, Any], root: Mapping[str, Any]) -> bool:
+def is_declared_secret(schema: Mapping[str, Any], root: Mapping[str, Any]) -> bool:
     """Return whether a schema marks a value as secret."""
     return any(one.get("format") == "password" or one.get("writeOnly") is True for one in branches(schema, root))
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from osprotocol._values.json import decode
-from osprotocol._values.large import found_in, is_all_of
+from osprotocol._values.large import is_placeholder, large_value_in
 from osprotocol.protocol._wire import Wire
 
 
@@ -27,10 +27,10 @@ def preview(text: str | None) -> tuple[Any, LargeValue | None]:
     Raises:
         CorruptDatabaseError: the record is damaged.
     """
-    data, found = decode(text), None if text is None else found_in(text)
+    data, found = decode(text), None if text is None else large_value_in(text)
     if text is None or found is None:
         return data, None
-    if is_all_of(text):
+    if is_placeholder(text):
         data = data["preview"]
     else:
         last = next(reversed(data))

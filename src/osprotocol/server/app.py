@@ -14,9 +14,9 @@ from osprotocol._client.engine_access import engine_of
 from osprotocol.client import Client
 from osprotocol.server import console, error_handlers
 from osprotocol.server.agents import a2a, mcp_mount
-from osprotocol.server.auth.authenticator import Gate
+from osprotocol.server.auth.authenticator import Authenticator
 from osprotocol.server.channels.channels import Channels
-from osprotocol.server.console.timelines.cache import Histories
+from osprotocol.server.console.timelines.cache import TimelineCache
 from osprotocol.server.http import middleware
 from osprotocol.server.http.old_clients import OldClients
 from osprotocol.server.http.openapi import describe
@@ -37,7 +37,7 @@ from osprotocol.server.routes import (
     workflows,
 )
 from osprotocol.server.settings import ServerSettings
-from osprotocol.server.state import Serving
+from osprotocol.server.state import AppState
 from osprotocol.server.streaming.hub import Hub
 
 if TYPE_CHECKING:
@@ -63,15 +63,15 @@ def create_app(client: Client, books: Services, settings: ServerSettings) -> Fas
     app = api()
     engine, services = cast("EmbeddedEngine", engine_of(client)), books
     hub = Hub(engine, settings)
-    app.state.serving = Serving(client, engine, services, settings, hub)
-    app.state.gate = Gate(settings, services)
+    app.state.shared = AppState(client, engine, services, settings, hub)
+    app.state.authenticator = Authenticator(settings, services)
     metrics = app.state.metrics = Metrics(hub)
     app.state.channels = Channels(settings.channels, services, metrics.notified)
     app.state.readiness = health.Readiness()
-    app.state.histories = Histories()
+    app.state.timelines = TimelineCache()
     error_handlers.install(app)
     app.router.routes.extend(console.routes())
-    app.state.mcp = mcp_mount.McpSite(app.state.gate.server_key)
+    app.state.mcp = mcp_mount.McpMount(app.state.authenticator.server_key)
     app.router.routes.extend([*mcp_mount.router.routes, *a2a.router.routes])
     app.add_middleware(OldClients)
     middleware.install(app, settings)
@@ -100,5 +100,5 @@ def api() -> FastAPI:
 async def _lifespan(app: FastAPI) -> AsyncIterator[None]:
     app.state.mcp.preload()
     yield
-    await app.state.serving.hub.close()
+    await app.state.shared.hub.close()
     await app.state.mcp.close()

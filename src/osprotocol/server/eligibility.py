@@ -5,64 +5,64 @@ from __future__ import annotations
 from datetime import datetime
 
 from osprotocol import _limits
-from osprotocol._lifecycle.eligibility import Bar, Seat, identity
+from osprotocol._lifecycle.eligibility import DenialReason, VoterSlot, identity
 from osprotocol._text import format
 from osprotocol._text.status import now_asked
 from osprotocol.engine import RequestFilter
 from osprotocol.protocol.request import Request
 from osprotocol.server.auth.answer_links import needs_sign_in
-from osprotocol.server.auth.permissions import Permission, Principal, right_to_answer
-from osprotocol.server.state import ServingFor
+from osprotocol.server.auth.permissions import Permission, Principal, permission_to_answer
+from osprotocol.server.state import ScopedState
 
-QUESTIONS = ("approval", "input")
+INBOX_KINDS = ("approval", "input")
 """The request kinds in an inbox. Attention requests go to operators and are listed with the failures."""
-MOST = 1_000
+MAX_INBOX_REQUESTS = 1_000
 """How many open requests of each kind are read and then sorted by urgency."""
 _MAX_COUNTED = 100
 
 
-async def turn_of(here: ServingFor, request: Request) -> Seat | str:
+async def voter_slot_or_denial(here: ScopedState, request: Request) -> VoterSlot | str:
     """Return the voter slot in which the user may answer now, or the denial reason as text; empty if closed."""
     if request.status != "open":
         return ""
     if request.damaged:
         return f"This cannot be answered: {request.damaged}."
-    if not here.who.may(right_to_answer(request.kind)):
+    if not here.who.may(permission_to_answer(request.kind)):
         if request.kind == "attention":
             return "This is about the code. It needs a person with the role operator."
         return "Only people with the role approver can answer this."
     slot = await here.services.open_requests.voter_slot(request.id, here.who.name, strict=here.who.strict)
     match slot:
-        case Bar.ANSWERED:
+        case DenialReason.ANSWERED:
             vote = {True: "approved", False: "rejected", None: "voted on"}[vote_of(here.who, request)]
             return f"You already {vote} this. Other people must vote now."
-        case Bar.TAKEN:
+        case DenialReason.TAKEN:
             return "Your deputy already answered for you."
-        case Bar.NOT_NAMED:
+        case DenialReason.NOT_NAMED:
             return f"Only {format.listed(now_asked(request), most=8)} can answer this."
-        case Bar.NOT_BY:
+        case DenialReason.NOT_BY:
             return "Another person must answer this."
-        case Bar.FOUR_EYES | Bar.OWN_RUN:
+        case DenialReason.FOUR_EYES | DenialReason.OWN_RUN:
             return "You started this run, so another person must decide."
-        case Bar.REASSIGNED:
+        case DenialReason.REASSIGNED:
             return "An admin reassigned your answer to another person."
-        case Bar.DISABLED | Bar.OTHER_WORKFLOW:
+        case DenialReason.DISABLED | DenialReason.OTHER_WORKFLOW:
             return f"Your user {slot.value}."
         case None:
             return "This request was deleted."
-        case Seat() if needs_sign_in(here.who, request):
+        case VoterSlot() if needs_sign_in(here.who, request):
             return "Sign in to answer this, because different people must decide."
-        case Seat():
+        case VoterSlot():
             return slot
 
 
-async def blocked(here: ServingFor, request: Request) -> str:
+async def denial_text(here: ScopedState, request: Request) -> str:
     """Return why the user's answer would not count; empty if it would, or if the request is closed."""
-    slot = await turn_of(here, request)
+    slot = await voter_slot_or_denial(here, request)
     return slot if isinstance(slot, str) else ""
 
 
-async def answerable(here: ServingFor, open_requests: list[Request]) -> list[Request]:
+async def answerable(here: ScopedState, open_requests: list[Request]) -> list[Request]:
     """Return those of a run's open requests that wait for the user.
 
     If there are none, return those that another user must answer because this one started the run.
@@ -73,7 +73,7 @@ async def answerable(here: ServingFor, open_requests: list[Request]) -> list[Req
     mine = list((await here.engine.requests(request_filter, _limits.PAGE_SIZE, None)).items)
     me, may = identity(here.who.name), here.who.may
     return mine or [
-        one for one in open_requests if me in map(identity, one.started_by) and may(right_to_answer(one.kind))
+        one for one in open_requests if me in map(identity, one.started_by) and may(permission_to_answer(one.kind))
     ]
 
 
@@ -94,14 +94,18 @@ def urgency(request: Request) -> tuple[bool, datetime, datetime]:
     return request.expires_at is None, request.expires_at or request.opened_at, request.opened_at
 
 
-async def waiting(here: ServingFor) -> tuple[list[Request], list[Request]]:
+async def waiting(here: ScopedState) -> tuple[list[Request], list[Request]]:
     """Return the inbox requests that the user may answer, and all that the user sees, most urgent first."""
-    everything, _ = await oldest(here, None, MOST)
-    mine = (await oldest(here, here.who.name, MOST))[0] if everything and here.who.may(Permission.ANSWER) else []
+    everything, _ = await oldest(here, None, MAX_INBOX_REQUESTS)
+    mine = (
+        (await oldest(here, here.who.name, MAX_INBOX_REQUESTS))[0]
+        if everything and here.who.may(Permission.ANSWER)
+        else []
+    )
     return sorted(mine, key=urgency), sorted(everything, key=urgency)
 
 
-async def count(here: ServingFor) -> tuple[int, str]:
+async def count(here: ScopedState) -> tuple[int, str]:
     """Return how many inbox requests wait for the user, and the badge text: ``100+`` if there may be more."""
     if not here.who.may(Permission.ANSWER):
         return 0, ""
@@ -109,10 +113,10 @@ async def count(here: ServingFor) -> tuple[int, str]:
     return len(found), f"{len(found)}+" if has_more else str(len(found))
 
 
-async def oldest(here: ServingFor, person: str | None, limit: int = _MAX_COUNTED) -> tuple[list[Request], bool]:
+async def oldest(here: ScopedState, person: str | None, limit: int = _MAX_COUNTED) -> tuple[list[Request], bool]:
     """Return the oldest open inbox requests of one user or all, up to `limit` per kind, and whether there are more."""
     found, has_more = list[Request](), False
-    for kind in QUESTIONS:
+    for kind in INBOX_KINDS:
         cursor: str | None = None
         for _ in range(0, limit, _limits.PAGE_SIZE):
             request_filter = RequestFilter(True, person, kind)
@@ -125,7 +129,7 @@ async def oldest(here: ServingFor, person: str | None, limit: int = _MAX_COUNTED
     return found, has_more
 
 
-async def next_of(here: ServingFor, view: str, after: Request) -> str | None:
+async def next_of(here: ScopedState, view: str, after: Request) -> str | None:
     """Return the id of the next request in a list view that the user may answer, wrapping around at the end."""
     mine, everything = await waiting(here)
     items = [one for one in (everything if view == "all" else mine) if one.id != after.id]

@@ -17,7 +17,7 @@ from osprotocol._values.problems import path_of
 from osprotocol.errors import InvalidValueError, NotSignedInError, OSProtocolError, UsageError
 from osprotocol.protocol.http import Problem
 from osprotocol.server.console import error_page
-from osprotocol.server.http.problems import answer_of, answer_with, http_problem
+from osprotocol.server.http.problems import error_response, http_problem, problem_response
 
 _SIGN_IN = "/sign-in"
 _MACHINE_PATHS = ("/api/", "/mcp", "/a2a", "/.well-known/", "/webhooks/", "/healthz", "/readyz", "/metrics", "/static/")
@@ -42,7 +42,7 @@ async def _on_error(request: Request, error: Exception) -> Response:
         return await error_page(request, error)
     if error.http_status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         _log.error("%s %s: %s", request.method, request.url.path, error)
-    return answer_of(error)
+    return error_response(error)
 
 
 async def _on_validation_error(request: Request, error: Exception) -> Response:
@@ -86,7 +86,7 @@ async def _on_unexpected(request: Request, error: Exception) -> Response:
     problem = Problem(
         type=f"urn:osprotocol:error:{_UNEXPECTED}", title="Unexpected", status=500, detail=detail, code=_UNEXPECTED
     )
-    return answer_with(problem, {})
+    return problem_response(problem, {})
 
 
 def install(app: FastAPI) -> None:

@@ -20,8 +20,8 @@ from osprotocol.client import Client
 from osprotocol.errors import EngineError
 from osprotocol.server.app import create_app
 from osprotocol.server.channels.slack.socket import voting_in_slack
-from osprotocol.server.http.connections import Connections, places
-from osprotocol.server.outbound.webhooks import Sending
+from osprotocol.server.http.connections import Connections, max_connections
+from osprotocol.server.outbound.webhooks import WebhookSender
 from osprotocol.server.settings import ServerSettings
 from osprotocol.server.start_checks import check_start
 
@@ -57,7 +57,7 @@ class _Server(uvicorn.Server):
 
     async def on_tick(self, counter: int) -> bool:
         if counter % _TICKS_PER_S == 0:
-            self._all.end_late()
+            self._all.abort_timed_out()
         return await super().on_tick(counter)
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
@@ -136,11 +136,11 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
         mine = f"{socket.gethostname()}:{settings.port}"
         settings = replace(settings, allow_hosts=(*settings.allow_hosts, mine))
     app = create_app(client, services, settings)
-    connections = Connections(places())
+    connections = Connections(max_connections())
     config = uvicorn.Config(
         app,
         http=cast("type[asyncio.Protocol]", connections.protocol),
-        backlog=connections.room.places // 2,  # asyncio may accept them all before one is looked at
+        backlog=connections.table.capacity // 2,  # asyncio may accept them all before one is looked at
         lifespan="on",
         ws="none",
         log_config=None,
@@ -148,13 +148,13 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
         proxy_headers=False,
         server_header=False,
         timeout_keep_alive=_KEEP_ALIVE_S,
-        timeout_graceful_shutdown=min(_GRACE_S, max(1, int(app.state.serving.engine.shutdown.grace_s))),
+        timeout_graceful_shutdown=min(_GRACE_S, max(1, int(app.state.shared.engine.shutdown.grace_s))),
         h11_max_incomplete_event_size=_HEADER_BYTES,
     )
     logging.getLogger("uvicorn").setLevel(logging.WARNING)
     counted = [logging.getLogger(name) for name in ("asyncio", "uvicorn.error")]
     for logger in counted:
-        logger.addFilter(connections.tally)
+        logger.addFilter(connections.log)
     server = _Server(config, connections)
     running = asyncio.create_task(server.serve(sockets=[taken]))
     try:
@@ -169,20 +169,20 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
         channels.address = address
         await services.addresses.set_channels(channels.kinds)
         async with (
-            Sending(services.clock, app.state.metrics.tried) as sending,
-            WebhookSupervisor(database, sending.send, address),
-            NotificationDispatcher(database, channels.tell, channels.names, strict=not settings.allow_self_approval),
-            voting_in_slack(app.state.serving, channels.board, address),
+            WebhookSender(services.clock, app.state.metrics.tried) as sender,
+            WebhookSupervisor(database, sender.send, address),
+            NotificationDispatcher(database, channels.notify, channels.names, strict=not settings.allow_self_approval),
+            voting_in_slack(app.state.shared, channels.message_sync, address),
         ):
             yield settings
     finally:
         # First the streams: they would keep their connections, and the server waiting for them, open.
-        await app.state.serving.hub.close()
+        await app.state.shared.hub.close()
         server.should_exit = True
         await asyncio.gather(running, return_exceptions=True)
         taken.close()
         for logger in counted:
-            logger.removeFilter(connections.tally)
+            logger.removeFilter(connections.log)
 
 
 async def make_known(books: Services, address: str) -> None:

@@ -10,7 +10,7 @@ from fastapi import Depends, Request
 from osprotocol.client import Client
 from osprotocol.engine import Engine
 from osprotocol.server.auth.permissions import Principal
-from osprotocol.server.auth.scoped_engine import SeenEngine
+from osprotocol.server.auth.scoped_engine import ScopedEngine
 from osprotocol.server.settings import ServerSettings
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(slots=True)
-class Serving:
+class AppState:
     """The state of a running server.
 
     Attributes:
@@ -38,16 +38,16 @@ class Serving:
     hub: Hub
 
 
-class ServingFor(Serving):
+class ScopedState(AppState):
     """The server's state for one request. Its engine and client return only what the caller may see.
 
     Attributes:
-        whole: the unscoped state.
+        unscoped: the unscoped state.
     """
 
     def __init__(self, request: Request) -> None:
-        self.whole: Serving = request.app.state.serving
-        self.services, self.settings, self.hub = self.whole.services, self.whole.settings, self.whole.hub
+        self.unscoped: AppState = request.app.state.shared
+        self.services, self.settings, self.hub = self.unscoped.services, self.unscoped.settings, self.unscoped.hub
         self._request = request
 
     @property
@@ -64,7 +64,7 @@ class ServingFor(Serving):
     @property
     def engine(self) -> Engine:  # type: ignore[override]
         """The scoped engine, for operations that the client lacks."""
-        return cast(Engine, SeenEngine(self.whole.engine, self.who))
+        return cast(Engine, ScopedEngine(self.unscoped.engine, self.who))
 
     @property
     def client(self) -> Client:  # type: ignore[override]
@@ -79,10 +79,10 @@ class ServingFor(Serving):
         return client
 
 
-async def _serving_for(request: Request) -> ServingFor:
+async def _scoped_state(request: Request) -> ScopedState:
     """Build the request's state. FastAPI would call the class itself in a thread, like any non-async dependency."""
-    return ServingFor(request)
+    return ScopedState(request)
 
 
-Here = Annotated[ServingFor, Depends(_serving_for)]
+Here = Annotated[ScopedState, Depends(_scoped_state)]
 """The parameter type with which a route receives the server's state."""

@@ -143,7 +143,7 @@ async def drop(engine: Any) -> None:
     engine.router.feed.stop()
     engine.timers.stop()
     engine.worker.accepts = False
-    engine._on_group = engine.writer._on_group = lambda group: None
+    engine._on_commit = engine.writer._on_commit = lambda group: None
     engine.writer._queue.clear()
     engine.writer._stopping = True  # a dead process tells nothing of what its steps did last
     engine.run_logs._waiting.clear()
@@ -165,8 +165,8 @@ async def drop(engine: Any) -> None:
     engine.writer._queue.clear()
     await engine.writer.drain()
     if membership is not None:
-        membership._dismiss()  # the system lets go of a dead process's lock
-    engine._unattend()
+        membership._unregister()  # the system lets go of a dead process's lock
+    engine._stop_monitoring()
     await engine.readers.close()
     await engine.writer.close()
     engine.worker.threads.shutdown(wait=False)

@@ -10,7 +10,7 @@ from typing import Any
 
 from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._runtime.operations.context import execute
-from osprotocol._sqlite.replay_check import Rehearsal
+from osprotocol._sqlite.replay_check import ReplayCheck
 from osprotocol.testing.leaves import Leaves, first_difference, shown
 from osprotocol.testing.places import is_written_by_user
 from osprotocol.testing.trials import Trial
@@ -22,7 +22,7 @@ _VARIES = "Move what varies into a step, or use ctx.now(), ctx.uuid() or ctx.ran
 _REPEATS = "Every replay does that again; move it into a step."
 
 
-class _Replayed(Placed, Rehearsal):
+class _Replayed(Placed, ReplayCheck):
     """Code that has ended once is run again, on its journal."""
 
     def __init__(self, trial: Trial, ending: Ending) -> None:

@@ -18,8 +18,8 @@ from osprotocol._ids import Ids
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._run import Run
 from osprotocol._runtime.replay import COMPLETIONS
-from osprotocol._sqlite.backend import SqliteMachine
-from osprotocol._store.interface import Group
+from osprotocol._sqlite.backend import SqliteBackend
+from osprotocol._store.interface import CommitBatch
 from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._values.json import decode
 from osprotocol.client import Client
@@ -165,14 +165,14 @@ class Trial:
             linger_ms = 0 if self.plan.is_parked else FOR_GOOD_MS
             engine = self.engine = EmbeddedEngine(
                 self.path,
-                machine=SqliteMachine(),
+                backend=SqliteBackend(),
                 durability="off",
                 clock=self._clock,
                 ids=self._ids,
                 linger_ms=linger_ms,
             )
             engine.worker.make_attempt = partial(Watched, self.notes)
-            engine.writer._on_group = self._on_group
+            engine.writer._on_commit = self._on_group
             engine.store.commit = partial(self._commit, engine.store.commit)  # type: ignore[method-assign]
             engine.notices.is_silent = True
             engine._options_by_run.update(self._options)
@@ -186,8 +186,8 @@ class Trial:
 
         self._client = await Client(open_engine).open()
 
-    def _commit(self, commit: Callable[[list[Operation]], Group], operations: list[Operation]) -> Group:
-        self._is_answer = any(operation.human for operation in operations)
+    def _commit(self, commit: Callable[[list[Operation]], CommitBatch], operations: list[Operation]) -> CommitBatch:
+        self._is_answer = any(operation.force_sync for operation in operations)
         return commit(operations)
 
     def _before_commit(self, transaction: Transaction) -> None:
@@ -196,7 +196,7 @@ class Trial:
         Raises:
             StoreError: it has crashed, so this is not stored.
         """
-        self.engine.worker.claims.claim_touched(transaction)
+        self.engine.worker.claimer.claim_newly_ready(transaction)
         points = []
         for altered in transaction.altered:
             for event in altered.events:
@@ -216,7 +216,7 @@ class Trial:
             if point.type == "step.completed":
                 self._named.add(point.name)
 
-    def _on_group(self, group: Group) -> None:
+    def _on_group(self, group: CommitBatch) -> None:
         if self._is_frozen:
             group.operations.clear()  # nobody hears of it: the steps that run now go on to their end
             return
@@ -224,7 +224,7 @@ class Trial:
             self.states[key] = state
             self.events.setdefault(key, []).extend(events)
         self.commits += any(events for _, events in group.changes.values())
-        self.engine._on_group(group)
+        self.engine._on_commit(group)
 
     async def _restart(self) -> None:
         self._options = dict(self.engine._options_by_run)

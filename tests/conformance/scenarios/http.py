@@ -74,7 +74,7 @@ class ServedClient(Client):
     async def _open_engine_here(self) -> Engine:
         await self.backend.open()
         self._served = await Served(self.backend).open()
-        self._served.app.state.serving.hub.pace = Pace(batch_s=0.0, log_s=0.02)
+        self._served.app.state.shared.hub.pace = Pace(batch_s=0.0, log_s=0.02)
         token = await self._served.token_of(operating_system_user())
         engine = _AnybodyEngine(self._served, token, clock=self.backend.clock)
         await engine.begin()

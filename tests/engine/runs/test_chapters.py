@@ -179,14 +179,14 @@ async def test_a_loop_without_end_takes_no_memory(monkeypatch: pytest.MonkeyPatc
 
 async def test_other_code_can_be_tried_on_a_later_chapter(tmp_path: Path) -> None:
     """`osp check` replays the chapter, not the whole past."""
-    from osprotocol._sqlite.replay_check import rehearse
+    from osprotocol._sqlite.replay_check import check_replays
 
     async with testing.connect(path=tmp_path / "runs.db") as client:
         execution = await client.create_run(chat, 0).start()
         for word in ("a", "b"):
             await execution.send("word", word)
             await client.clock.settle()
-        assert [found.problem async for found in rehearse(tmp_path / "runs.db", None)] == [None]
+        assert [found.problem async for found in check_replays(tmp_path / "runs.db", None)] == [None]
         await execution.cancel(graceful=False)
 
 

@@ -23,7 +23,7 @@ async def lose_zone(client: Client, name: str) -> None:
 
     def change(transaction):
         schedule = Schedule._make(transaction.rows("find_schedule", name)[0])
-        transaction.change("put_schedule", *schedule._replace(zone="Mars/Olympus"))
+        transaction.execute("put_schedule", *schedule._replace(zone="Mars/Olympus"))
 
     await client._engine.writer.execute(change)
 

@@ -10,7 +10,7 @@ import pytest
 
 from osprotocol import Context, _limits, testing, workflow
 from osprotocol._engine.views import failures
-from osprotocol._sqlite.queries import WORDS
+from osprotocol._sqlite.queries import DIALECT
 from osprotocol.engine import Filter
 from osprotocol.protocol.failures import reason_of
 from osprotocol.protocol.run import RunOptions
@@ -157,8 +157,8 @@ def test_what_is_counted_is_found_by_an_index(tmp_path: Any) -> None:
     store.here.reader.set_exec_trace(trace)
     chosen = Filter(ended_after=datetime(2026, 1, 1, tzinfo=UTC))
     now = 2 * 10**15
-    failures.histogram(store.here, chosen, 48, WORDS, now)
-    failures.failures(store.here, chosen, 48, WORDS, now)
+    failures.histogram(store.here, chosen, 48, DIALECT, now)
+    failures.failures(store.here, chosen, 48, DIALECT, now)
     store.close()
     counted, failed = asked
     assert any("SEARCH r USING COVERING INDEX runs_ended" in line for line in plan(counted)), plan(counted)

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from osprotocol import Context, connect, workflow
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from tests.services.opening import engine_of
 
 
@@ -12,7 +12,7 @@ async def greet(ctx: Context, name: str) -> str:
     return name
 
 
-def every_label(reading: Reading) -> list[tuple[str, str]]:
+def every_label(reading: Reader) -> list[tuple[str, str]]:
     """Names and values, as an index has them."""
     return [(name, value) for name, value, _ in reading.rows("SELECT name, value, run FROM labels")]
 
@@ -25,9 +25,9 @@ async def found_and_deleted(url: str | Path) -> None:
         await run.result
         await (await client.start(greet, "Bo")).result
         assert [found.id for found in (await client.runs(label=labels)).items] == [run.id]
-        assert sorted(await engine_of(client).readers.ask(every_label)) == sorted((*pair,) for pair in labels.items())
+        assert sorted(await engine_of(client).readers.read(every_label)) == sorted((*pair,) for pair in labels.items())
         await client.delete(run.id)
-        assert await engine_of(client).readers.ask(every_label) == []
+        assert await engine_of(client).readers.read(every_label) == []
 
 
 async def test_a_label_that_cannot_be_stored_has_no_runs(tmp_path: Path) -> None:

@@ -38,7 +38,7 @@ async def workers(database, concurrencies, selected=None):
         clients = [await stack.enter_async_context(connect(database, concurrency=one)) for one in concurrencies]
         found = [client._engine.worker for client in clients]
         for client in clients if selected else ():
-            client._engine.worker.claims.selected = selected
+            client._engine.worker.claimer.selected = selected
             client._engine._membership._definitions = {}
         stack.callback(gate[0].set)
 
@@ -48,7 +48,7 @@ async def workers(database, concurrencies, selected=None):
                 and all(
                     not selected or "shared-page" not in peer.workflows for peer in client._engine._membership._living
                 )
-                and client._engine.worker.claims._is_drained
+                and client._engine.worker.claimer._is_drained
                 for client in clients
             )
 

@@ -14,7 +14,7 @@ from pydantic import BaseModel
 from osprotocol import Context, Timeout, _limits, step, testing, workflow
 from osprotocol._engine.worker import catch_up, journal_loader
 from osprotocol._runtime.core.cleanup import has_cleanup
-from osprotocol._store.reader import Reading
+from osprotocol._store.reader import Reader
 from osprotocol.errors import InputExpiredError, RunCancelledError, RunFailedError
 from tests.processes.waiting import until
 
@@ -161,12 +161,12 @@ async def test_whoever_awaits_a_parent_reads_none_of_its_children_at_a_vote(monk
     async with testing.connect(autojump=False) as client:
         execution = await batch.start(3)
         await client.clock.settle()
-        read, shown = [], type(client._engine.store.here).shown
+        read, shown = [], type(client._engine.store.here).rows_for_display
         request = (await client.requests(limit=1)).items[0]
         client._engine.notices.on_wait = None  # the test kit looks for itself
         result = asyncio.create_task(execution.result())
         noting = lambda self, query, *rest: read.append(query) or shown(self, query, *rest)  # noqa: E731
-        monkeypatch.setattr(type(client._engine.store.here), "shown", noting)
+        monkeypatch.setattr(type(client._engine.store.here), "rows_for_display", noting)
         await request.approve(by="ann")
         await client.clock.settle()
         result.cancel()
@@ -176,11 +176,11 @@ async def test_whoever_awaits_a_parent_reads_none_of_its_children_at_a_vote(monk
 
 @pytest.mark.parametrize("many", [10, 100])
 async def test_a_replay_asks_once_about_all_its_children(many, monkeypatch):
-    asked, ended_among = [], Reading.ended_among
+    asked, ended_among = [], Reader.ended_among
     async with testing.connect(autojump=False, always_park=True) as client:
         await batch.start(many)
         await client.clock.settle()
-        monkeypatch.setattr(Reading, "ended_among", lambda self, ids: asked.append(len(ids)) or ended_among(self, ids))
+        monkeypatch.setattr(Reader, "ended_among", lambda self, ids: asked.append(len(ids)) or ended_among(self, ids))
         await (await client.requests(limit=1)).items[0].approve(by="ann")
         await client.clock.settle()
     assert asked == [many]
@@ -207,7 +207,7 @@ async def test_a_warm_run_is_parked_in_the_store_and_is_not_replayed():
         assert (await client._engine.find(execution.id)).owner is None
         await say(execution, "y", "bye")
         assert await execution.result == ["x"] * LONG + ["y"]
-        assert (passes[execution.id], kept(client), client._engine.worker.claims.free_slots) == (1, [], 100)
+        assert (passes[execution.id], kept(client), client._engine.worker.claimer.free_slots) == (1, [], 100)
 
 
 async def test_a_short_run_is_not_kept():
@@ -589,7 +589,7 @@ async def test_a_cancel_while_the_journal_is_read_ends_the_run(is_graceful, monk
         assert [attempt.root for attempt in worker.attempts.values()] == [None]
         await execution.cancel(graceful=is_graceful)
         await client.clock.settle()
-        assert (execution.status, worker.attempts, worker.claims.free_slots) == ("cancelled", {}, 100)
+        assert (execution.status, worker.attempts, worker.claimer.free_slots) == ("cancelled", {}, 100)
 
 
 @pytest.mark.parametrize("damage", ["UPDATE journal SET value = '1'", "DELETE FROM journal"])

@@ -29,7 +29,7 @@ from osprotocol._lifecycle.positions import behind
 from osprotocol._services.services import Services
 from osprotocol._sqlite import database
 from osprotocol._sqlite.store import Store
-from osprotocol._store.interface import Group
+from osprotocol._store.interface import CommitBatch
 from osprotocol._store.transaction import Operation
 from osprotocol.engine import Engine, Update
 from osprotocol.errors import RunError
@@ -65,7 +65,7 @@ class Fact(NamedTuple):
     """
 
     key: FactKey
-    human: bool
+    force_sync: bool
     since: int
 
 
@@ -87,9 +87,9 @@ class Recording:
     now: int = 0
     begins_old: bool = False
 
-    def told(self, key: FactKey, *, human: bool = False, since: int | None = None) -> None:
+    def told(self, key: FactKey, *, force_sync: bool = False, since: int | None = None) -> None:
         """Somebody is told something, now."""
-        self.recorder.add("fact", about=Fact(key, human, len(self.recorder.ops) if since is None else since))
+        self.recorder.add("fact", about=Fact(key, force_sync, len(self.recorder.ops) if since is None else since))
 
     def committed(self, connection: apsw.Connection) -> None:
         """A commit has returned: what the database says now."""
@@ -110,7 +110,7 @@ class RecordedStore(MortalStore):
         connection.execute(f"PRAGMA wal_autocheckpoint = {self.pages}")
         return connection
 
-    def commit(self, operations: list[Operation]) -> Group:
+    def commit(self, operations: list[Operation]) -> CommitBatch:
         before = self.commits
         group = super().commit(operations)
         if self.commits > before:
@@ -127,7 +127,7 @@ class RecordedEngine(EmbeddedEngine):
     async def start(self, *arguments: Any, **options: Any) -> Update:
         since = len(self.recording.recorder.ops)
         update = await super().start(*arguments, **options)
-        self.recording.told(("run", update.run_id), human=True, since=since)
+        self.recording.told(("run", update.run_id), force_sync=True, since=since)
         return update
 
     async def execute(self, run_id: str, command: c.Command) -> Update:
@@ -143,23 +143,23 @@ class RecordedEngine(EmbeddedEngine):
             self.asked[verb, update.run_id] += 1
             key = (verb, update.run_id, self.asked[verb, update.run_id])
         if key is not None:
-            self.recording.told(key, human=True, since=since)
+            self.recording.told(key, force_sync=True, since=since)
         return update
 
     async def backup(self, target: Path) -> None:
         await super().backup(target)
-        self.recording.told(("backup",), human=True, since=0)  # it makes itself last, not what it copied
+        self.recording.told(("backup",), force_sync=True, since=0)  # it makes itself last, not what it copied
 
     async def delete(self, run_id: str) -> None:
         since = len(self.recording.recorder.ops)
         await super().delete(run_id)
-        self.recording.told(("deleted", run_id), human=True, since=since)
+        self.recording.told(("deleted", run_id), force_sync=True, since=since)
 
     async def enlist(self, name: str) -> None:
         """Write a person down in the users of a server."""
         since = len(self.recording.recorder.ops)
         await Services(self.database).users.add(name, ["approver"], by="root")
-        self.recording.told(("user", name), human=True, since=since)
+        self.recording.told(("user", name), force_sync=True, since=since)
 
 
 class RecordedLife(Life):
@@ -180,7 +180,7 @@ class RecordedLife(Life):
             linger_ms=self._linger_ms,
             ids=self._ids,
             vfs=recording.recorder.vfs,
-            machine=RecordedMachine(self),
+            backend=RecordedMachine(self),
         )
         engine.recording, engine.asked = recording, self.asked
         self.engine = engine
@@ -280,7 +280,7 @@ def _begin_with_old_file(recording: Recording) -> None:
     recording.committed(connection)
     connection.close()
     recording.recorder.settle()
-    recording.told(("run", story.state.id), human=True)
+    recording.told(("run", story.state.id), force_sync=True)
 
 
 async def _record(recording: Recording, chance: Random) -> None:

@@ -22,8 +22,8 @@ from osprotocol._http.address import find_token, read_address
 from osprotocol._http.calls import Calls
 from osprotocol._ids import Ids
 from osprotocol._sqlite.database import migrate
-from osprotocol._sqlite.queries import WORDS
-from osprotocol._sqlite.reader import SqliteReading
+from osprotocol._sqlite.queries import DIALECT
+from osprotocol._sqlite.reader import SqliteReader
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.values import duration, input_of, labels, moment, retry, value_for
 from osprotocol.client import filter_of
@@ -213,9 +213,9 @@ def _filters() -> Iterator[Try]:
             moments[0], moments[1], parent or None,
         )  # fmt: skip
         size = int(limit) if limit.isascii() and limit.isdigit() and len(limit) < 6 else 50
-        page = RunPage(chosen, 50, cursor or None, WORDS)
+        page = RunPage(chosen, 50, cursor or None, DIALECT)
         asked.clear()
-        page.read(SqliteReading(Path(":memory:"), connection))
+        page.read(SqliteReader(Path(":memory:"), connection))
         for sql in asked:
             if any(value in sql for value in (workflow, label, text, parent) if len(value) > 3 and "'" in value):
                 raise Violation(f"what was given is in the SQL: {sql}")

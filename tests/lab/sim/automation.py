@@ -10,7 +10,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._clock import US_PER_S
-from osprotocol._store.interface import Group
+from osprotocol._store.interface import CommitBatch
 from tests.lab.sim.program import PLACES, STARTS, WINDOW_US, Op, program
 
 if TYPE_CHECKING:
@@ -73,7 +73,7 @@ async def come_to_rest(desk: Desk) -> None:
 # -------------------------------------------------------------------- looking
 
 
-def look_at_places(world: World, group: Group) -> None:
+def look_at_places(world: World, group: CommitBatch) -> None:
     """No place is given twice."""
     lines = [change.state for change in group.changes.values() if change.state.line is not None]
     if not lines:

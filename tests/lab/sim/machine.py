@@ -12,10 +12,10 @@ import apsw
 
 from osprotocol._clock import Clock, SystemClock
 from osprotocol._engine.worker.worker import Worker
-from osprotocol._sqlite.backend import SqliteMachine
+from osprotocol._sqlite.backend import SqliteBackend
 from osprotocol._sqlite.locks import FileLocks
 from osprotocol._sqlite.store import Store
-from osprotocol._store.interface import Group
+from osprotocol._store.interface import CommitBatch
 from osprotocol._store.thread import DatabaseThread
 from osprotocol._store.transaction import Operation
 
@@ -44,7 +44,7 @@ class SimStore(Store):
 
     node: Node
 
-    def commit(self, operations: list[Operation]) -> Group:
+    def commit(self, operations: list[Operation]) -> CommitBatch:
         node = self.node
         node.commits += 1
         fault = node.world.fault_of(node)
@@ -154,7 +154,7 @@ class SimWatch:
         self._node.loop.readable(self._number)
 
 
-class SimMachine(SqliteMachine):
+class SimMachine(SqliteBackend):
     """What one simulated process has."""
 
     def __init__(self, node: Node) -> None:
@@ -171,5 +171,5 @@ class SimMachine(SqliteMachine):
     def watch_file(self, path: Path) -> SimWatch:
         return self._node.new_watch()
 
-    def attend(self, worker: Worker, log_level: int) -> Callable[[], None]:
+    def monitor(self, worker: Worker, log_level: int) -> Callable[[], None]:
         return lambda: None

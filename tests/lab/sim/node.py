@@ -90,7 +90,7 @@ class Node:
             clock=SimClock(self),
             ids=Ids(self.world.chance.getrandbits(48)),
             linger_ms=self._linger_ms,
-            machine=SimMachine(self),
+            backend=SimMachine(self),
         )
         self.engine = engine
         await engine.begin(worker=self.worker, log_level=logging.INFO)
@@ -116,7 +116,7 @@ class Node:
         if engine is not None:
             membership = engine._membership
             if membership is not None:
-                membership._dismiss()
+                membership._unregister()
             self.world.defer(sqlite_of(engine))
         if self.client is not None:
             leave(self.client)

@@ -6,7 +6,7 @@ import json
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from osprotocol._store.interface import Group
+from osprotocol._store.interface import CommitBatch
 from osprotocol._store.transaction import Change, Operation
 from osprotocol.errors import FencedError
 from tests.crash.checks import problems_in
@@ -51,7 +51,7 @@ class Watcher:
         self._epochs: dict[int, int] = {}
         self._settled: dict[int, int] = {}
 
-    def committed(self, node: Node, group: Group) -> None:
+    def committed(self, node: Node, group: CommitBatch) -> None:
         """Only the owner of a run writes its journal, ownership changes with the epoch, and no run is in limbo."""
         world = self._world
         worker = None if node.engine is None else node.engine.worker.key

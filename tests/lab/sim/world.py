@@ -16,7 +16,7 @@ from typing import Any
 import apsw
 
 from osprotocol._sqlite.store import Store
-from osprotocol._store.interface import Group
+from osprotocol._store.interface import CommitBatch
 from tests.lab.sim.disk import the_disk
 from tests.lab.sim.loop import START_US
 from tests.lab.sim.node import Node
@@ -59,7 +59,7 @@ class World:
         self.reached: Counter[str] = Counter()
         self.fault_rate = 0.0
         self.faults: dict[int, str] = {}
-        self.on_commit: Callable[[Node, Group], None] = lambda node, group: None
+        self.on_commit: Callable[[Node, CommitBatch], None] = lambda node, group: None
         self._agenda: list[tuple[int, int, Callable[[], None]]] = []
         self._order = itertools.count()
         self._deferred: list[Any] = []
@@ -125,7 +125,7 @@ class World:
 
     # ------------------------------------------------------------------ what happens
 
-    def committed(self, node: Node, group: Group, fault: str | None) -> None:
+    def committed(self, node: Node, group: CommitBatch, fault: str | None) -> None:
         """A process has committed: the others are told by and by."""
         self.trace = zlib.crc32(b"%d %d" % (node.number, len(group.changes)), self.trace)
         for key, change in group.changes.items():

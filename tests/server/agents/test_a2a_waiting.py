@@ -92,7 +92,7 @@ def test_no_response_is_silent_for_half_of_the_five_seconds_that_the_official_cl
 
 async def test_a_stream_has_heartbeats_while_a_step_works(script: asyncio.Queue[Any]) -> None:
     async with agents() as made:
-        made.app.state.serving.hub.pace = Pace(heartbeat_s=0.01)
+        made.app.state.shared.hub.pace = Pace(heartbeat_s=0.01)
         stream = post(made, "draft")
         await stream.until(b": still here", 3)
         script.put_nowait(None)
@@ -102,7 +102,7 @@ async def test_a_stream_has_heartbeats_while_a_step_works(script: asyncio.Queue[
 
 async def test_a_late_result_is_json_after_line_breaks(script: asyncio.Queue[Any]) -> None:
     async with agents() as made:
-        made.app.state.serving.hub.pace = Pace(heartbeat_s=0.01)
+        made.app.state.shared.hub.pace = Pace(heartbeat_s=0.01)
         reply = post(made, "draft", "SendMessage")
         await reply.until(b"\n", 3)
         script.put_nowait(None)
@@ -167,7 +167,7 @@ def test_parallel_steps_have_artifacts_of_their_own() -> None:
 
 async def test_cancels_answer_with_the_cancelled_task_after_its_cleanup(script: asyncio.Queue[Any]) -> None:
     async with agents() as made:
-        made.app.state.serving.hub.pace = Pace(heartbeat_s=0.01)
+        made.app.state.shared.hub.pace = Pace(heartbeat_s=0.01)
         about = {"id": await asking(made, "tidy")}
         replies = []
         for _ in range(2):

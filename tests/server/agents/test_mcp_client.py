@@ -142,4 +142,4 @@ async def test_a_client_that_leaves_frees_its_stream() -> None:
     async with agents() as made:
         calling, _ = await asked(made)
         await calling.leave()
-        assert made.app.state.serving.hub.streams == 0
+        assert made.app.state.shared.hub.streams == 0

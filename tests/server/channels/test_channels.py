@@ -13,7 +13,7 @@ from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.reach import Address
 from osprotocol.server.channels.channels import Channels
 from osprotocol.server.channels.mail import Mail
-from osprotocol.server.channels.messages import Letter
+from osprotocol.server.channels.messages import NotificationMessage
 from osprotocol.server.settings import ChannelSettings
 from tests.mailing import PASSWORD, MailServer, text_of
 from tests.notifying import office
@@ -28,11 +28,15 @@ def settings(url: str, name: str = "mail") -> ChannelSettings:
     return ChannelSettings(name, url, f"OSP_CHANNEL_{name.upper()}")
 
 
-def letter(subject: str = "Pay 500? (until Fri 18:00 UTC)", **fields: bool) -> Letter:
-    return Letter(subject, ("Zahl 500 €?",), LINK, "Look and decide", ("Asked by pay.",), 0, "r1-4", **fields)
+def letter(subject: str = "Pay 500? (until Fri 18:00 UTC)", **fields: bool) -> NotificationMessage:
+    return NotificationMessage(
+        subject, ("Zahl 500 €?",), LINK, "Look and decide", ("Asked by pay.",), 0, "r1-4", **fields
+    )
 
 
-async def sent(channels: Channels, one: Letter, to: str = "ann@example.org", channel: str = "mail") -> str | None:
+async def sent(
+    channels: Channels, one: NotificationMessage, to: str = "ann@example.org", channel: str = "mail"
+) -> str | None:
     """Why a letter did not arrive."""
     return await channels._send(channel, to, one)
 
@@ -112,7 +116,7 @@ async def test_a_summary_has_a_link_to_answer_each_question() -> None:
         for number in range(2):
             await it.ask("ann", prompt=f"Pay {number}?")
         await it.look()
-        assert await Channels([settings(server.url)], it.services).tell(it.sent[-1]) is None
+        assert await Channels([settings(server.url)], it.services).notify(it.sent[-1]) is None
         links = re.findall(r"/requests/(\S+)\?code=(\S+)", text_of(await server.next()))
         found = [await it.services.links.find_answer(code, request) for request, code in links]
         assert [one and one.user.name for one in found] == ["ann", "ann"]
@@ -125,7 +129,7 @@ async def test_where_others_read_too_the_link_needs_a_sign_in() -> None:
         await it.ask("ann")
         await it.look()
         channels = Channels([settings(f"json://127.0.0.1:{chat.port}", "chat")], it.services)
-        assert await channels.tell(it.sent[-1]) is None
+        assert await channels.notify(it.sent[-1]) is None
         message = json.loads((await chat.next()).body)["message"]
         assert ("/requests/" in message, "code=" in message) == (True, False)
 

@@ -18,7 +18,7 @@ from osprotocol.errors import InvalidOptionError
 from osprotocol.server.channels.apprise import AppriseSender
 from osprotocol.server.channels.mail import Mail
 from osprotocol.server.channels.markup import break_markup, escape_markdown
-from osprotocol.server.channels.messages import Letter, Listing
+from osprotocol.server.channels.messages import Listing, NotificationMessage
 from tests.server.channels.test_channels import LINK, letter, settings
 
 SMTP = "smtp://127.0.0.1:9?from=runs@example.org"
@@ -85,8 +85,8 @@ def texts_in(value: Any) -> Iterator[str]:
             yield from texts_in(inner)
 
 
-def with_text(text: str) -> Letter:
-    return Letter(text, (text, Listing("Two:", ((text, LINK),), 0)), LINK, "Look", (text,), 0)
+def with_text(text: str) -> NotificationMessage:
+    return NotificationMessage(text, (text, Listing("Two:", ((text, LINK),), 0)), LINK, "Look", (text,), 0)
 
 
 @pytest.mark.parametrize(
@@ -126,7 +126,9 @@ def shown(markdown: str) -> str:
 )
 def test_markdown_is_escaped_once_in_title_and_body(url: str, posted: list[Any]) -> None:
     text = r"**5** _a_ `b` \* <i>"
-    AppriseSender(settings(url, "chat")).send("", Letter(text, (text,), "https://runs.example.org", "Look", (), 0))
+    AppriseSender(settings(url, "chat")).send(
+        "", NotificationMessage(text, (text,), "https://runs.example.org", "Look", (), 0)
+    )
     sent = [one.removeprefix("# ") for one in texts_in(posted) if "*5" in one]  # Apprise may make the title a heading
     assert "".join(map(shown, sent)).count(text) == 2
 

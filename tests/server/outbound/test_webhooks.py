@@ -13,7 +13,7 @@ from osprotocol._clock import US_PER_S
 from osprotocol._services.services import Services
 from osprotocol._services.webhooks.dispatcher import WebhookSupervisor
 from osprotocol.client import Client
-from osprotocol.server.outbound.webhooks import Sending
+from osprotocol.server.outbound.webhooks import WebhookSender
 from tests.processes.waiting import until_it
 from tests.receiving import Receiving
 from tests.services.opening import engine_of, services_of
@@ -35,7 +35,7 @@ async def quick(ctx: Context) -> None: ...
 async def serving(client: Client) -> AsyncIterator[Services]:
     """What `osp serve` does for webhooks."""
     engine = engine_of(client)
-    async with Sending(engine.clock) as sending, WebhookSupervisor(engine.database, sending.send, ADDRESS):
+    async with WebhookSender(engine.clock) as sending, WebhookSupervisor(engine.database, sending.send, ADDRESS):
         yield services_of(client)
 
 
@@ -120,7 +120,7 @@ async def test_after_a_rotation_both_secrets_sign_for_a_day(tmp_path: Path) -> N
         assert received.verified(old) == received.verified(new)
         webhook = await services.webhooks.find("ci")
         signatures = received.headers["webhook-signature"].split()
-        async with Sending(_Later(engine_of(client).clock.now() + 86_401 * US_PER_S)) as sending:
+        async with WebhookSender(_Later(engine_of(client).clock.now() + 86_401 * US_PER_S)) as sending:
             await sending.test(webhook)
         assert (len(signatures), len((await ci.next()).headers["webhook-signature"].split())) == (2, 1)
 

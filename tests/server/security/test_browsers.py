@@ -305,7 +305,7 @@ async def test_a_disabled_person_is_out_at_once() -> None:
 
 def only_when_told(it: World) -> None:
     """Streams do not look by themselves after some time whether they may go on."""
-    it.app.state.serving.hub.pace = Pace(recheck_s=3_600)
+    it.app.state.shared.hub.pace = Pace(recheck_s=3_600)
 
 
 async def test_a_revoked_token_closes_its_stream() -> None:

@@ -11,7 +11,7 @@ import pytest
 from osprotocol._lifecycle.schema import problems_in
 from osprotocol._values.redaction import redact_text
 from osprotocol.errors import StorageFullError
-from osprotocol.server.auth.authenticator import Gate
+from osprotocol.server.auth.authenticator import Authenticator
 from tests.server.routes.samples import call
 from tests.server.security.world import RawStream, World, world
 
@@ -65,8 +65,8 @@ async def test_an_unknown_workflow_names_no_hidden_ones() -> None:
 # --------------------------------------------------------------------- streams that stay
 
 
-def gate_of(made: World) -> Gate:
-    gate: Gate = made.app.state.gate
+def gate_of(made: World) -> Authenticator:
+    gate: Authenticator = made.app.state.authenticator
     return gate
 
 
@@ -85,7 +85,7 @@ async def test_guessing_keeps_no_stream_open() -> None:
         await stream.until(b"retry:")
         await guess(made)
         await made.services.tokens.revoke(token, by="admin")
-        gate_of(made).changed()
+        gate_of(made).notify_rights_changed()
         await stream.ended.wait()
 
 

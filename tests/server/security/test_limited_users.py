@@ -94,7 +94,7 @@ class Teams:
 @asynccontextmanager
 async def teams() -> AsyncIterator[Teams]:
     async with world() as it:
-        it.app.state.gate.throttle.check_request = lambda *_: None
+        it.app.state.authenticator.rate_limiter.check_request = lambda *_: None
         await it.add_person("ann", *ROLES)
         await it.add_person("boss", *ROLES)
         await it.services.users.change("ann", workflows=OURS, by="setup")

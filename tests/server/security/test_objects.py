@@ -271,7 +271,7 @@ async def test_two_admins_cannot_put_each_other_out(monkeypatch: pytest.MonkeyPa
     """It is judged in the commit: of two changes at the same time that leave no admin the later one is refused."""
     async with world() as it:
         await it.add_person("second", "admin")
-        passwords = it.app.state.gate.passwords
+        passwords = it.app.state.authenticator.passwords
         hash_password, hashing, hurried = passwords.hash, asyncio.Event(), asyncio.Event()
 
         async def told(password: str) -> str:

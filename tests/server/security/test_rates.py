@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from osprotocol.errors import TooManyRequestsError
-from osprotocol.server.auth.authenticator import Gate
-from osprotocol.server.auth.rate_limit import BUCKETS, STARTS_BURST, STARTS_PER_S, Buckets, Throttle, address_of
+from osprotocol.server.auth.authenticator import Authenticator
+from osprotocol.server.auth.rate_limit import BUCKETS, STARTS_BURST, STARTS_PER_S, Buckets, RateLimiter, address_of
 from tests.server.security.world import OURS, PASSWORD, World, world
 
 pytestmark = pytest.mark.slow
@@ -24,12 +24,12 @@ class Seconds:
         return self.now
 
 
-def gate(it: World) -> Gate:
-    found: Gate = it.app.state.gate
+def gate(it: World) -> Authenticator:
+    found: Authenticator = it.app.state.authenticator
     return found
 
 
-def tries(throttle: Throttle, address: str, name: str, count: int) -> int:
+def tries(throttle: RateLimiter, address: str, name: str, count: int) -> int:
     """How many of so many wrong sign-ins are judged."""
     judged = 0
     for _ in range(count):
@@ -44,7 +44,7 @@ def tries(throttle: Throttle, address: str, name: str, count: int) -> int:
 def test_of_many_guesses_few_are_judged() -> None:
     """S23: of 10,000 guesses for one person in an hour from one address fewer than 100 are judged at all."""
     clock = Seconds()
-    throttle = Throttle(clock)
+    throttle = RateLimiter(clock)
     judged = 0
     for _ in range(10_000):
         clock.now += 0.36
@@ -55,13 +55,13 @@ def test_of_many_guesses_few_are_judged() -> None:
 def test_many_names_from_one_address_are_one_attack() -> None:
     """S23: guessing a password for 10,000 names is limited by the address."""
     clock = Seconds()
-    throttle = Throttle(clock)
+    throttle = RateLimiter(clock)
     assert sum(tries(throttle, "192.0.2.1", f"user-{n}", 1) for n in range(10_000)) <= 30
 
 
 def test_another_address_is_not_locked_out() -> None:
     """S23: while one address, or a thousand, guess for a person, that person still has tries from another."""
-    throttle = Throttle(Seconds())
+    throttle = RateLimiter(Seconds())
     tries(throttle, "192.0.2.1", "ann", 10_000)
     assert tries(throttle, "198.51.100.7", "ann", 3) == 3
     for n in range(1_000):
@@ -71,7 +71,7 @@ def test_another_address_is_not_locked_out() -> None:
 
 def test_an_attack_from_many_addresses_gets_fewer_tries_each() -> None:
     """S23: when many addresses guess for one person each of them has three tries instead of ten."""
-    throttle = Throttle(Seconds())
+    throttle = RateLimiter(Seconds())
     judged = [tries(throttle, f"203.0.113.{n}", "ann", 20) for n in range(100)]
     assert judged[0] == 10
     assert judged[-1] == 3
@@ -79,7 +79,7 @@ def test_an_attack_from_many_addresses_gets_fewer_tries_each() -> None:
 
 def test_a_name_in_other_letters_is_the_same_person() -> None:
     """S23: spelling a name in other capitals or Unicode forms gives no further tries."""
-    throttle = Throttle(Seconds())
+    throttle = RateLimiter(Seconds())
     names = ("ann", "ANN", "Ann", " ann ", "\uff41nn")
     assert sum(tries(throttle, "192.0.2.1", names[n % 5], 1) for n in range(50)) == 10
 
@@ -111,7 +111,7 @@ def test_what_a_client_says_about_its_address_counts_only_behind_a_proxy() -> No
 
 def test_memory_is_bounded() -> None:
     """S23: a million addresses and names leave a bounded number of entries behind."""
-    throttle = Throttle(Seconds(), bound=100)
+    throttle = RateLimiter(Seconds(), bound=100)
     for n in range(5_000):
         tries(throttle, f"192.0.{n // 250}.{n % 250}", f"user-{n}", 1)
         throttle.spend("requests with a wrong token", str(n))
@@ -123,13 +123,13 @@ def test_memory_is_bounded() -> None:
 def test_tries_come_back_with_time() -> None:
     """S23: who waits as long as told may try again; a right password makes the wrong ones before forgotten."""
     clock = Seconds()
-    throttle = Throttle(clock)
+    throttle = RateLimiter(clock)
     tries(throttle, "192.0.2.1", "ann", 50)
     with pytest.raises(TooManyRequestsError) as refused:
         throttle.begin_sign_in("192.0.2.1", "ann")
     clock.now += refused.value.retry_after_s
     throttle.begin_sign_in("192.0.2.1", "ann")
-    throttle.signed_in("192.0.2.1", "ann")
+    throttle.record_sign_in("192.0.2.1", "ann")
     assert tries(throttle, "192.0.2.1", "ann", 5) == 5
 
 
@@ -158,7 +158,7 @@ async def test_guessing_is_refused_over_http_with_the_time_to_wait() -> None:
     """S23: the page says when to try again, judges nothing meanwhile, and the true user signs in from elsewhere."""
     async with world() as it, it.http(address="192.0.2.1") as thief, it.http(address="198.51.100.1") as owner:
         await it.add_person("ann", "viewer", password=True)
-        tries(gate(it).throttle, "192.0.2.1", "ann", 100)
+        tries(gate(it).rate_limiter, "192.0.2.1", "ann", 100)
         form = {"name": "ann", "password": PASSWORD}
         answers = [await thief.post("/sign-in", data=form, headers=OURS) for _ in range(200)]
         assert {answer.status_code for answer in answers} == {429}
@@ -184,7 +184,7 @@ async def test_guessing_links_is_refused() -> None:
 async def test_guessing_tokens_is_refused() -> None:
     """S23: an address that sends many wrong tokens or cookies is told to wait; others are not."""
     async with world() as it, it.http(address="192.0.2.1") as thief:
-        gate(it).throttle = Throttle(Seconds())
+        gate(it).rate_limiter = RateLimiter(Seconds())
         statuses = []
         for n in range(100):
             headers = {"Authorization": f"Bearer osp_{n:012d}_{'0' * 52}"}
@@ -200,10 +200,10 @@ async def test_a_principal_that_asks_too_often_is_told_when_to_ask_again() -> No
     """Requests are counted for each token by itself, starts apart from reads, and the answer is a problem with 429."""
     async with world() as it, it.http("operator") as http, it.http("viewer") as other:
         clock = Seconds()
-        gate(it).throttle = Throttle(clock)
+        gate(it).rate_limiter = RateLimiter(clock)
         token = next(token for token in await it.services.tokens.all("operator"))
         for _ in range(int(STARTS_BURST)):
-            gate(it).throttle.check_request(f"token {token.id}", "POST", "/api/v1/runs")
+            gate(it).rate_limiter.check_request(f"token {token.id}", "POST", "/api/v1/runs")
         body = {"workflow": "guarded", "input": "x"}
         refused = await http.post("/api/v1/runs", json=body)
         assert (refused.status_code, refused.json()["code"]) == (429, "too-many-requests")
@@ -216,5 +216,5 @@ async def test_a_principal_that_asks_too_often_is_told_when_to_ask_again() -> No
 
 async def test_failed_sign_ins_do_not_fill_the_audit_log() -> None:
     """S23: failures of a known person are recorded, a bounded number of them; a guessed name is not."""
-    throttle = Throttle(Seconds())
-    assert sum(throttle.notes_failure() for _ in range(10_000)) == 100
+    throttle = RateLimiter(Seconds())
+    assert sum(throttle.may_audit_failure() for _ in range(10_000)) == 100

@@ -125,7 +125,7 @@ async def test_the_key_of_forms_is_made_by_each_server() -> None:
             await (await it.browser("viewer")).aclose()
             first = await it.services.settings.get("server_key")
             again = create_app(it.client, it.services, ServerSettings())
-            assert await again.state.gate.server_key() == str(first).encode()
+            assert await again.state.authenticator.server_key() == str(first).encode()
             keys.add(first)
     assert len(keys) == 2
     assert all(key is not None and len(key) == 52 for key in keys)

@@ -138,7 +138,7 @@ async def world(settings: ServerSettings | None = None, **named: Any) -> AsyncIt
         for role in ROLES:
             await made.add_person(role, role)
         yield made
-        await made.app.state.serving.hub.close()
+        await made.app.state.shared.hub.close()
 
 
 class RawStream:

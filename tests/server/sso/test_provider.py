@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from osprotocol._http import documents
-from osprotocol.server.auth.rate_limit import Throttle
+from osprotocol.server.auth.rate_limit import RateLimiter
 from tests.server.security.world import OURS, PASSWORD
 from tests.server.sso.issuer import Issuer, new_key, signed_with_public_key, sso, text
 
@@ -319,6 +319,6 @@ async def test_without_the_provider_passwords_and_links_still_work(monkeypatch: 
 async def test_one_address_cannot_keep_the_provider_busy() -> None:
     """Whoever tries too often waits."""
     async with sso(APPROVERS) as it:
-        it.it.app.state.gate.throttle = Throttle(lambda: 0.0)
+        it.it.app.state.authenticator.rate_limiter = RateLimiter(lambda: 0.0)
         answers = {(await it.browser.get("/sign-in/sso")).status_code for _ in range(61)}
         assert answers == {303, 429}

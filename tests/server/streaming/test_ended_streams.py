@@ -29,7 +29,7 @@ def stream_of(made: World, path: str) -> RawStream:
 async def test_an_event_that_cannot_be_told_stops_no_stream(monkeypatch: pytest.MonkeyPatch) -> None:
     """The reader of all streams survives any mistake: what comes after is told."""
     async with world() as made:
-        hub = made.app.state.serving.hub
+        hub = made.app.state.shared.hub
         stream = stream_of(made, "/events")
         await stream.until(b"retry:")
         take = hub._enqueue

@@ -191,17 +191,17 @@ async def test_revoked_token_closes_its_streams() -> None:
         token = await made.add_token("extra", "viewer", "viewer")
         live = RawStream(made.app, "/api/v1/events", {"authorization": f"Bearer {made.secrets['extra']}"})
         await live.until(b"retry:")
-        await until(lambda: made.app.state.serving.hub.streams == 1)
+        await until(lambda: made.app.state.shared.hub.streams == 1)
         assert (await call(made, "admin", "DELETE", f"/tokens/{token}")).status_code == 204
         await live.ended.wait()
-        assert made.app.state.serving.hub.streams == 0
+        assert made.app.state.shared.hub.streams == 0
         await live.close()
 
 
 async def test_lost_role_closes_streams_at_the_next_look() -> None:
     """Rights that were lost without being told are found out by asking again."""
     async with world() as made:
-        hub: Hub = made.app.state.serving.hub
+        hub: Hub = made.app.state.shared.hub
         hub.pace = Pace(recheck_s=0.01)
         live = RawStream(made.app, "/api/v1/events", {"authorization": f"Bearer {made.secrets['viewer']}"})
         await live.until(b"retry:")
@@ -234,7 +234,7 @@ async def test_limits() -> None:
         await again.until(b"retry:")
         for live in (*opened, third, again):
             await live.close()
-        assert made.app.state.serving.hub.streams == 0
+        assert made.app.state.shared.hub.streams == 0
 
 
 async def test_limited_token_sees_its_workflows_only() -> None:
@@ -300,7 +300,7 @@ async def test_a_client_that_is_up_to_date_gets_any_number_at_once() -> None:
     client.put(many)
     client.put(events(1))
     assert client.is_behind
-    assert client.over.is_set()
+    assert client.finished.is_set()
 
 
 async def test_what_comes_while_the_store_is_read_is_bounded() -> None:
@@ -308,14 +308,14 @@ async def test_what_comes_while_the_store_is_read_is_bounded() -> None:
     client = Subscription(VIEWER, "r")
     for _ in range(3):
         client.put(events(MAX_BUFFERED_EVENTS))
-    assert not client.over.is_set()
+    assert not client.finished.is_set()
     assert not client.go_live()
     assert client.go_live()
 
 
 async def live(made: World, count: int) -> set[Subscription]:
     """The hub's part of so many streams, once they have caught up."""
-    open_ones: set[Subscription] = made.app.state.serving.hub._subscriptions
+    open_ones: set[Subscription] = made.app.state.shared.hub._subscriptions
     await until(lambda: sum(one.is_live for one in open_ones) == count)
     return open_ones
 
@@ -358,17 +358,17 @@ async def test_a_slow_client_is_reset() -> None:
             subscription.put(events(MAX_BUFFERED_EVENTS))
         await slow.ended.wait()
         assert slow.received.endswith(b'event: reset\ndata: {"reason":"too-slow"}\n\n')
-        assert made.app.state.serving.hub.resets == 1
+        assert made.app.state.shared.hub.resets == 1
 
 
 async def test_nothing_is_read_for_nobody() -> None:
     """Without streams the hub has no task."""
     async with world() as made:
-        hub: Hub = made.app.state.serving.hub
+        hub: Hub = made.app.state.shared.hub
         one = await hub.subscribe(VIEWER, None)
         task = hub._reader_task
         assert task is not None
-        hub.leave(one)
+        hub.unsubscribe(one)
         await until(task.done)
         assert hub._reader_task is None
 

@@ -128,8 +128,8 @@ async def test_what_is_refused_after_it_wrote_takes_that_back(tmp_path: Path) ->
     async with opened(tmp_path) as services:
 
         def refused(transaction: Transaction) -> None:
-            transaction.change("put_setting", "half", "done")
-            transaction.note("half.done", None, by="ann")
+            transaction.execute("put_setting", "half", "done")
+            transaction.audit("half.done", None, by="ann")
             raise InvalidOptionError("second half", "cannot be done")
 
         async def try_it() -> None:

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from osprotocol._services.notifications.dispatcher import NotificationDispatcher
-from osprotocol._services.notifications.outbox import MIN_GAP_US, News
+from osprotocol._services.notifications.outbox import MIN_GAP_US, Digest
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.reach import Address
 from osprotocol.protocol.request import Request
@@ -67,10 +67,10 @@ class Story:
             self.deaths += 1
             raise Died
 
-    async def tell(self, news: News) -> str | None:
+    async def tell(self, news: Digest) -> str | None:
         """What a channel does; everything in the message has to be true at this instant."""
         owner, now = news.destination.owner, self.it.client.clock.now()
-        for request, *_ in news.questions:
+        for request, *_ in news.requests:
             found = await self.it.engine.find_request(request.id)
             assert found.status == "open"
             assert owner in found.approvers
@@ -81,7 +81,7 @@ class Story:
         if owner in self.last_at and not self.deaths:
             assert now - self.last_at[owner] >= MIN_GAP_US
         self.last_at[owner] = now
-        self.told.update((owner, question.request.id) for question in news.questions)
+        self.told.update((owner, question.request.id) for question in news.requests)
         return None
 
     async def look(self, number: int) -> None:

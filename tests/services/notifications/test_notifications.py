@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from osprotocol._services.notifications.outbox import News, Outcome, claim
+from osprotocol._services.notifications.outbox import Digest, RunResult, claim
 from osprotocol._services.notifications.recipients import Recipients
 from osprotocol._store.transaction import Transaction
 from osprotocol.protocol.reach import Address
@@ -28,7 +28,7 @@ def later(minutes: int) -> Address:
 
 def outcomes_in(it: Office) -> list[tuple[str, str | None]]:
     """What was told of runs: the owner, and what became of the request or the run."""
-    told: list[tuple[str, Outcome]] = [(one.destination.owner, outcome) for one in it.sent for outcome in one.outcomes]
+    told: list[tuple[str, RunResult]] = [(one.destination.owner, outcome) for one in it.sent for outcome in one.results]
     return [(owner, one.status if one.request is None else one.request.status) for owner, one in told]
 
 
@@ -183,7 +183,7 @@ async def test_what_is_answered_while_a_message_waits_is_not_in_it() -> None:
         assert await it.look() == []
         await second.approve(by="ann")
         assert await it.wait(MINUTE) == ["ann mail"]
-        assert [one.request.run for one in it.sent[-1].questions] == [(await it.engine.find(third.id)).key]
+        assert [one.request.run for one in it.sent[-1].requests] == [(await it.engine.find(third.id)).key]
 
 
 async def test_questions_that_come_all_the_time_are_6_messages_in_an_hour() -> None:
@@ -196,7 +196,7 @@ async def test_questions_that_come_all_the_time_are_6_messages_in_an_hour() -> N
             at += [minute] * len(await it.look())
             await it.client.clock.advance(MINUTE)
         assert at == [0, 1, 3, 7, 15, 31]
-        assert sum(len(one.questions) for one in it.sent) == 5 * 32
+        assert sum(len(one.requests) for one in it.sent) == 5 * 32
 
 
 async def test_the_gap_is_short_again_after_a_quiet_time() -> None:
@@ -223,7 +223,7 @@ async def test_a_reminder_goes_to_those_who_have_not_voted() -> None:
         assert await it.look() == []
         await it.client.clock.advance(HOUR)
         assert await it.look() == ["bo mail"]
-        assert it.sent[-1].questions[0].is_reminder
+        assert it.sent[-1].requests[0].is_reminder
         await it.client.clock.advance(timedelta(days=1))
         assert await it.look() == ["bo mail"]
         await run.approve(by="bo")
@@ -354,7 +354,7 @@ async def test_two_servers_send_one_message() -> None:
                 await have_tried.wait()
             return done
 
-        async def tell_slowly(news: News) -> None:
+        async def tell_slowly(news: Digest) -> None:
             await it.tell(news)
             await have_tried.wait()
 

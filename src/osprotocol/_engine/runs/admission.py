@@ -261,14 +261,14 @@ def prefetch_for_claims(transaction: Transaction, states: Iterable[RunState]) ->
     for state in states:
         if state.line is not None:
             with suppress(CorruptDatabaseError):  # its claim quarantines the run
-                if is_rated(state):
+                if is_rate_limited(state):
                     rates.append((main_queue(state.line), parse_policy(state.policy).quota))
     if rates:
         lock_all(transaction, (queue for queue, _ in rates))
         _prefetch_starts(transaction, "begun_in_line", rates)
 
 
-def is_rated(state: RunState) -> bool:
+def is_rate_limited(state: RunState) -> bool:
     """Return whether a claim would start a run that was admitted under a rate. A cancelling run never waits."""
     is_about_to_start = state.ready_at is not None and state.started_at is None and state.cancel == "none"
     return is_about_to_start and state.placed_at is not None and parse_policy(state.policy).quota.starts is not None
@@ -280,7 +280,7 @@ def requeue_if_over_rate(transaction: Transaction, key: int) -> bool:
     Only runs that have started count here, so one that has a slot and is never claimed delays no other.
     """
     state = transaction.state(key)
-    if state.line is None or not is_rated(state):
+    if state.line is None or not is_rate_limited(state):
         return False
     queue, quota = main_queue(state.line), parse_policy(state.policy).quota
     assert quota.starts is not None, "is_rated has checked it"

@@ -13,7 +13,7 @@ from osprotocol._store.message_scope import KEPT_US
 from osprotocol._store.transaction import Transaction, event_in_journal_row
 from osprotocol._values.attachments import digests_in
 from osprotocol._values.json import decode
-from osprotocol._values.large import found_in
+from osprotocol._values.large import large_value_in
 from osprotocol.errors import CorruptDatabaseError
 
 _OPENING_EVENTS = ("request.opened", "request.reused")
@@ -31,7 +31,7 @@ def begin_next(
     decision = transaction.apply(key, c.ContinueWith(epoch, chapter, input, tuple(request_ids)))
     for event, request_id in zip(openings, request_ids, strict=True):
         transaction.apply(key, c.CarryOver(request_id, event.digest or ""))
-    transaction.change("settle_messages", key)  # so the next wait at the same position does not receive them
+    transaction.execute("settle_messages", key)  # so the next wait at the same position does not receive them
     _prune_earlier(transaction, decision.state, previous)
     return decision
 
@@ -57,19 +57,19 @@ def _prune_earlier(transaction: Transaction, state: RunState, previous: int) -> 
     key = state.key
     if has_unread_events(transaction, key, active_consumers(transaction), last):
         return  # a webhook is that far behind: they are kept as long as the run
-    transaction.change("forget_events", key, max(first, 2), last)
-    transaction.change("forget_requests", key, len(state.id) + 2, last)
+    transaction.execute("forget_events", key, max(first, 2), last)
+    transaction.execute("forget_requests", key, len(state.id) + 2, last)
     own = f'%,"{state.root_of_keys}"]'
-    if transaction.change("forget_read_messages", key, transaction.now - KEPT_US, own):
+    if transaction.execute("forget_read_messages", key, transaction.now - KEPT_US, own):
         transaction.release_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
-    transaction.change("forget_taken", key)
+    transaction.execute("forget_taken", key)
     used = {digest for (digest,) in transaction.rows("uses_of", key)}
     if used:
         texts = [text for (text,) in transaction.rows("large_texts", key)]
-        unused = used - {found[0] for text in texts if (found := found_in(text))}
+        unused = used - {found[0] for text in texts if (found := large_value_in(text))}
         unused = unused.difference(*(digests_in(text) for (text,) in transaction.rows("payloads_with_files", key)))
         for digest in unused:
-            transaction.change("delete_use", key, digest)
+            transaction.execute("delete_use", key, digest)
         transaction.release_values(unused)
 
 

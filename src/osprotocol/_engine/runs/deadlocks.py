@@ -12,14 +12,14 @@ from typing import NamedTuple
 
 from osprotocol._engine.runs import admission
 from osprotocol._lifecycle.state import RunState
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._values.json import decode
 
 _MAX_NAMED = 5
 _NAMED_RUNS = re.compile(r"\Adeadlock on .*: runs (.+?)(?: and \d+ more)? hold places", re.DOTALL)
 WITHOUT_NAMES = "deadlock with runs of another workflow; cancel one of the runs, or raise the limit"
-"""Replaces the text of `described` for a person who may not see all the runs."""
+"""Replaces the text of `describe_cycle` for a person who may not see all the runs."""
 
 
 class Holder(NamedTuple):
@@ -30,24 +30,24 @@ class Holder(NamedTuple):
     limit: str
 
 
-def cycle_behind(reading: Reading, state: RunState) -> tuple[Holder, ...]:
+def blocking_cycle(reader: Reader, state: RunState) -> tuple[Holder, ...]:
     """Return the cycle that keeps a run from ever continuing; empty if there is none."""
     if not admission.is_queued(state) and not _only_waits_for_children(state):
         return ()
-    quotas, runs = admission.Quotas(reading.shown), {state.key: state}
+    quotas, runs = admission.Quotas(reader.rows_for_display), {state.key: state}
     first_wait: dict[int, int] = {}
     pending, seen = [state.key], {state.key}
     while pending:
         key = pending.pop()
-        run = runs.get(key) or reading.load(key)
-        awaited = [] if run is None else _awaited(reading, run, quotas)
+        run = runs.get(key) or reader.load(key)
+        awaited = [] if run is None else _awaited(reader, run, quotas)
         if run is None or not awaited:
             return ()
         runs[key], first_wait[key] = run, awaited[0]
         pending += [one for one in awaited if one not in seen]
         seen.update(awaited)
     # The row of a run that is still in a worker's memory does not show that it sleeps.
-    if any(run.executing and reading.rows("unfinished_sleep", (run.key, run.chapter)) for run in runs.values()):
+    if any(run.executing and reader.rows("unfinished_sleep", (run.key, run.chapter)) for run in runs.values()):
         return ()
     path: dict[int, None] = {}
     key = state.key
@@ -65,30 +65,30 @@ def _only_waits_for_children(run: RunState) -> bool:
     return is_idle and run.children_moving > 0 and not run.open_requests and run.cancel == "none" and not run.is_final
 
 
-def _awaited(reading: Reading, run: RunState, quotas: admission.Quotas) -> list[int]:
+def _awaited(reader: Reader, run: RunState, quotas: admission.Quotas) -> list[int]:
     """Return the runs of which one must progress before this one can; empty if it depends on none."""
     if _only_waits_for_children(run):
-        return sorted(key for (key,) in reading.rows("awaited_children", (run.key,)))
+        return sorted(key for (key,) in reader.rows("awaited_children", (run.key,)))
     if not admission.is_queued(run) or run.line is None or run.line.endswith(admission.SIDE):
         return []
     slots = quotas.of(run).runs
-    if slots is None or reading.shown("holder_without_children", (run.line,)):
+    if slots is None or reader.rows_for_display("holder_without_children", (run.line,)):
         return []
-    holders = [key for key, _ in reading.rows("places", (run.line, ALL_ROWS))]
+    holders = [key for key, _ in reader.rows("places", (run.line, ALL_ROWS))]
     return sorted(holders) if len(holders) >= slots else []
 
 
-def all_cycles(reading: Reading) -> list[tuple[Holder, ...]]:
+def all_cycles(reader: Reader) -> list[tuple[Holder, ...]]:
     """Return the deadlocks of the database, each once."""
     found: dict[tuple[Holder, ...], None] = {}
-    for (key,) in reading.rows("holders_with_children"):
-        state = reading.load(key)
-        if state is not None and (cycle := cycle_behind(reading, state)):
+    for (key,) in reader.rows("holders_with_children"):
+        state = reader.load(key)
+        if state is not None and (cycle := blocking_cycle(reader, state)):
             found[cycle] = None
     return list(found)
 
 
-def described(cycle: tuple[Holder, ...]) -> str:
+def describe_cycle(cycle: tuple[Holder, ...]) -> str:
     """Return a description of the deadlock and, after a semicolon, the remedy."""
     names = list(dict.fromkeys(repr(holder.limit) for holder in cycle))
     limits = f"limit {names[0]}" if len(names) == 1 else f"limits {', '.join(names[:_MAX_NAMED])}"
@@ -101,6 +101,6 @@ def described(cycle: tuple[Holder, ...]) -> str:
 
 
 def runs_named_in(text: str) -> list[str]:
-    """Return the run ids in a text from `described`; none for any other text."""
+    """Return the run ids in a text from `describe_cycle`; none for any other text."""
     found = _NAMED_RUNS.match(text)
     return found[1].split(", ") if found else []

@@ -28,9 +28,9 @@ def _add(transaction: Transaction, name: str, tick: int) -> None:
         return
     for first, last, step in transaction.rows("deleted_ticks_before", name, tick):
         if first == last or tick == last + step:
-            transaction.change("extend_deleted_ticks", name, first, last, tick)
+            transaction.execute("extend_deleted_ticks", name, first, last, tick)
             return
-    transaction.change("add_deleted_tick", name, tick)
+    transaction.execute("add_deleted_tick", name, tick)
 
 
 def among(transaction: Transaction, name: str, ticks: Sequence[int]) -> set[int]:

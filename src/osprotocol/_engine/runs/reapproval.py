@@ -7,12 +7,12 @@ from collections.abc import Callable
 from osprotocol._engine.runs.request_files import payload_to_copy
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import shown_digest
-from osprotocol._lifecycle.eligibility import Seat, seat_of
+from osprotocol._lifecycle.eligibility import VoterSlot, voter_slot_of
 from osprotocol._lifecycle.positions import behind
 from osprotocol._lifecycle.rules import parse_rules, text_of
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._runtime.replay import Recorded, Replay
-from osprotocol._store.directory import standing_of
+from osprotocol._store.directory import eligibility_of
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
 from osprotocol.engine import Acting
@@ -30,11 +30,11 @@ def judge_for(transaction: Transaction, by: str, who: Acting | None) -> Judge:
         rules = parse_rules(request.rules)
         rules = rules._replace(starters=(by, *rules.starters), handed=())
         unanswered = request._replace(rules=text_of(rules), responses="[]")
-        standing = standing_of(
+        eligibility = eligibility_of(
             transaction.rows, by, [unanswered], transaction.now, strict=who is not None and who.strict
         )
-        slot = seat_of(unanswered, by, standing._replace(covers=frozenset()))
-        return isinstance(slot, Seat)
+        slot = voter_slot_of(unanswered, by, eligibility._replace(deputy_for=frozenset()))
+        return isinstance(slot, VoterSlot)
 
     return judge
 
@@ -50,9 +50,9 @@ def drop_decisions(transaction: Transaction, kept: Replay, judge: Judge) -> None
     One vote authorizes one payment: otherwise anyone could make more by forking after it. The operations after the
     request stay reusable, so a new approval repeats none of them.
     """
-    for one in list(kept.offers):
+    for one in list(kept.reusable):
         if one.kind == "request" and not _is_inherited(transaction, one, judge):
-            kept.offers.take(one.position, one.kind, one.name, one.digest)
+            kept.reusable.take(one.position, one.kind, one.name, one.digest)
     requests = [position for position, one in kept.recorded.items() if one.kind == "request"]
     dropped = {position for position in requests if not _is_inherited(transaction, kept.recorded[position], judge)}
     kept.set_aside([*dropped], [position for position in behind(kept.recorded, dropped) if position not in dropped])

@@ -7,12 +7,12 @@ import logging
 
 from osprotocol._engine.runs import admission, deleted_ticks
 from osprotocol._lifecycle import commands as c
-from osprotocol._lifecycle.votes import check_winner
+from osprotocol._lifecycle.votes import check_not_decided
 from osprotocol._store import message_scope
 from osprotocol._store.consumers import active_consumers, has_unread_events
 from osprotocol._store.interface import Store
 from osprotocol._store.queries import ALL_ROWS
-from osprotocol._store.reader import newest_of
+from osprotocol._store.reader import last_successor
 from osprotocol._store.thread import DatabaseThread
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode
@@ -61,7 +61,7 @@ def delete(transaction: Transaction, key: int, run: str, who: Acting | None) -> 
     if dependent is not None:
         raise InvalidTransitionError(run, "delete", "still needed", f"unfinished run {dependent} may need it")
     _remove(transaction, members)
-    transaction.note("run.delete", who, run, {"runs": len(family)}, by=operating_system_user())
+    transaction.audit("run.delete", who, run, {"runs": len(family)}, by=operating_system_user())
 
 
 def prune(transaction: Transaction, before: int, who: Acting | None, after: int = 0) -> tuple[int, int | None]:
@@ -83,7 +83,7 @@ def prune(transaction: Transaction, before: int, who: Acting | None, after: int 
     removed = len(members)
     if removed:
         _remove(transaction, members)
-        transaction.note("runs.prune", who, None, {"runs": removed}, by=operating_system_user())
+        transaction.audit("runs.prune", who, None, {"runs": removed}, by=operating_system_user())
     return removed, keys[-1] if len(keys) == _PRUNE_AT_ONCE else None
 
 
@@ -134,7 +134,7 @@ def _later_retry(transaction: Transaction, family: set[int], before: int | None)
     states = list(map(transaction.state, family))
     children = [state for state in states if state.parent in family and not state.successor]
     successor = next((state.successor for state in states if state.parent not in family), None)
-    newest = newest_of(transaction.find, successor) if children and successor else None
+    newest = last_successor(transaction.find, successor) if children and successor else None
     if newest is None or newest.status is RunStatus.COMPLETED:
         return None
     if newest.ended_at is None:
@@ -149,7 +149,7 @@ def _remove(transaction: Transaction, members: set[int]) -> None:
     deleted_ticks.record(transaction, states)
     message_scope.detach(transaction, states)
     keys, quotas = [(member,) for member in sorted(members)], admission.Quotas(admission.rows_in(transaction))
-    transaction.change("forget_deleted_starts", transaction.now)
+    transaction.execute("forget_deleted_starts", transaction.now)
     admission.remember_starts(transaction, states, quotas)
     for query in _DELETE_QUERIES:
         transaction.change_many(query, keys)
@@ -172,7 +172,7 @@ def _forget_successors(transaction: Transaction, members: set[int]) -> None:
 def touch(transaction: Transaction) -> None:
     """Probe whether the store is writable: write as much as a small run takes, then free most of it."""
     for value in ("." * _TOUCHED_CHARACTERS, str(transaction.now)):
-        transaction.change("put_setting", "touched", value)
+        transaction.execute("put_setting", "touched", value)
 
 
 def raise_if_decided(transaction: Transaction, key: int, command: c.Vote | c.Respond | c.Delegate) -> None:
@@ -184,4 +184,4 @@ def raise_if_decided(transaction: Transaction, key: int, command: c.Vote | c.Res
     )
     if requests:
         answered = [response["by"] for response in decode(requests[-1].responses)]
-        check_winner(state.id, state.is_final, requests[-1].id, requests[-1].status, answered)
+        check_not_decided(state.id, state.is_final, requests[-1].id, requests[-1].status, answered)

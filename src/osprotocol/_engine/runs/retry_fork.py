@@ -12,7 +12,7 @@ from osprotocol._lifecycle.spending import continued
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.replay import ACCEPTED, CANCEL, KEY, LATE, PATCH, RUN, Recorded, Replay, read_journal
 from osprotocol._store import messages
-from osprotocol._store.reader import newest_of
+from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import Change, Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
@@ -43,7 +43,7 @@ class NewRun(NamedTuple):
     who: Acting | None
 
 
-def take_over(transaction: Transaction, key: int, new: NewRun) -> Change:
+def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> Change:
     """Start a new run with part of another's journal.
 
     Raises:
@@ -92,10 +92,12 @@ def take_over(transaction: Transaction, key: int, new: NewRun) -> Change:
     )
     started = transaction.apply(None, start)
     detail = {"as": new.id, "afterStep": new.after_step}
-    transaction.note(f"run.{new.kind}", new.who, state.id, detail, by=new.by, made=new.id)
+    transaction.audit(f"run.{new.kind}", new.who, state.id, detail, by=new.by, made=new.id)
     chapters.continue_in_chapter(transaction, start.key, events)
     _copy_records(transaction, start.key, kept, state.id)
-    messages.hand_over(transaction, key, start.key, {one.position for one in (*kept.recorded.values(), *kept.offers)})
+    messages.inherit_consumed(
+        transaction, key, start.key, {one.position for one in (*kept.recorded.values(), *kept.reusable)}
+    )
     reapproval.copy_gates(transaction, state, start.key, last, judge)
     return Change(transaction.state(start.key), started.events)
 
@@ -109,7 +111,7 @@ def _set_successor(transaction: Transaction, key: int, new: NewRun) -> RunState:
     try:
         return transaction.apply(key, c.Continue(new.kind, new.id, new.again)).state
     except AlreadyRetriedError as error:
-        newest = newest_of(transaction.find, error.successor)
+        newest = last_successor(transaction.find, error.successor)
         if newest is None:
             raise
         raise AlreadyRetriedError(error.run_id, newest.id) from None
@@ -121,9 +123,9 @@ def _check_children(transaction: Transaction, state: RunState, kept: Replay) -> 
     Raises:
         InvalidTransitionError: one of them has run its cleanup, or has a retry that has not ended.
     """
-    for one in kept.offers:
+    for one in kept.reusable:
         begun = one.begun if one.kind == "child" and one.completed is None else None
-        child = None if begun is None else newest_of(transaction.find, decode(begun.value)["runId"])
+        child = None if begun is None else last_successor(transaction.find, decode(begun.value)["runId"])
         if child is not None and not child.is_final:
             advice = f"its child run {child.id} is {child.status.value}; try again when it has ended"
             raise InvalidTransitionError(state.id, "retry", state.status.value, advice)
@@ -148,7 +150,7 @@ def retry_child(transaction: Transaction, start: c.Start, previous_id: str) -> R
     kept = _kept_for_retry(earlier, events)
     # The parent's origin does not matter if this same parent started the earlier child.
     parent = None if start.parent in (None, earlier.parent) else transaction.state(start.parent).origin
-    # A decision made for the original does not count for a copy, as in `take_over`.
+    # A decision made for the original does not count for a copy, as in `retry_or_fork`.
     judge = reapproval.deny_all if earlier.successor is not None or (decode(parent) or {}).get("repeats") else None
     if judge is not None:
         reapproval.drop_decisions(transaction, kept, judge)
@@ -166,8 +168,8 @@ def retry_child(transaction: Transaction, start: c.Start, previous_id: str) -> R
     transaction.apply(None, start._replace(origin=encode(origin), seed=earlier.seed, policy=policy))
     chapters.continue_in_chapter(transaction, start.key, events)
     _copy_records(transaction, start.key, kept, earlier.id)
-    messages.hand_over(
-        transaction, earlier.key, start.key, {one.position for one in (*kept.recorded.values(), *kept.offers)}
+    messages.inherit_consumed(
+        transaction, earlier.key, start.key, {one.position for one in (*kept.recorded.values(), *kept.reusable)}
     )
     reapproval.copy_gates(transaction, earlier, start.key, earlier.event, judge)
     return transaction.state(start.key)
@@ -199,7 +201,7 @@ def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
         known = replay.recorded.get(position)
         if known is None or known.completed is None:
             replay.recorded.pop(position, None)
-            replay.offers.add(late)
+            replay.reusable.add(late)
     for position, one in list(replay.recorded.items()):
         if one.completed is None and one.kind == "child":
             replay.set_aside([position], [])
@@ -256,15 +258,15 @@ def _kept_for_fork(events: list[Event]) -> Replay:
 
 def _copy_records(transaction: Transaction, key: int, kept: Replay, source: str) -> None:
     """Write the kept and the reusable records of the run `source` into the journal of a new run."""
-    for one in (*kept.recorded.values(), *kept.offers):
+    for one in (*kept.recorded.values(), *kept.reusable):
         if one.completed is not None and one.kind != "child" and (failure := one.failure) is not None:
             one.completed = one.completed._replace(value=encode({RUN: source, **failure}))
-    reusable = {id(one) for one in kept.offers}
+    reusable = {id(one) for one in kept.reusable}
     # Unfinished steps first: they let the new run recognize the same call, and keep its idempotency key.
     undone = {id(one): one for one in (*kept.displaced.values(), *kept.undone) if id(one) not in reusable}
     for code, layer in _layers(undone.values()):
         transaction.apply(key, c.TakeOver(_entries(layer.values()), forgotten=tuple(layer), code=code))
-    for code, layer in _layers(kept.offers):
+    for code, layer in _layers(kept.reusable):
         transaction.apply(key, c.TakeOver(_entries(layer.values()), offered=tuple(layer), code=code))
     patches = tuple(c.Entry(PATCH, position, name) for position, name in sorted(kept.patches, key=str))
     if kept.recorded or patches:

@@ -175,8 +175,8 @@ def put(transaction: Transaction, new: Schedule, by: str, who: Acting | None) ->
     rows = transaction.rows("find_schedule", new.name)
     new = new._replace(set_by=by if who is None else who.person)
     schedule = schedules.replace(Schedule._make(rows[0]) if rows else None, new, transaction.now)
-    transaction.change("put_schedule", *schedule)
-    transaction.note(
+    transaction.execute("put_schedule", *schedule)
+    transaction.audit(
         "schedule.set", who, None, {"schedule": new.name, "workflow": new.workflow, "rule": new.rule}, by=by
     )
     return schedule
@@ -192,15 +192,15 @@ def change(transaction: Transaction, name: str, action: str, by: str, who: Actin
     transaction.lock(f"schedule {name}")
     schedule = _find(transaction, name)
     if action == "delete":
-        transaction.change("delete_schedule", name)
+        transaction.execute("delete_schedule", name)
     else:
         actions: dict[str, Callable[[], Schedule]] = {
             "pause": lambda: schedules.pause(schedule, by, transaction.now),
             "resume": lambda: schedules.resume(schedule, transaction.now),
         }
         schedule = actions[action]()
-        transaction.change("put_schedule", *schedule)
-    transaction.note(f"schedule.{action}", who, None, {"schedule": name}, by=by)
+        transaction.execute("put_schedule", *schedule)
+    transaction.audit(f"schedule.{action}", who, None, {"schedule": name}, by=by)
     return schedule
 
 
@@ -231,7 +231,7 @@ def backfill(
     if len(ticks) > _limits.BACKFILLED_RUNS:
         what = f"runs of schedule {name} in this period"
         raise LimitExceededError(what, len(ticks), "BACKFILLED_RUNS", _limits.BACKFILLED_RUNS)
-    transaction.note("schedule.backfill", who, None, {"schedule": name, "runs": len(ticks)}, by=by)
+    transaction.audit("schedule.backfill", who, None, {"schedule": name, "runs": len(ticks)}, by=by)
     starter, deleted = by if who is None else who.person, deleted_ticks.among(transaction, name, ticks)
     ids, staged = [], _staged(transaction).get(name, [])
     transaction.prefetch("load_run_by_id", ((Tick(name, tick).run_id,) for tick in ticks))

@@ -18,11 +18,11 @@ from osprotocol._lifecycle.policy import parse_policy, policy_text, with_starter
 from osprotocol._lifecycle.state import OWN_LIMIT, TITLE, RunState
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import Rows, read_input
-from osprotocol._store.reader_pool import Readers
+from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import RUN_KEY, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import LARGE_BYTES, opened, stand_in
+from osprotocol._values.large import LARGE_BYTES, expanded, placeholder_for
 from osprotocol.engine import Acting, callback_starters, inherited_starters
 from osprotocol.errors import IdempotencyConflictError, InvalidValueError
 from osprotocol.protocol.run import RunOptions, no_options
@@ -74,7 +74,7 @@ class StartCommands:
             id=self._ids.run_id(self._clock.now()),
             workflow=workflow.name,
             version=workflow.version,
-            input=data.decode() if len(data) <= LARGE_BYTES else stand_in(data),
+            input=data.decode() if len(data) <= LARGE_BYTES else placeholder_for(data),
             input_digest=digest_of_input(data),
             policy=with_starters(policy, starters) if starters else policy,
             labels=labels_of(workflow, data, options) if options.labels or default.labels or workflow._title else "{}",
@@ -119,7 +119,7 @@ def labels_of(workflow: Workflow[..., Any], data: bytes, options: RunOptions) ->
     return encode(labels)
 
 
-def joining(start: c.Start, existing: RunState) -> c.AddStarters | None:
+def add_starters_command(start: c.Start, existing: RunState) -> c.AddStarters | None:
     """Return the command that adds a start's starters to the existing run that it joined; None if none is needed."""
     names = parse_policy(start.policy).starters
     is_needless = existing.is_final or set(names) <= set(parse_policy(existing.policy).starters)
@@ -142,7 +142,7 @@ def existing_run(transaction: Transaction, start: c.Start, options: RunOptions |
         return existing
     joined = overflow.apply_when_full(transaction, start, when_full)
     if joined is not None and start.idempotency_key is not None:
-        transaction.change("put_joined_key", start.workflow, start.idempotency_key, start.input_digest, joined.key)
+        transaction.execute("put_joined_key", start.workflow, start.idempotency_key, start.input_digest, joined.key)
     return joined
 
 
@@ -167,17 +167,19 @@ def digest_under_key(rows: Rows, start: c.Start, existing: RunState) -> str:
     return next((str(digest) for _run, digest in joined), start.input_digest)
 
 
-async def check_same_input(readers: Readers, workflow: Workflow[..., Any], start: c.Start, existing: RunState) -> None:
+async def check_same_input(
+    readers: ReaderPool, workflow: Workflow[..., Any], start: c.Start, existing: RunState
+) -> None:
     """Reject a key that was used with another input. The current type decodes both, so a new default is no conflict."""
     digest, problem = existing.input_digest, ""
     if existing.idempotency_key != start.idempotency_key:
-        digest = await readers.look(lambda reading: digest_under_key(reading.rows, start, existing))
+        digest = await readers.read_small(lambda reader: digest_under_key(reader.rows, start, existing))
     if digest == start.input_digest:
         return
     try:
         # For a start that joined a run with another input, only the digest is stored.
-        is_stored, given = digest == existing.input_digest, opened(start.input or "")
-        first = await readers.ask(lambda reading: read_input(reading.rows, existing.key)) if is_stored else None
+        is_stored, given = digest == existing.input_digest, expanded(start.input or "")
+        first = await readers.read(lambda reader: read_input(reader.rows, existing.key)) if is_stored else None
         data = given if isinstance(given, bytes) else given.encode()
         if first is not None and workflow.parameters.is_same(first, digest, data):
             return
@@ -187,7 +189,7 @@ async def check_same_input(readers: Readers, workflow: Workflow[..., Any], start
 
 
 async def accept_within(
-    store: Store, readers: Readers, start: c.Start, options: RunOptions, now: int
+    store: Store, readers: ReaderPool, start: c.Start, options: RunOptions, now: int
 ) -> tuple[RunState, bool]:
     """Store a run in the caller's transaction, and return it with True; or return an existing run with False.
 
@@ -198,11 +200,11 @@ async def accept_within(
         return await store.start_within(options.connection, start)
     when_full = when_full_of(start, options)
     if when_full == "join":
-        quota = await readers.look(lambda reading: admission.Quotas(reading.rows).of(start))
+        quota = await readers.read_small(lambda reader: admission.Quotas(reader.rows).of(start))
         found = await store.join_within(options.connection, start, quota)
         if found is not None:
             key, run_id = found
-            stored = await readers.look(lambda reading: reading.load(key))
+            stored = await readers.read_small(lambda reader: reader.load(key))
             if stored is None:  # the caller's transaction has started it
                 return decide(None, start._replace(key=key, id=run_id), now).state, False
             if not stored.is_final and stored.cancel == "none":  # the caller may see an old snapshot
@@ -212,17 +214,17 @@ async def accept_within(
 
 
 async def add_starters_within(
-    store: Store, readers: Readers, writer: Writer, start: c.Start, key: int, options: RunOptions
+    store: Store, readers: ReaderPool, writer: Writer, start: c.Start, key: int, options: RunOptions
 ) -> None:
     """Add the starters of a start in the caller's transaction to the existing run that it joined.
 
     If others can see that run, this commits at once: a lock in the caller's transaction would block its worker.
     """
-    stored = await readers.look(lambda reading: reading.load(key))
+    stored = await readers.read_small(lambda reader: reader.load(key))
     if stored is None:
         await store.add_starters_within(options.connection, key, parse_policy(start.policy).starters)
-    elif (command := joining(start, stored)) is not None:
-        await writer.execute(lambda transaction: transaction.apply(key, command), human=True)
+    elif (command := add_starters_command(start, stored)) is not None:
+        await writer.execute(lambda transaction: transaction.apply(key, command), force_sync=True)
 
 
 def accept_many(transaction: Transaction, starts: Sequence[c.Start], who: Acting | None) -> list[str]:
@@ -240,7 +242,7 @@ def accept_many(transaction: Transaction, starts: Sequence[c.Start], who: Acting
             existing = transaction.find_keyed(start.workflow, start.idempotency_key)
             if existing is not None and digest_under_key(rows, start, existing) != start.input_digest:
                 raise IdempotencyConflictError(existing.id, start.workflow, start.idempotency_key, "")
-            if existing is not None and (command := joining(start, existing)) is not None:
+            if existing is not None and (command := add_starters_command(start, existing)) is not None:
                 transaction.apply(existing.key, command)
         ids.append(transaction.apply(None, start, who=who).state.id if existing is None else existing.id)
     return ids

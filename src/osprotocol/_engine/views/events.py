@@ -9,7 +9,7 @@ from osprotocol._clock import to_datetime, to_iso
 from osprotocol._lifecycle.chapters import CONTINUED
 from osprotocol._lifecycle.snapshot import readable_moment, waiting_on
 from osprotocol._lifecycle.state import Event, RequestState, RunState
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import STATUSES, event_of_row, run_of_row
 from osprotocol._values.json import decode_or, encode, reads_stored
 from osprotocol.engine import EventHead
@@ -19,15 +19,15 @@ from osprotocol.protocol.large import preview
 from osprotocol.protocol.snapshot import Waiting
 
 
-def waiting_below(reading: Reading, state: RunState) -> tuple[Waiting, ...]:
+def waiting_below(reader: Reader, state: RunState) -> tuple[Waiting, ...]:
     """Return what the run's descendants wait for, except for pauses that they inherited from their parent."""
     if not state.children_waiting:
         return ()
     found: list[Waiting] = []
     requests: dict[int, list[RequestState]] = {}
-    for request in map(RequestState._make, reading.shown("requests_of_waiting_children", (state.key,))):
+    for request in map(RequestState._make, reader.rows_for_display("requests_of_waiting_children", (state.key,))):
         requests.setdefault(request.run, []).append(request)
-    for row in reading.shown("waiting_children", (state.key,)):
+    for row in reader.rows_for_display("waiting_children", (state.key,)):
         child = run_of_row(row)
         child = child.but(requests=tuple(requests.get(child.key, ())))
         follows = child.pause_by == f"run:{state.id}"
@@ -36,7 +36,7 @@ def waiting_below(reading: Reading, state: RunState) -> tuple[Waiting, ...]:
             for wait in waiting_on(child)
             if wait.kind != "paused" or not follows
         ]
-        found += waiting_below(reading, child)
+        found += waiting_below(reader, child)
     return tuple(found)
 
 
@@ -44,18 +44,18 @@ _KEPT = 1_000
 """How many run ids an endless event stream caches."""
 
 
-def events_after(reading: Reading, key: int | None, after: int, limit: int, ids: dict[int, str]) -> list[wire.Event]:
+def events_after(reader: Reader, key: int | None, after: int, limit: int, ids: dict[int, str]) -> list[wire.Event]:
     """Return one run's events above a number, or all runs' events above a cursor. `ids` caches run ids by key."""
     if key is None:
-        return _wire_events(reading, reading.shown("events_since", (after, limit)), ids)
-    rows = reading.shown("events_of_run", (key, after, limit))
-    return _wire_events(reading, [columns for *columns, _checksum in rows], ids)
+        return _wire_events(reader, reader.rows_for_display("events_since", (after, limit)), ids)
+    rows = reader.rows_for_display("events_of_run", (key, after, limit))
+    return _wire_events(reader, [columns for *columns, _checksum in rows], ids)
 
 
-def event_heads(reading: Reading, key: int, after: int, limit: int) -> list[EventHead]:
+def event_heads(reader: Reader, key: int, after: int, limit: int) -> list[EventHead]:
     """Return the events of a run above a number, without their values."""
     found = []
-    for number, at, kind, status, position, name, started_at, value, title in reading.shown(
+    for number, at, kind, status, position, name, started_at, value, title in reader.rows_for_display(
         "heads_of_run", (key, after, limit)
     ):
         data = decode_or(value, dict, {})
@@ -67,24 +67,24 @@ def event_heads(reading: Reading, key: int, after: int, limit: int) -> list[Even
     return found
 
 
-def events_with_value(reading: Reading, run_id: str, digest: str) -> list[tuple[str, str]]:
+def events_with_value(reader: Reader, run_id: str, digest: str) -> list[tuple[str, str]]:
     """Return the type and name of each event of a run that holds a large value."""
-    return [(kind, name) for kind, name in reading.rows("events_with", (run_id, f"%{digest}%"))]
+    return [(kind, name) for kind, name in reader.rows("events_with", (run_id, f"%{digest}%"))]
 
 
-def newest_events(reading: Reading, key: int | None, count: int) -> list[wire.Event]:
+def newest_events(reader: Reader, key: int | None, count: int) -> list[wire.Event]:
     """Return the last events of one run, or of all runs, oldest first."""
     if key is None:
-        return _wire_events(reading, reading.shown("newest_events", (count,))[::-1], {})
-    return _wire_events(reading, reading.shown("newest_events_of_run", (key, count))[::-1], {})
+        return _wire_events(reader, reader.rows_for_display("newest_events", (count,))[::-1], {})
+    return _wire_events(reader, reader.rows_for_display("newest_events_of_run", (key, count))[::-1], {})
 
 
-def _wire_events(reading: Reading, rows: Sequence[Sequence[Any]], ids: dict[int, str]) -> list[wire.Event]:
+def _wire_events(reader: Reader, rows: Sequence[Sequence[Any]], ids: dict[int, str]) -> list[wire.Event]:
     if len(ids) > _KEPT:
         ids.clear()
     unknown = dict.fromkeys([run for _cursor, run, *_ in rows if run not in ids], "")
     if unknown:
-        ids |= unknown | dict(reading.shown("ids_of_runs", (encode(list(unknown)),)))
+        ids |= unknown | dict(reader.rows_for_display("ids_of_runs", (encode(list(unknown)),)))
     return [shown_event(ids[run], cursor, event_of_row(tuple(columns))) for cursor, run, *columns in rows]
 
 
@@ -130,11 +130,11 @@ def wire_event(run_id: str, cursor: int, event: Event) -> wire.Event:
     )
 
 
-def log_lines(reading: Reading, key: int, after: int, limit: int) -> list[wire.LogLine]:
+def log_lines(reader: Reader, key: int, after: int, limit: int) -> list[wire.LogLine]:
     """Return the lines of a run's log with a number above `after`; with a negative `limit`, the newest lines."""
     if limit < 0:
-        return [log_line(row) for row in reading.shown("newest_logs", (key, -limit))[::-1]]
-    return [log_line(row) for row in reading.shown("logs_of_run", (key, after, limit))]
+        return [log_line(row) for row in reader.rows_for_display("newest_logs", (key, -limit))[::-1]]
+    return [log_line(row) for row in reader.rows_for_display("logs_of_run", (key, after, limit))]
 
 
 @reads_stored

@@ -9,8 +9,8 @@ from osprotocol import _limits
 from osprotocol._clock import US_PER_MS, to_datetime
 from osprotocol._engine.views.lists import conditions, ended_bounds, one_of
 from osprotocol._lifecycle.snapshot import reason_in
-from osprotocol._store.interface import Reading
-from osprotocol._store.queries import Words
+from osprotocol._store.interface import Reader
+from osprotocol._store.queries import Dialect
 from osprotocol.engine import Filter, page_size, to_retry
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.failures import Failure, Failures, Histogram, HistogramColumn, Reason
@@ -64,26 +64,26 @@ def period_of(filter: Filter, columns: int, now: int) -> Period:
 # ------------------------------------------------------------------------ histogram
 
 
-def histogram(reading: Reading, chosen: Filter, columns: int, dialect: Words, now: int) -> Histogram:
+def histogram(reader: Reader, chosen: Filter, columns: int, dialect: Dialect, now: int) -> Histogram:
     """Count the runs that ended in each column of a period.
 
     An index covers filters by workflow and status. Any other filter reads each row, of the newest columns only.
     """
     period = period_of(chosen, columns, now)
     if chosen.failure is not None:
-        return _of_failure(reading, chosen, period, dialect, now)
+        return _of_failure(reader, chosen, period, dialect, now)
     # Children, and failures that another run continues, are never counted anyway.
     rest = replace(chosen, workflow=None, workflows=None, status=())
     rest = replace(rest, children=chosen.children or None, continued=chosen.continued or None)
     where, values = _other_conditions(rest, dialect)
-    counts = _count(reading, period, chosen, [], [])
+    counts = _count(reader, period, chosen, [], [])
     if where:
         period = _readable_period(period, counts)
-        counts = _count(reading, period, chosen, where, values)
+        counts = _count(reader, period, chosen, where, values)
     return _histogram_of(period, counts)
 
 
-def _other_conditions(filter: Filter, dialect: Words) -> tuple[list[str], list[Any]]:
+def _other_conditions(filter: Filter, dialect: Dialect) -> tuple[list[str], list[Any]]:
     """Return the SQL conditions of a filter, except for the period.
 
     Raises:
@@ -95,7 +95,7 @@ def _other_conditions(filter: Filter, dialect: Words) -> tuple[list[str], list[A
 
 
 def _count(
-    reading: Reading, period: Period, chosen: Filter, where: list[str], values: list[Any]
+    reader: Reader, period: Period, chosen: Filter, where: list[str], values: list[Any]
 ) -> dict[tuple[int, str], int]:
     """Count the ended runs of the chosen workflows and statuses, by column start and status.
 
@@ -125,7 +125,7 @@ SELECT s.since, e.status, sum(
 ) FROM spans s, (SELECT DISTINCT workflow, status FROM ended_runs WHERE {is_selected}) e GROUP BY s.since, e.status
 """  # noqa: S608
     bounds = (period.start, period.start + period.width, period.width, period.end)
-    rows = reading.rows(sql, (*bounds, *values, *values, *names))
+    rows = reader.rows(sql, (*bounds, *values, *values, *names))
     return {(since, status): int(number) for since, status, number in rows}
 
 
@@ -158,9 +158,9 @@ def _histogram_of(period: Period, counts: dict[tuple[int, str], int]) -> Histogr
     )
 
 
-def _of_failure(reading: Reading, chosen: Filter, period: Period, dialect: Words, now: int) -> Histogram:
+def _of_failure(reader: Reader, chosen: Filter, period: Period, dialect: Dialect, now: int) -> Histogram:
     """Count the runs that failed for one reason, in the columns whose failed runs were all read."""
-    found = failures(reading, chosen, period.columns, dialect, now)
+    found = failures(reader, chosen, period.columns, dialect, now)
     numbers = found.items[0].columns if found.items else (0,) * period.columns
     starts = range(period.start, period.end, period.width)
     counts = {(start, RunStatus.FAILED.value): number for start, number in zip(starts, numbers, strict=True)}
@@ -212,7 +212,7 @@ class _FailureGroup:
         )
 
 
-def failures(reading: Reading, chosen: Filter, columns: int, dialect: Words, now: int) -> Failures:
+def failures(reader: Reader, chosen: Filter, columns: int, dialect: Dialect, now: int) -> Failures:
     """Group the failed runs of a period by reason. They are those that `retry_many` selects with the same filter."""
     period = period_of(chosen, columns, now)
     where, values = _other_conditions(to_retry(chosen), dialect)
@@ -222,7 +222,10 @@ def failures(reading: Reading, chosen: Filter, columns: int, dialect: Words, now
         f"SELECT r.id, r.workflow, r.error, r.ended_at FROM runs r WHERE {condition} "  # noqa: S608
         f"ORDER BY r.ended_at DESC, r.key DESC LIMIT {_limits.FAILURES + 1}"
     )
-    rows, start = list(map(_FailedRun._make, reading.shown(sql, (period.start, period.end, *values)))), period.start
+    rows, start = (
+        list(map(_FailedRun._make, reader.rows_for_display(sql, (period.start, period.end, *values)))),
+        period.start,
+    )
     if len(rows) > _limits.FAILURES:  # omit the oldest run, and with it all runs of its millisecond
         start = (rows[-1].ended_at // US_PER_MS + 1) * US_PER_MS
         rows = [row for row in rows if row.ended_at >= start]

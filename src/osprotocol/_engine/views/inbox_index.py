@@ -15,7 +15,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from osprotocol._lifecycle.eligibility import GROUP, group_key, name_key
-from osprotocol._store.directory import Ask, user_called
+from osprotocol._store.directory import Query, user_called
 from osprotocol._values.json import decode_or
 from osprotocol.engine import RequestFilter
 
@@ -38,7 +38,7 @@ def is_indexed(filter: RequestFilter) -> bool:
     return filter.open is True and filter.run_id is None and filter.kind in (None, *_KINDS)
 
 
-def inboxes_for(query: Ask, filter: RequestFilter, now: int) -> list[Inbox]:
+def inboxes_for(query: Query, filter: RequestFilter, now: int) -> list[Inbox]:
     """Return the inboxes that together have every request of a filter."""
     names: Collection[str] = (_ALL,)
     allowed: Collection[str] | None = None
@@ -64,7 +64,7 @@ def _workflows(chosen: Collection[str] | None, allowed: Collection[str] | None) 
     return set.intersection(*limits) if limits else (_ANY_WORKFLOW,)
 
 
-def _spellings(query: Ask, keys: set[str]) -> list[str]:
+def _spellings(query: Query, keys: set[str]) -> list[str]:
     """Return the names in the index that match some people and groups."""
     quoted = [name for (name,) in query("quoted_inbox_names") if _key_of_quoted(name) in keys]
     return [_ANYBODY, *filter(str.isascii, keys), *quoted]

@@ -14,12 +14,12 @@ from typing import Any, NamedTuple
 from osprotocol import _limits
 from osprotocol._clock import from_datetime
 from osprotocol._engine.views.inbox_index import Inbox, inboxes_for, is_indexed
-from osprotocol._engine.views.snapshots import shown_request, snapshot_in
+from osprotocol._engine.views.snapshots import snapshot_in, wire_request
 from osprotocol._lifecycle.snapshot import damaged_run, reason_in
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS, RequestState, RunState
-from osprotocol._store.directory import may_answer, standing_of
-from osprotocol._store.interface import Reading
-from osprotocol._store.queries import ALL_ROWS, Words, scalar
+from osprotocol._store.directory import eligibility_of, may_answer
+from osprotocol._store.interface import Reader
+from osprotocol._store.queries import ALL_ROWS, Dialect, scalar
 from osprotocol._values.json import encode
 from osprotocol.engine import Filter, RequestFilter, page_size
 from osprotocol.errors import CorruptDatabaseError, InvalidOptionError
@@ -55,7 +55,7 @@ _BOUNDS = (
 class RunPage:
     """A page of runs, newest first unless the filter says otherwise. Call `read` until it returns True."""
 
-    def __init__(self, filter: Filter, limit: int, cursor: str | None, dialect: Words) -> None:
+    def __init__(self, filter: Filter, limit: int, cursor: str | None, dialect: Dialect) -> None:
         self._limit = page_size(limit)
         self._runs = dialect.runs
         self._where, self._values = conditions(filter, dialect)
@@ -69,33 +69,33 @@ class RunPage:
         self._is_past = bool(filter.labels) or filter.ended_before is not None
         self._found: list[tuple[int, RunSnapshot]] = []
 
-    def _narrow(self, reading: Reading, keys: str, values: list[Any]) -> None:
+    def _narrow(self, reader: Reader, keys: str, values: list[Any]) -> None:
         """If an index has few runs for the filter, scan only those. Otherwise, start at the newest of them."""
         some = f"SELECT count(*) FROM ({keys} LIMIT {_FEW + 1}) e"  # noqa: S608 - fixed
-        count = scalar(reading.rows(some, values), 0)  # no row at all for a text that cannot be stored
+        count = scalar(reader.rows(some, values), 0)  # no row at all for a text that cannot be stored
         if count <= _FEW:
             self._where.append(f"r.key IN ({keys})")
             self._values += values
             self._needs_no_slices = True
         elif self._is_past:
-            newest = scalar(reading.rows(f"SELECT max(key) FROM ({keys}) e", values))  # noqa: S608 - fixed
+            newest = scalar(reader.rows(f"SELECT max(key) FROM ({keys}) e", values))  # noqa: S608 - fixed
             self._before = min(self._before, newest + 1)
 
-    def read(self, reading: Reading) -> bool:
+    def read(self, reader: Reader) -> bool:
         """Scan the next slice, and return whether the page is complete."""
         if self._oldest_first and self._before == ALL_ROWS:
             # All pages end with the run that is the newest now, or a bulk retry would reach its own retries.
-            [(_, newest)] = reading.rows(_RUNS_BEFORE, (ALL_ROWS, 1))
+            [(_, newest)] = reader.rows(_RUNS_BEFORE, (ALL_ROWS, 1))
             self._before = (newest or 0) + 1
         if self._keys is not None:
-            self._narrow(reading, *self._keys)
+            self._narrow(reader, *self._keys)
             self._keys = None
         first, last = self._after + 1, self._before - 1
         if not self._needs_no_slices:
             if self._oldest_first:
-                [(first, last)] = reading.rows(_RUNS_BETWEEN, (self._after, self._before, ROWS_AT_ONCE))
+                [(first, last)] = reader.rows(_RUNS_BETWEEN, (self._after, self._before, ROWS_AT_ONCE))
             else:
-                [(first, last)] = reading.rows(_RUNS_BEFORE, (self._before, ROWS_AT_ONCE))
+                [(first, last)] = reader.rows(_RUNS_BEFORE, (self._before, ROWS_AT_ONCE))
             if first is None:
                 return True
         condition = " AND ".join(("r.key BETWEEN ? AND ?", *self._where))
@@ -104,11 +104,11 @@ class RunPage:
         order = "ASC" if self._oldest_first else "DESC"
         # Only fixed text is joined here; the caller's values are bound.
         sql = f"SELECT {self._runs} FROM runs r WHERE {condition} ORDER BY r.key {order} LIMIT {most}"  # noqa: S608
-        rows = reading.shown(sql, (first, last, *self._values))
+        rows = reader.rows_for_display(sql, (first, last, *self._values))
         found = rows if self._failure is None else [row for row in rows if self._matches_failure(row)][:left]
-        reading.prepare(found)
+        reader.prepare(found)
         for row in found:
-            self._found.append((row[_KEY], _shown_run(reading, row)))
+            self._found.append((row[_KEY], _shown_run(reader, row)))
         is_whole = len(rows) < most
         if self._oldest_first:
             self._after = last if is_whole else rows[-1][_KEY]
@@ -127,9 +127,9 @@ class RunPage:
         return page
 
 
-def _shown_run(reading: Reading, row: tuple[Any, ...]) -> RunSnapshot:
+def _shown_run(reader: Reader, row: tuple[Any, ...]) -> RunSnapshot:
     try:
-        return snapshot_in(reading, reading.with_requests(row))
+        return snapshot_in(reader, reader.with_requests(row))
     except CorruptDatabaseError:
         return damaged_run(RunState(*row))
 
@@ -153,7 +153,7 @@ def _read_cursor(cursor: str | None, first: int) -> int:
     return int(cursor)
 
 
-def conditions(filter: Filter, dialect: Words) -> tuple[list[str], list[Any]]:
+def conditions(filter: Filter, dialect: Dialect) -> tuple[list[str], list[Any]]:
     """Return a filter's SQL conditions on the runs table `r`, and their values. The caller checks `failure`."""
     where: list[str] = []
     values: list[Any] = []
@@ -294,39 +294,39 @@ class RequestPage:
         self._needs_no_slices = filter.open or filter.run_id is not None or not self._where
         self._found: list[tuple[int, Request]] = []
 
-    def _candidates(self, reading: Reading, last: int) -> list[tuple[Any, ...]]:
+    def _candidates(self, reader: Reader, last: int) -> list[tuple[Any, ...]]:
         """Return the next requests that match the filter, except for its person, with run id and workflow."""
         if is_indexed(self._filter):
             if self._inboxes is None:
-                self._inboxes = inboxes_for(reading.ask, self._filter, self._now)
-            return reading.shown("requests_in_inboxes", (encode(self._inboxes), self._after, self._limit + 1))
+                self._inboxes = inboxes_for(reader.query, self._filter, self._now)
+            return reader.rows_for_display("requests_in_inboxes", (encode(self._inboxes), self._after, self._limit + 1))
         condition = " AND ".join(("q.key BETWEEN ? AND ?", *self._where))
         sql = (
             f"SELECT {_REQUESTS}, r.id, r.workflow FROM requests q JOIN runs r ON r.key = q.run "  # noqa: S608 - fixed
             f"WHERE {condition} ORDER BY q.key LIMIT {self._limit + 1}"
         )
-        return reading.shown(sql, (self._after + 1, last, *self._values))
+        return reader.rows_for_display(sql, (self._after + 1, last, *self._values))
 
-    def read(self, reading: Reading) -> bool:
+    def read(self, reader: Reader) -> bool:
         """Scan the next slice, and return whether the page is complete."""
-        last = ALL_ROWS if self._needs_no_slices else scalar(reading.rows(_REQUESTS_AFTER, (self._after, ROWS_AT_ONCE)))
+        last = ALL_ROWS if self._needs_no_slices else scalar(reader.rows(_REQUESTS_AFTER, (self._after, ROWS_AT_ONCE)))
         if last is None:
             return True
         rows = [
             _RequestRow(RequestState._make(columns), run_id, workflow)
-            for *columns, run_id, workflow in self._candidates(reading, last)
+            for *columns, run_id, workflow in self._candidates(reader, last)
         ]
         found = [row for row in rows if row.run_id]
         if self._filter.person is not None:
             person, eligibility_by_workflow = self._filter.person, {}
-            query = cache(reading.ask)  # the users are the same for each workflow
+            query = cache(reader.query)  # the users are the same for each workflow
             for workflow in {row.workflow for row in found}:
                 states = [row.state for row in found if row.workflow == workflow]
-                eligibility_by_workflow[workflow] = standing_of(
+                eligibility_by_workflow[workflow] = eligibility_of(
                     query, person, states, self._now, strict=self._filter.strict, workflow=workflow
                 )
             found = [row for row in found if may_answer(row.state, person, eligibility_by_workflow[row.workflow])]
-        self._found += [(row.state.key, shown_request(*row)) for row in found]
+        self._found += [(row.state.key, wire_request(*row)) for row in found]
         is_whole = len(rows) <= self._limit
         self._after = last if is_whole else rows[-1].state.key
         return len(self._found) > self._limit or (is_whole and last == ALL_ROWS)

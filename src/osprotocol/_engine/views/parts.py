@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 from osprotocol._runtime.core.parts import NUMBERS
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol._values.json import decode
 from osprotocol.engine import Update
 from osprotocol.errors import RunNotFoundError
@@ -55,20 +55,20 @@ class PartsReader:
                 await self.wakeup.wait()
         self._pause_s = min(2 * self._pause_s, _LATER_S)
 
-    def read(self, reading: Reading) -> list[Part]:
+    def read(self, reader: Reader) -> list[Part]:
         """Return the parts that were sent since the last call.
 
         Raises:
             RunNotFoundError: the run was deleted.
         """
-        state = reading.load(self._key)  # first: when it has ended, all of its parts are there
+        state = reader.load(self._key)  # first: when it has ended, all of its parts are there
         if state is None or state.id != self._run_id:
             raise RunNotFoundError(self._run_id)
         held_since = (state.epoch + (state.owner is None)) * NUMBERS
         if self._ended_before is None:
             self._last = held_since - 1
-            self._ended_before = dict(reading.rows("ended_parts", (self._key,)))
-        rows = reading.rows("parts_of_run", (self._key, self._last, _ROWS_AT_ONCE))
+            self._ended_before = dict(reader.rows("ended_parts", (self._key,)))
+        rows = reader.rows("parts_of_run", (self._key, self._last, _ROWS_AT_ONCE))
         found = [part for row in rows for part in self._take(*row)]
         if found:
             self._pause_s = _SOON_S

@@ -9,7 +9,7 @@ from osprotocol._clock import US_PER_S, to_datetime
 from osprotocol._error_log import describe
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._runtime.versions import Peer, codes_in
-from osprotocol._store.reader import Reading
+from osprotocol._store.reader import Reader
 from osprotocol._values.json import decode
 from osprotocol.protocol.schedule import Overlap, ScheduleInfo
 
@@ -18,12 +18,12 @@ _OVERDUE_US = 5 * US_PER_S
 _REPEATED_SKIPS = 2
 
 
-def all_schedules(reading: Reading, now: int) -> list[ScheduleInfo]:
+def all_schedules(reader: Reader, now: int) -> list[ScheduleInfo]:
     """Return every schedule, ordered by name."""
-    return [info_of(reading, Schedule._make(row), now) for row in reading.rows("all_schedules")]
+    return [info_of(reader, Schedule._make(row), now) for row in reader.rows("all_schedules")]
 
 
-def info_of(reading: Reading, schedule: Schedule, now: int) -> ScheduleInfo:
+def info_of(reader: Reader, schedule: Schedule, now: int) -> ScheduleInfo:
     """Return a schedule in its wire form."""
     ticks, error = list[int](), schedule.error
     overdue_at = schedule.next_at if schedule.next_at is not None and schedule.next_at < now - _OVERDUE_US else None
@@ -32,7 +32,7 @@ def info_of(reading: Reading, schedule: Schedule, now: int) -> ScheduleInfo:
             ticks = list(islice(schedule.timing.after(max(now, schedule.settled_at)), _NEXT_TICKS))
         except Exception as raised:  # noqa: BLE001 - one schedule must not hide the others
             error = describe(raised)
-    problem = None if schedule.paused_at else _problem(reading, schedule, error, is_overdue=overdue_at is not None)
+    problem = None if schedule.paused_at else _problem(reader, schedule, error, is_overdue=overdue_at is not None)
     return ScheduleInfo(
         name=schedule.name,
         workflow=schedule.workflow,
@@ -48,24 +48,24 @@ def info_of(reading: Reading, schedule: Schedule, now: int) -> ScheduleInfo:
         missed=schedule.missed,
         overdue_since=None if overdue_at is None else to_datetime(overdue_at),
         problem=problem,
-        is_blocked=problem is None and not schedule.paused_at and _is_blocked(reading, schedule),
+        is_blocked=problem is None and not schedule.paused_at and _is_blocked(reader, schedule),
         paused_at=None if schedule.paused_at is None else to_datetime(schedule.paused_at),
         paused_by=schedule.paused_by,
         created_at=to_datetime(schedule.created_at),
     )
 
 
-def _problem(reading: Reading, schedule: Schedule, error: str | None, *, is_overdue: bool) -> str | None:
+def _problem(reader: Reader, schedule: Schedule, error: str | None, *, is_overdue: bool) -> str | None:
     if not is_overdue:
         return None if error is None else f"cannot start its runs: {error}"
-    peers = map(Peer._make, reading.shown("living_workers"))
+    peers = map(Peer._make, reader.rows_for_display("living_workers"))
     if not any(schedule.workflow in codes_in(peer.workflows) for peer in peers):
         return f"is overdue: no running worker has workflow {schedule.workflow}; start one, or delete the schedule"
     return f"is overdue: {error or 'its workers do not start it; see their logs'}"
 
 
-def _is_blocked(reading: Reading, schedule: Schedule) -> bool:
+def _is_blocked(reader: Reader, schedule: Schedule) -> bool:
     if schedule.skipped_in_a_row < _REPEATED_SKIPS or schedule.skipped_for is None:
         return False
-    run = reading.find(schedule.skipped_for)
+    run = reader.find(schedule.skipped_for)
     return run is not None and not run.is_final

@@ -11,7 +11,7 @@ from osprotocol._engine.views.events import shown_event, waiting_below
 from osprotocol._engine.views.workers import has_worker
 from osprotocol._lifecycle.snapshot import damaged_request, damaged_run, request_of, snapshot_of
 from osprotocol._lifecycle.state import Event, RequestState, RunState
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 from osprotocol._values.json import decode
 from osprotocol.engine import Update
@@ -33,10 +33,10 @@ class StoredUpdate(Update):
         is_damaged: the record of its result is damaged; the rest of the run can still be read.
     """
 
-    __slots__ = ("_events", "_kept", "_reading", "_state", "is_damaged")
+    __slots__ = ("_events", "_kept", "_reader", "_state", "is_damaged")
 
-    def __init__(self, reading: Reading, state: RunState, events: Sequence[Event] = (), reply: Any = None) -> None:
-        self._reading, self._state, self._events = reading, state, events
+    def __init__(self, reader: Reader, state: RunState, events: Sequence[Event] = (), reply: Any = None) -> None:
+        self._reader, self._state, self._events = reader, state, events
         self.run_id, self.status, self.event, self.reply = state.id, state.status, state.event, reply
         self.result = None
         self.is_damaged = False
@@ -47,69 +47,71 @@ class StoredUpdate(Update):
                     self.result = event.value
                     break
 
-    def keep(self, reading: Reading) -> None:
+    def keep(self, reader: Reader) -> None:
         """Read and cache the snapshot now, and use another reader for all later reads."""
-        self._kept, self._reading = self.read(), reading
+        self._kept, self._reader = self.read(), reader
 
     def read(self) -> RunSnapshot:
         if self._kept is not None:
             return self._kept
         if self.is_damaged:
             return damaged_run(self._state)
-        return snapshot_in(self._reading, self._state.but(error=self._reading.error_of(self._state)))
+        return snapshot_in(self._reader, self._state.but(error=self._reader.error_of(self._state)))
 
     def requests(self) -> list[Request]:
         # An open request has an answer only after a worker rejected it, so this rarely reads anything.
         found = _open_requests(self._state)
-        return [with_whole_value(self._reading, one) if whole_bytes(one) else one for one in found]
+        return [with_whole_value(self._reader, one) if whole_bytes(one) else one for one in found]
 
     def attention_below(self) -> list[tuple[str, str, str]]:
         # Searched upward from the few such requests: the run may have thousands of children, and an update for each.
-        return self._reading.shown("attention_below", (self._state.key,)) if self._state.children_waiting else []
+        return (
+            self._reader.rows_for_display("attention_below", (self._state.key,)) if self._state.children_waiting else []
+        )
 
     def events(self) -> list[wire.Event]:
         return [shown_event(self.run_id, 0, event) for event in self._events]
 
 
-def whole_update(reading: Reading, state: RunState) -> StoredUpdate:
+def whole_update(reader: Reader, state: RunState) -> StoredUpdate:
     """Return the current state of a run, with its result if it has one."""
-    update = StoredUpdate(reading, state)
+    update = StoredUpdate(reader, state)
     if state.status is RunStatus.COMPLETED:
         try:
-            update.result = reading.result_of(state)
+            update.result = reader.result_of(state)
         except CorruptDatabaseError:  # awaiting the result raises the error
             update.is_damaged = True
     return update
 
 
-def with_whole_value(reading: Reading, holder: Holder) -> Holder:
+def with_whole_value(reader: Reader, holder: Holder) -> Holder:
     """Return an event, step or request with its large value instead of the preview."""
     assert holder.large is not None, "only for holders of a large value"
     try:
-        return with_value(holder, decode(reading.value(holder.large.digest)))
+        return with_value(holder, decode(reader.value(holder.large.digest)))
     except CorruptDatabaseError as damage:
         return with_damage(holder, damage)
 
 
-def snapshot_in(reading: Reading, state: RunState) -> RunSnapshot:
+def snapshot_in(reader: Reader, state: RunState) -> RunSnapshot:
     """Return the snapshot of a run, with its worker and why it may be stuck; of a damaged run, what is readable."""
     try:
         return snapshot_of(
             state,
-            worker=_worker_name(reading, state.owner),
-            stuck=_stuck(reading, state),
-            below=(*waiting_below(reading, state), *waiting_for_slot(reading, state)),
+            worker=_worker_name(reader, state.owner),
+            stuck=_stuck(reader, state),
+            below=(*waiting_below(reader, state), *waiting_for_slot(reader, state)),
         )
     except CorruptDatabaseError:
         return damaged_run(state)
 
 
-def waiting_for_slot(reading: Reading, state: RunState) -> tuple[Waiting, ...]:
+def waiting_for_slot(reader: Reader, state: RunState) -> tuple[Waiting, ...]:
     """Return the wait of a queued run: which run holds a slot, and how many runs are ahead of it."""
     if not admission.is_queued(state):
         return ()
-    holders = reading.shown("places", (state.line, 1))
-    [(before,)] = reading.rows("count_before", (state.line, *admission.queue_order(state), _COUNTED_AHEAD + 1))
+    holders = reader.rows_for_display("places", (state.line, 1))
+    [(before,)] = reader.rows("count_before", (state.line, *admission.queue_order(state), _COUNTED_AHEAD + 1))
     ahead = before if before <= _COUNTED_AHEAD else f"over {_COUNTED_AHEAD}"
     prompt = f"{ahead} ahead in line" if before else "next in line"
     return (
@@ -122,17 +124,17 @@ def waiting_for_slot(reading: Reading, state: RunState) -> tuple[Waiting, ...]:
     )
 
 
-def _worker_name(reading: Reading, key: int | None) -> str | None:
-    rows = reading.shown("worker_name", (key,)) if key is not None else []
+def _worker_name(reader: Reader, key: int | None) -> str | None:
+    rows = reader.rows_for_display("worker_name", (key,)) if key is not None else []
     return str(scalar(rows)) if rows else None
 
 
-def _stuck(reading: Reading, state: RunState) -> str | None:
+def _stuck(reader: Reader, state: RunState) -> str | None:
     """Return why a run cannot continue by itself: it is in a deadlock, or no live worker has its workflow."""
     if state.ready_at is None:
-        cycle = deadlocks.cycle_behind(reading, state)
-        return deadlocks.described(cycle) if cycle else None
-    if has_worker(reading, state):
+        cycle = deadlocks.blocking_cycle(reader, state)
+        return deadlocks.describe_cycle(cycle) if cycle else None
+    if has_worker(reader, state):
         return None
     name = state.workflow
     return (
@@ -144,10 +146,10 @@ def _stuck(reading: Reading, state: RunState) -> str | None:
 def _open_requests(state: RunState) -> list[Request]:
     """Return the open requests to people. Waits for messages, which programs send, are omitted."""
     found = [request for request in state.requests if request.is_open and request.topic is None]
-    return [shown_request(request, state.id, state.workflow) for request in found]
+    return [wire_request(request, state.id, state.workflow) for request in found]
 
 
-def shown_request(state: RequestState, run_id: str, workflow: str) -> Request:
+def wire_request(state: RequestState, run_id: str, workflow: str) -> Request:
     """Return a request in its wire form; of a damaged one, what is readable."""
     try:
         return request_of(state, run_id, workflow)

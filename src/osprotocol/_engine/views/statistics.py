@@ -8,7 +8,7 @@ from collections.abc import Callable, Container, Iterable
 from typing import Any, NamedTuple
 
 from osprotocol._clock import US_PER_S, to_datetime
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol._store.queries import scalar
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.statistics import Statistics, WorkflowStatistics
@@ -18,11 +18,11 @@ _NEWEST = 1_000
 """Medians cover the newest so many decisions, and the completed ones among the newest so many runs."""
 
 
-def count(reading: Reading, now: int, workflows: Container[str] | None = None) -> Statistics:
+def count(reader: Reader, now: int, workflows: Container[str] | None = None) -> Statistics:
     """Count the runs and open requests at an instant, with median durations, for some workflows or for all."""
 
     def rows(query: str, *arguments: int) -> list[tuple[Any, ...]]:
-        found = reading.rows(query, arguments)
+        found = reader.rows(query, arguments)
         return found if workflows is None else [(name, *columns) for name, *columns in found if name in workflows]
 
     counts, waits, lengths = rows("count_runs"), rows("newest_waits", _NEWEST), rows("newest_lengths", _NEWEST)
@@ -66,9 +66,9 @@ def _by_workflow(
         )
 
 
-def count_owned(reading: Reading, is_counted: Callable[[str], bool]) -> Counter[str]:
+def count_owned(reader: Reader, is_counted: Callable[[str], bool]) -> Counter[str]:
     """Count the runs of some workflows that each worker holds, by worker id."""
-    return Counter(worker_id for worker_id, workflow in reading.rows("owned_workflows") if is_counted(workflow))
+    return Counter(worker_id for worker_id, workflow in reader.rows("owned_workflows") if is_counted(workflow))
 
 
 class Decisions(NamedTuple):
@@ -83,10 +83,10 @@ class Decisions(NamedTuple):
     late: int
 
 
-def count_decisions(reading: Reading, now: int) -> Decisions:
+def count_decisions(reader: Reader, now: int) -> Decisions:
     """Return how promptly people decide requests, as of `now`."""
     waits = defaultdict[tuple[str, str], list[int]](list)
-    for workflow, outcome, wait_us in reading.rows("newest_decisions", (_NEWEST,)):
+    for workflow, outcome, wait_us in reader.rows("newest_decisions", (_NEWEST,)):
         waits[workflow, outcome].append(wait_us)
     medians = {one: statistics.median(took) / US_PER_S for one, took in waits.items()}
-    return Decisions(medians, scalar(reading.rows("count_late", (now,))))
+    return Decisions(medians, scalar(reader.rows("count_late", (now,))))

@@ -12,7 +12,7 @@ from osprotocol._lifecycle.snapshot import readable_moment
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol._runtime.replay import BEGINNINGS, CANCEL, COMPLETIONS, SETTING_ASIDE, set_aside_by
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import event_in_journal_row
 from osprotocol._values.json import decode, decode_or, reads_stored
@@ -140,10 +140,10 @@ def _ended(record: StepRecord, event: Event) -> StepRecord:
     )
 
 
-def read_steps(reading: Reading, run: RunState) -> StepRecords:
+def read_steps(reader: Reader, run: RunState) -> StepRecords:
     """Read the operations of a run's current chapter from its journal."""
     found = StepRecords()
-    for row in reading.shown("events_of_run", (run.key, run.chapter - 1, ALL_ROWS)):
+    for row in reader.rows_for_display("events_of_run", (run.key, run.chapter - 1, ALL_ROWS)):
         with suppress(CorruptDatabaseError):  # the other records are still shown
             found.read(event_in_journal_row(row))
     return found

@@ -8,14 +8,14 @@ from osprotocol import _limits
 from osprotocol._clock import US_PER_S, to_datetime
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.versions import Peer, definitions_in, silent_since
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol.protocol.events import WorkerInfo
 
 
-def has_worker(reading: Reading, run: RunState) -> bool:
+def has_worker(reader: Reader, run: RunState) -> bool:
     """Return whether a live worker can execute this run, given its workflow and its parents."""
-    peers = map(Peer._make, reading.shown("living_workers"))
-    return any(peer.definition_for(run, reading.load) is not None for peer in peers)
+    peers = map(Peer._make, reader.rows_for_display("living_workers"))
+    return any(peer.definition_for(run, reader.load) is not None for peer in peers)
 
 
 def worker_info(row: tuple[Any, ...], now: int) -> WorkerInfo:

@@ -10,12 +10,12 @@ from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._runtime.replay import NEAR_LIMIT
 from osprotocol._runtime.versions import Peer, codes_in
-from osprotocol._store.interface import Reading, Store
+from osprotocol._store.interface import Reader, Store
 from osprotocol._store.queries import scalar
 from osprotocol._store.quorum import Problem, Roster
-from osprotocol._store.reader_pool import Readers
+from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change
-from osprotocol._text.alerts import Notices
+from osprotocol._text.alerts import Alerts
 from osprotocol._values.json import decode
 from osprotocol.protocol.run import RunStatus
 
@@ -27,7 +27,7 @@ _OPENING_EVENTS = ("request.opened", "run.joined")
 class AlertReporter:
     """Emits alerts for the commits of this process, and for runs that wait for a worker in vain."""
 
-    def __init__(self, store: Store, readers: Readers, clock: Clock, notices: Notices) -> None:
+    def __init__(self, store: Store, readers: ReaderPool, clock: Clock, notices: Alerts) -> None:
         self._store = store
         self._readers = readers
         self._clock = clock
@@ -64,8 +64,8 @@ class AlertReporter:
     def _check_people(self, requests: list[tuple[RunState, RequestState]]) -> None:
         now = self._clock.now()
 
-        def check(reading: Reading) -> list[list[Problem]]:
-            roster = Roster(reading.ask, now)
+        def check(reader: Reader) -> list[list[Problem]]:
+            roster = Roster(reader.query, now)
             return [
                 roster.useless_guards(request)
                 if state.workflow in self._understaffed
@@ -76,11 +76,11 @@ class AlertReporter:
         def emit(found: list[list[Problem]] | None, _: BaseException | None) -> None:
             for (state, request), problems in zip(requests, found or (), strict=False):
                 for problem in problems:
-                    self._notices.cannot_hold(state.id, request.id, state.workflow, *problem)
+                    self._notices.weak_request(state.id, request.id, state.workflow, *problem)
                     if problem.kind in ("quorum", "accounts"):
                         self._understaffed.add(state.workflow)
 
-        self._readers.tell(check, emit)
+        self._readers.read_later(check, emit)
 
     async def check(self) -> None:
         """Report each workflow that has ready runs and no living worker. Only the oldest worker does this."""
@@ -89,11 +89,11 @@ class AlertReporter:
             return
         self._checked_at = now
         with self._errors.guard("cannot look for runs that no worker can execute"):
-            unknown = await self._readers.look(
-                lambda reading: _unknown_workflows(reading, self._store.owner, now - _UNCLAIMED_US)
+            unknown = await self._readers.read_small(
+                lambda reader: _unknown_workflows(reader, self._store.owner, now - _UNCLAIMED_US)
             )
             for name in unknown.keys() - self._unknown_workflows.keys():
-                self._notices.unknown(name, *unknown[name])
+                self._notices.unknown_workflow(name, *unknown[name])
             self._unknown_workflows = unknown
 
 
@@ -111,16 +111,16 @@ def _is_affected(request: RequestState, events: list[Event]) -> bool:
     return any(event.number == number or event.type == "run.joined" for event in events)
 
 
-def _unknown_workflows(reading: Reading, me: int | None, since: int) -> dict[str, tuple[int, str]]:
+def _unknown_workflows(reader: Reader, me: int | None, since: int) -> dict[str, tuple[int, str]]:
     """Return the count and the oldest ready run of each workflow without a worker, if `me` is the oldest worker."""
-    living = list(map(Peer._make, reading.shown("living_workers")))
+    living = list(map(Peer._make, reader.rows_for_display("living_workers")))
     if not living or living[0].key != me:
         return {}
     known = {name for peer in living for name in codes_in(peer.workflows)}
     unknown, name = dict[str, tuple[int, str]](), ""
-    while rows := reading.rows("next_ready_workflow", (name,)):
+    while rows := reader.rows("next_ready_workflow", (name,)):
         name, run_id, ready_at = rows[0]
-        run = reading.find(run_id) if name not in known and ready_at < since else None
-        if run is not None and not has_worker(reading, run):
-            unknown[name] = scalar(reading.rows("count_ready", (name,))), run_id
+        run = reader.find(run_id) if name not in known and ready_at < since else None
+        if run is not None and not has_worker(reader, run):
+            unknown[name] = scalar(reader.rows("count_ready", (name,))), run_id
     return unknown

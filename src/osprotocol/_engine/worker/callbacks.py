@@ -17,13 +17,13 @@ from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
-from osprotocol._store.reader_pool import Readers
+from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._tasks import within
 from osprotocol._values.codec import codec
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import at_hand, found_in, is_away, opened
+from osprotocol._values.large import expanded, large_value_in, needs_loading, with_loaded_value
 from osprotocol.engine import callback_starters
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.retry import Retry
@@ -37,7 +37,7 @@ class Callbacks:
 
     def __init__(
         self,
-        readers: Readers,
+        readers: ReaderPool,
         writer: Writer,
         tasks: BackgroundTasks,
         attempts: Mapping[int, Attempt],
@@ -167,23 +167,23 @@ class Callbacks:
     async def _call_for_event(self, options: RunOptions, shared: bool, state: RunState, event: Event) -> None:
         if shared and not await self._claim(state.key, event.number):
             return
-        if options.on_complete is not None and event.value is not None and is_away(event.value):
+        if options.on_complete is not None and event.value is not None and needs_loading(event.value):
             event = event._replace(value=await self._read(event.value))
         for name, function, args in _calls(options, state, event):
             await self.call_back(state.key, name, function, *args, run=state)
 
     async def _read(self, text: str) -> str:
         """Return the text of a record with its large value loaded, for a run that ended in another process."""
-        found = found_in(text)
+        found = large_value_in(text)
         if found is None:
             return text
-        return at_hand(text, await self._readers.ask(lambda reading: reading.value(found[0])))
+        return with_loaded_value(text, await self._readers.read(lambda reader: reader.value(found[0])))
 
     async def _claim(self, key: int, number: int) -> bool:
         """Return whether this process calls the workflow's functions for an event: the first to claim it does."""
 
         def claim(transaction: Transaction) -> bool:
-            return transaction.change("claim_hook", key, number) == 1
+            return transaction.execute("claim_hook", key, number) == 1
 
         return await self._writer.execute(claim)
 
@@ -199,7 +199,7 @@ def _calls(
         yield "on_status_change", options.on_status_change, (event.status,)
     if event.status is RunStatus.COMPLETED and options.on_complete is not None:
         workflow = known_workflows().get(state.workflow)
-        data = opened(event.value or "null")
+        data = expanded(event.value or "null")
         value = (codec(Any, "result") if workflow is None else workflow.output).load(data)
         yield "on_complete", options.on_complete, (value,)
     if event.status is RunStatus.FAILED and options.on_failed is not None:

@@ -25,7 +25,7 @@ async def catch_up(
             await _read_all(attempt, claimed, pages_from)
     except Exception as error:  # noqa: BLE001 - a damaged record may raise anything
         if isinstance(error, StoreError) and not isinstance(error, CorruptDatabaseError):
-            attempt.refused(error)
+            attempt.on_write_rejected(error)
         elif not attempt.unwinding:
             on_damaged(claimed, str(error))
             attempt.fence()
@@ -47,6 +47,6 @@ async def _read_missed(attempt: Attempt, pages_from: Pages) -> list[Event]:
     assert last is not None, "only such attempts are kept"
     events = [event async for page in pages_from(last.number) for event in page]
     if not events or (events[0].at, events[0].type) != (last.at, last.type):  # the database has lost commits
-        attempt.worker.lost(attempt)
+        attempt.worker.release_after_store_error(attempt)
         attempt.fence()
     return events[1:]

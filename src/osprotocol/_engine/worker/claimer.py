@@ -17,7 +17,7 @@ from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.host import Host
 from osprotocol._runtime.replay import read_journal
 from osprotocol._runtime.versions import Peer, definitions_elsewhere, is_selected
-from osprotocol._store.interface import Group, Store
+from osprotocol._store.interface import CommitBatch, Store
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, FunctionOperation, Operation, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._values.json import decode, digest, encode
@@ -93,7 +93,7 @@ class Claimer:
     def _is_drained(self) -> bool:
         return not self.backlog and not self._is_searching
 
-    def on_commit(self, group: Group) -> None:
+    def on_commit(self, group: CommitBatch) -> None:
         """Count the runs that this process made ready, including those that it claimed in the same commit."""
         if self._share.costs:
             ready = sum(change.state.ready_at is not None for change in group.changes.values())
@@ -149,7 +149,7 @@ class Claimer:
         has_slot = self._free_slots_in(transaction) > 0
         return c.Claim(host.key, known.code) if has_slot and self._is_registered(transaction) else None
 
-    def claim_touched(self, transaction: Transaction) -> None:
+    def claim_newly_ready(self, transaction: Transaction) -> None:
         """Claim the runs that this transaction made ready, which saves a second commit and a poll."""
         host = self._host
         self._claim_rated(transaction)
@@ -252,7 +252,7 @@ class Claimer:
         """Claim a run that a search found, and return its cost; None if it is left for lack of credit."""
         try:
             run = transaction.state(key)
-            cost, is_rated = self._cost_of(run), run.line is not None and admission.is_rated(run)
+            cost, is_rated = self._cost_of(run), run.line is not None and admission.is_rate_limited(run)
         except Exception as error:
             if transaction.fails_whole_batch(error):
                 raise
@@ -316,7 +316,7 @@ class Claimer:
         )
         if not any(one.version == run.version for one in found):
             return False
-        return run.version not in read_journal(transaction.journal(run.key)).gave_up
+        return run.version not in read_journal(transaction.journal(run.key)).mismatched_codes
 
     def quarantine(self, transaction: Transaction, key: int, problem: str) -> None:
         """Quarantine a damaged run, or skip it from now on if even that fails. Other runs are not affected."""

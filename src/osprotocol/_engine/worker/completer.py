@@ -18,14 +18,14 @@ from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import causes_of
 from osprotocol._runtime.core.host import Host
-from osprotocol._runtime.core.mismatch import unasked
+from osprotocol._runtime.core.mismatch import uncalled_operation
 from osprotocol._runtime.failures import error_info, is_terminal, summary_of, text_of, traceback_of
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.replay import read_journal
 from osprotocol._runtime.signals import ChapterEnded, Unwind
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, Operation, Transaction
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import LARGE_BYTES, stand_in
+from osprotocol._values.large import LARGE_BYTES, placeholder_for
 from osprotocol.errors import (
     ApprovalRejectedError,
     OSProtocolError,
@@ -61,7 +61,7 @@ class Completer:
             return
         if len(data) > LARGE_BYTES:
             self._host.writer.has_large = True
-            self._finish(attempt, c.Complete(attempt.epoch, stand_in(data)))
+            self._finish(attempt, c.Complete(attempt.epoch, placeholder_for(data)))
         else:
             self._finish(attempt, c.Complete(attempt.epoch, data.decode()))
 
@@ -91,7 +91,7 @@ class Completer:
         """End the attempt's chapter, and let the run begin the next."""
         is_full = self._logs.is_half_full(attempt.key)
         is_large = len(ended.data) > LARGE_BYTES
-        text = stand_in(ended.data) if is_large else ended.data.decode()
+        text = placeholder_for(ended.data) if is_large else ended.data.decode()
 
         def begin(transaction: Transaction) -> Any:
             decision = chapters.begin_next(
@@ -99,12 +99,12 @@ class Completer:
             )
             if is_full:
                 [(lines, _)] = transaction.rows("count_logs", attempt.key)
-                transaction.change("shorten_log", attempt.key, lines // 4)
+                transaction.execute("shorten_log", attempt.key, lines // 4)
             return decision
 
         def done(operation: Operation) -> None:
             if isinstance(operation.error, StoreError):
-                self._host.lost(attempt)
+                self._host.release_after_store_error(attempt)
             elif is_full:
                 self._logs.recount(attempt.key)
 
@@ -126,12 +126,12 @@ class Completer:
             assert isinstance(command, c.Fail)
             ending = _with_journal(transaction, attempt.key, command, causes)
             for position in ending.forgotten:
-                transaction.change("return_messages", attempt.key, position)
+                transaction.execute("return_messages", attempt.key, position)
             return transaction.apply(attempt.key, ending)
 
         def done(operation: Operation) -> None:
             if isinstance(operation.error, StoreError):
-                self._host.lost(attempt)
+                self._host.release_after_store_error(attempt)
 
         self._logs.flush()  # first, so that a reader who sees the end can read the whole log
         if isinstance(command, c.Fail):
@@ -192,7 +192,7 @@ class Completer:
         def passed(operation: Operation) -> None:
             attempt.timing_out = False
             if operation.error is not None:
-                attempt.refused(operation.error)
+                attempt.on_write_rejected(operation.error)
             elif callback is not None:
                 self._callbacks.enqueue(attempt.id, attempt.key, "on_timeout_callback", callback)
 
@@ -221,7 +221,7 @@ def _ended_too_early(attempt: Attempt, how: str) -> bool:
     if replay.is_over or replay.order[replay.cursor] not in replay.recorded:
         return False
     position = replay.order[replay.cursor]
-    attempt.differs(unasked(position, replay.recorded[position], how))
+    attempt.stop_for_mismatch(uncalled_operation(position, replay.recorded[position], how))
     return True
 
 

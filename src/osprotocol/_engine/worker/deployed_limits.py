@@ -84,7 +84,7 @@ def _publish(transaction: Transaction, worker: int, workflows: Mapping[str, Work
     """Store the limits of a worker. Returns the workflows whose runs it has to bring up to date."""
     own = {name: declared(one) for name, one in workflows.items() if one.options.limit is not None}
     transaction.lock("deployed limits")
-    transaction.change("put_worker_limits", worker, encode(own))
+    transaction.execute("put_worker_limits", worker, encode(own))
     settings = {name.removeprefix(SETTING): value for name, value in transaction.rows("deployed_limits")}
     queued = [name for (name,) in transaction.rows("workflows_in_line") if name not in settings]
     changed = [
@@ -98,7 +98,7 @@ def _publish(transaction: Transaction, worker: int, workflows: Mapping[str, Work
     ]
     newest = [name for name in changed if _newest(workers, name) == encode(own.get(name))]
     for name in newest:
-        transaction.change("put_setting", SETTING + name, _setting(declared(workflows[name]), is_applied=False))
+        transaction.execute("put_setting", SETTING + name, _setting(declared(workflows[name]), is_applied=False))
     return newest
 
 
@@ -143,7 +143,7 @@ def _fill_some(transaction: Transaction, workflow: Workflow[..., Any], after: st
     transaction.changed_queues.update(dict.fromkeys(queues))
     if len(queues) == _AT_ONCE:
         return str(queues[-1])
-    transaction.change("put_setting", SETTING + workflow.name, _setting(declared(workflow), is_applied=True))
+    transaction.execute("put_setting", SETTING + workflow.name, _setting(declared(workflow), is_applied=True))
     return None
 
 

@@ -8,8 +8,8 @@ from functools import partial
 from typing import Any
 
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._store.reader import Reading
-from osprotocol._store.reader_pool import Readers
+from osprotocol._store.reader import Reader
+from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import checksum, event_of_row
 from osprotocol.errors import CorruptDatabaseError
 
@@ -18,7 +18,7 @@ _REMOTE_ROWS = 10_000
 """Rows per query where each query is a round trip, which a thread waits for."""
 
 
-async def pages_of(readers: Readers, run: RunState, first: int, *, is_local: bool) -> AsyncIterator[list[Event]]:
+async def pages_of(readers: ReaderPool, run: RunState, first: int, *, is_local: bool) -> AsyncIterator[list[Event]]:
     """Yield the events of a run from number `first` up to the last that its state knows.
 
     Raises:
@@ -27,7 +27,7 @@ async def pages_of(readers: Readers, run: RunState, first: int, *, is_local: boo
     """
     while first <= run.event:
         most = min(run.event - first + 1, _PAGE if is_local else _REMOTE_ROWS)
-        rows = await readers.look(partial(_rows, run.key, first, most))
+        rows = await readers.read_small(partial(_rows, run.key, first, most))
         if not rows:
             raise CorruptDatabaseError(f"journal of run {run.key}", f"records after number {first - 1} are missing")
         for start in range(0, len(rows), _PAGE):
@@ -38,8 +38,8 @@ async def pages_of(readers: Readers, run: RunState, first: int, *, is_local: boo
                 await asyncio.sleep(0)
 
 
-def _rows(key: int, first: int, most: int, reading: Reading) -> list[tuple[Any, ...]]:
-    return reading.rows("events_of_run", (key, first - 1, most))
+def _rows(key: int, first: int, most: int, reader: Reader) -> list[tuple[Any, ...]]:
+    return reader.rows("events_of_run", (key, first - 1, most))
 
 
 def _checked(key: int, number: int, row: tuple[Any, ...]) -> Event:

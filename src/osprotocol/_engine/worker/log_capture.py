@@ -45,7 +45,7 @@ class RunHandler(logging.Handler):
             and not attempt.unwinding
             and (in_step or attempt.is_new(attempt.branch_here()))
         ):
-            step = current.place if isinstance(current, RunningStep) else None
+            step = current.ref if isinstance(current, RunningStep) else None
             try:
                 message = record.getMessage()
                 if record.exc_info:

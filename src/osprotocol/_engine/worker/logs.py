@@ -9,8 +9,8 @@ from typing import Any
 
 from osprotocol import _limits
 from osprotocol._clock import Clock
-from osprotocol._runtime.core.host import Place
-from osprotocol._store.reader_pool import Readers
+from osprotocol._runtime.core.host import StepRef
+from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import FunctionOperation, LogRow, Operation, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._values.json import encode
@@ -25,7 +25,7 @@ _RUNS_COUNTED = 10_000
 class RunLogs:
     """Stores lines in periodic batches, so that a flood of lines never delays a step."""
 
-    def __init__(self, readers: Readers, writer: Writer, clock: Clock, on_stored: Callable[[], None]) -> None:
+    def __init__(self, readers: ReaderPool, writer: Writer, clock: Clock, on_stored: Callable[[], None]) -> None:
         self._readers = readers
         self._writer = writer
         self._clock = clock
@@ -47,7 +47,7 @@ class RunLogs:
         attempt: int,
         level: str,
         message: str,
-        step: Place | None,
+        step: StepRef | None,
         fields: dict[str, Any],
         *,
         always: bool = False,
@@ -125,7 +125,7 @@ class RunLogs:
         self._written[run] = 0, 0
         if len(self._written) > _RUNS_COUNTED:
             self._written.pop(next(iter(self._written)))
-        self._readers.tell(lambda reading: reading.rows("count_logs", (run,))[0], add_stored)
+        self._readers.read_later(lambda reader: reader.rows("count_logs", (run,))[0], add_stored)
 
     def flush(self) -> None:
         """Queue the buffered lines for the writer."""

@@ -21,7 +21,7 @@ from osprotocol._runtime.versions import Definition, Peer
 from osprotocol._store import restore
 from osprotocol._store.interface import Store
 from osprotocol._store.queries import scalar
-from osprotocol._store.reader_pool import Readers
+from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import FunctionOperation, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol.engine import acting
@@ -66,24 +66,24 @@ class Membership:
         self._is_checking = False
         self._limits = DeployedLimits(writer)
         self._stopped = False
-        worker.claims.on_evicted = self._evicted
+        worker.claimer.on_evicted = self._evicted
 
     async def join(self) -> None:
         """Register this process, and release the runs of dead workers."""
         worker_id = self.worker_id = self._ids.run_id(self._clock.now())
         name = f"{socket.gethostname()}:{os.getpid()}"
         self._definitions = own_definitions()
-        names, accepts = columns_for(self._definitions, self._worker.claims.selected)
+        names, accepts = columns_for(self._definitions, self._worker.claimer.selected)
         now = self._seen_at = self._clock.now()
         abandoned = self._abandoned = len(self._worker.threads.abandoned)
 
         def register(transaction: Transaction) -> int:
-            transaction.change("forget_workers")
+            transaction.execute("forget_workers")
             key = int(scalar(transaction.rows("add_worker", worker_id, name, now, now, names)))
-            transaction.change("describe_worker", key, names, accepts)
-            transaction.change("touch_worker", key, now, abandoned)
-            self._dismiss()
-            self._store.living.register(key)  # before others can see the row and check its liveness
+            transaction.execute("describe_worker", key, names, accepts)
+            transaction.execute("touch_worker", key, now, abandoned)
+            self._unregister()
+            self._store.liveness.register(key)  # before others can see the row and check its liveness
             self._registered = key
             return key
 
@@ -95,17 +95,17 @@ class Membership:
                 while await self._writer.execute(restore.hold_unfinished_runs):
                     pass
         except BaseException:
-            self._dismiss()  # another try registers a new worker
+            self._unregister()  # another try registers a new worker
             raise
         self._worker.accepts = True
-        self._worker.claims.on_joined()
+        self._worker.claimer.on_joined()
         self._worker.on_joined()
         reconsider(self._worker)
         self._schedule_check()
 
-    def _dismiss(self) -> None:
+    def _unregister(self) -> None:
         if self._registered is not None:
-            self._store.living.unregister(self._registered)
+            self._store.liveness.unregister(self._registered)
             self._registered = None
 
     def _schedule_check(self) -> None:
@@ -117,7 +117,7 @@ class Membership:
 
     def on_notification(self) -> None:
         """Check the other workers now if the latest notification was about workers."""
-        if self._store.living.revision != self._revision and self._worker.accepts and not self._stopped:
+        if self._store.liveness.revision != self._revision and self._worker.accepts and not self._stopped:
             self._check()
 
     def _check(self) -> None:
@@ -152,17 +152,17 @@ class Membership:
         definitions = own_definitions()
         if definitions != self._definitions:
             self._definitions = definitions
-            self._write("describe_worker", *columns_for(definitions, self._worker.claims.selected))
-            self._worker.claims.on_ready()
+            self._write("describe_worker", *columns_for(definitions, self._worker.claimer.selected))
+            self._worker.claimer.on_ready()
             self._worker.on_joined()
             reconsider(self._worker)
 
     def _write(self, query: str, *values: int | str) -> None:
         key = self._worker.key
-        self._writer.put(FunctionOperation(lambda transaction: transaction.change(query, key, *values)))
+        self._writer.put(FunctionOperation(lambda transaction: transaction.execute(query, key, *values)))
 
     async def _reap_dead(self) -> None:
-        revision = self._store.living.revision
+        revision = self._store.liveness.revision
         if revision is None or revision != self._revision:
             self._update_peers(await reap_dead(self._store, self._writer, self._worker.key))
             self._revision = revision
@@ -175,7 +175,7 @@ class Membership:
         peer_facts = [(peer.key, peer.workflows, peer.accepts, peer.takes_runs(now)) for peer in peers]
         if peer_facts != self._peer_facts:
             self._peer_facts = peer_facts
-            self._worker.claims.on_peers_changed([peer for peer in peers if peer.takes_runs(now)])
+            self._worker.claimer.on_peers_changed([peer for peer in peers if peer.takes_runs(now)])
 
     def before_start(self, workflow: str) -> None:
         """Publish a limit that was defined after the last check, so that it applies to the run that starts now."""
@@ -187,7 +187,7 @@ class Membership:
         """Fence all attempts, because another process took their runs, and register again as a new worker."""
         for attempt in list(self._worker.attempts.values()):
             attempt.fence()
-        self._dismiss()
+        self._unregister()
         if not self._stopped:
             if self._handle is not None:
                 self._handle.cancel()
@@ -214,13 +214,13 @@ class Membership:
         if key is not None:
             with self._worker.errors.guard("cannot record that this worker stopped"):  # releasing the lock shows it too
                 await self._writer.execute(lambda transaction: reap(transaction, key, self._clock.now(), "stopped"))
-        self._dismiss()
+        self._unregister()
 
 
 async def _query(store: Store, writer: Writer, query: str, *arguments: object) -> list[tuple[Any, ...]]:
     """Return the rows of a query. A server is queried through the writer, so a worker needs no read connection."""
     if store.is_local:
-        return store.here.shown(query, arguments)
+        return store.here.rows_for_display(query, arguments)
     return await writer.execute(lambda transaction: transaction.rows(query, *arguments))
 
 
@@ -229,7 +229,7 @@ async def reap_dead(store: Store, writer: Writer, me: int | None) -> list[Peer]:
     orphans, workers = await _query(store, writer, "orphans"), await _query(store, writer, "living_workers")
     living, dead = [], [(key, 0) for (key,) in orphans]
     for peer in map(Peer._make, workers):
-        if peer.key == me or store.living.is_alive(peer.key):
+        if peer.key == me or store.liveness.is_alive(peer.key):
             living.append(peer)
         else:
             dead.append((peer.key, peer.seen_at))
@@ -239,9 +239,9 @@ async def reap_dead(store: Store, writer: Writer, me: int | None) -> list[Peer]:
     return living
 
 
-async def evict(store: Store, writer: Writer, readers: Readers, worker_id: str, by: str) -> int:
+async def evict(store: Store, writer: Writer, readers: ReaderPool, worker_id: str, by: str) -> int:
     """Take all runs away from the worker with this id, which may be shortened. Returns their number."""
-    rows = await readers.look(lambda reading: reading.rows("worker_by_id", (worker_id,)) if worker_id else [])
+    rows = await readers.read_small(lambda reader: reader.rows("worker_by_id", (worker_id,)) if worker_id else [])
     if len(rows) > 1:
         raise AmbiguousRunIdError(worker_id, tuple(full_id for _, full_id, _ in rows))
     if not rows:
@@ -253,19 +253,19 @@ async def evict(store: Store, writer: Writer, readers: Readers, worker_id: str, 
         transaction.check_reply(who)
         count = reap(transaction, key, seen_at, "evicted")
         store.has_external_commits = True  # it may be this process's own worker, which has to notice
-        transaction.note("worker.evict", who, None, {"worker": full_id, "runs": count}, by=by)
+        transaction.audit("worker.evict", who, None, {"worker": full_id, "runs": count}, by=by)
         return count
 
-    return await writer.execute(reap_evicted, human=True)
+    return await writer.execute(reap_evicted, force_sync=True)
 
 
 def reap(transaction: Transaction, key: int, last_seen: int, status: str) -> int:
     """Mark a worker as gone, and make its runs claimable. Returns their number."""
     was_stopping = bool(transaction.rows("stopping_worker", key))
     if transaction.rows("worker_status", key) == [("alive",)]:
-        transaction.change("end_worker", key, "stopped" if was_stopping and status == "dead" else status)
+        transaction.execute("end_worker", key, "stopped" if was_stopping and status == "dead" else status)
     claimed = [state.key for state in transaction.states() if state.owner == key]
-    transaction.change("forget_parts", key)
+    transaction.execute("forget_parts", key)
     held = list(dict.fromkeys((*transaction.keys("owned_runs", key), *claimed)))
     for run in held:
         worked = max(last_seen, next(iter(transaction.keys("last_at", run)), 0))

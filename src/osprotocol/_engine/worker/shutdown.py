@@ -77,8 +77,8 @@ class Shutdown:
 
     def _release(self) -> None:
         store, key = self._worker.store, self._worker.key
-        if key is not None and not store.living.ends_with_process:
-            store.living.unregister(key)
+        if key is not None and not store.liveness.ends_with_process:
+            store.liveness.unregister(key)
             store.close()
 
     def _give_up_steps(self) -> None:
@@ -105,4 +105,4 @@ class Shutdown:
     def _record_stop(self) -> None:
         """Record the stop, so that the end of this process no longer counts as a crash against its runs."""
         key = self._worker.key
-        self._worker.writer.put_quietly(lambda transaction: transaction.change("stop_worker", key, transaction.now))
+        self._worker.writer.put_quietly(lambda transaction: transaction.execute("stop_worker", key, transaction.now))

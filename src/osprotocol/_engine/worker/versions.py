@@ -37,7 +37,7 @@ def columns_for(definitions: dict[str, Definition], selected: Collection[str] | 
 
 def reconsider(worker: Worker) -> None:
     """Resume, in batches, the stopped runs that no code has fitted and that the code here has not tried."""
-    known, selected = own_definitions(), worker.claims.selected
+    known, selected = own_definitions(), worker.claimer.selected
 
     def is_ours(transaction: Transaction, key: int) -> bool:
         return selected is None or is_selected(transaction.state(key), selected, transaction.state_if_any)

@@ -28,15 +28,15 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.driver import Stall
-from osprotocol._runtime.core.foreign_awaits import where
-from osprotocol._runtime.core.host import Place
+from osprotocol._runtime.core.foreign_awaits import await_location
+from osprotocol._runtime.core.host import StepRef
 from osprotocol._runtime.core.process_pool import StepProcesses
 from osprotocol._runtime.core.running_steps import RunningSteps
 from osprotocol._runtime.core.threads import StepThreads
 from osprotocol._runtime.replay import Replay, read_journal
 from osprotocol._runtime.signals import Unwind
 from osprotocol._store.interface import Store
-from osprotocol._store.reader_pool import Readers
+from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, FunctionOperation, Operation, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol.engine import Acting
@@ -68,7 +68,7 @@ class Worker:
     def __init__(
         self,
         store: Store,
-        readers: Readers,
+        readers: ReaderPool,
         writer: Writer,
         clock: Clock,
         ids: Ids,
@@ -104,8 +104,8 @@ class Worker:
         self.start_command, self.start_child = self.starts.build, start_child
         self.call_back, self.should_retry = self.callbacks.call_back, self.callbacks.should_retry
         self.remember_options = self.callbacks.remember_options
-        self.claims = Claimer(self, store, writer, self.warm, concurrency)
-        self.threads = StepThreads(concurrency, self.claims.on_ready)
+        self.claimer = Claimer(self, store, writer, self.warm, concurrency)
+        self.threads = StepThreads(concurrency, self.claimer.on_ready)
         self.processes = StepProcesses()
         self.make_attempt: Callable[..., Attempt] = Attempt
         self.on_joined: Callable[[], None] = lambda: None
@@ -117,7 +117,7 @@ class Worker:
     @property
     def is_late(self) -> bool:
         """Whether other workers may consider this process dead, and execute its runs."""
-        return self.store.living.is_late
+        return self.store.liveness.is_late
 
     @property
     def executing(self) -> int:
@@ -141,7 +141,7 @@ class Worker:
             if start.line is not None and overflow.is_due(start, transaction.now):
                 start = start._replace(start_at=None)
         begins_at_once = start.line is None and start.start_at is None
-        claim = self.claims.claim_for_new_run(transaction, start.workflow) if begins_at_once else None
+        claim = self.claimer.claim_for_new_run(transaction, start.workflow) if begins_at_once else None
         decision = transaction.apply(None, start if claim is None else start._replace(claim=claim), who=who)
         # Before the commit, because the first callback follows it, and only for a new run.
         self.callbacks.remember_options(start.id, options)
@@ -156,15 +156,15 @@ class Worker:
                 continue  # it ended, or another worker took it, in the same transaction
             # If this committed claim has the epoch of a doubtful one, the doubtful one did not commit.
             self._releasing.discard((state.key, state.epoch))
-            self.claims.free_slots -= 1
-            self.claims.on_started(state)
+            self.claimer.free_slots -= 1
+            self.claimer.on_started(state)
             known = self.attempts.get(state.key)
             if known is not None:
                 known.fence()
             try:
                 workflow = find_workflow(state.workflow)
             except UnknownWorkflowError:
-                self.claims.free_slots += 1
+                self.claimer.free_slots += 1
                 continue
             try:
                 self._begin(workflow, state, events)
@@ -175,13 +175,13 @@ class Worker:
         """Quarantine a claimed run whose attempt could not be created. Otherwise it would be claimed endlessly."""
         self.errors.report(f"cannot begin run {state.id}", error)
         if state.key not in self.attempts:
-            self.claims.free_slots += 1
-            self.claims.on_stopped(state.key)
+            self.claimer.free_slots += 1
+            self.claimer.on_stopped(state.key)
             self.quarantine(state, describe(error))
 
     def quarantine(self, claimed: RunState, problem: str) -> None:
         """Release a run whose journal is unusable, and open an attention request for it."""
-        self.writer.put_quietly(lambda transaction: self.claims.quarantine(transaction, claimed.key, problem))
+        self.writer.put_quietly(lambda transaction: self.claimer.quarantine(transaction, claimed.key, problem))
         self.release_claim(claimed)
 
     def _begin(self, workflow: Workflow[..., Any], state: RunState, events: list[Event]) -> None:
@@ -222,7 +222,7 @@ class Worker:
 
     def start_code(self, attempt: Attempt) -> None:
         """Call the workflow's function for an attempt whose journal has been read."""
-        from osprotocol._runtime.operations.context import execute  # see `Machine.attend`
+        from osprotocol._runtime.operations.context import execute  # see `Machine.monitor`
 
         self.variables.copy().run(attempt.start, execute(attempt))
 
@@ -244,35 +244,35 @@ class Worker:
                 self._completer.end_with_result(attempt, result)
         self._free_slot(attempt)
 
-    def give_up(self, attempt: Attempt, error: Exception) -> None:
+    def fail_attempt(self, attempt: Attempt, error: Exception) -> None:
         """Unload the code of an attempt, and end the attempt with an error."""
         attempt.leave(None)
         self.tasks.spawn(self._completer.end_with_error(attempt, error))
 
     def _free_slot(self, attempt: Attempt) -> None:
         if attempt not in self._lingering:
-            self.claims.free_slots += 1
+            self.claimer.free_slots += 1
         self._lingering.pop(attempt, None)
-        self.claims.on_stopped(attempt.key)
+        self.claimer.on_stopped(attempt.key)
         if not self.attempts:
             self._ended.set()
 
-    def lingers(self, attempt: Attempt) -> None:
+    def on_attempt_idle(self, attempt: Attempt) -> None:
         """Free the slot of an attempt that is only waiting."""
         if attempt not in self._lingering:
             self._lingering[attempt] = None
-            self.claims.free_slots += 1
-            self.claims.on_stopped(attempt.key)
+            self.claimer.free_slots += 1
+            self.claimer.on_stopped(attempt.key)
         if len(self._lingering) > _limits.LINGERING_RUNS:
             next(iter(self._lingering)).park()
 
-    def works(self, attempt: Attempt) -> None:
+    def on_attempt_active(self, attempt: Attempt) -> None:
         """Take a slot again for an attempt that continues after waiting."""
         if attempt in self._lingering:
             del self._lingering[attempt]
-            self.claims.free_slots -= 1
+            self.claimer.free_slots -= 1
 
-    def keep(self, attempt: Attempt) -> bool:
+    def keep_warm(self, attempt: Attempt) -> bool:
         """Try to keep an attempt warm that is about to park its run. Returns whether it stays in memory."""
         if not self.warm.add(attempt):
             return False
@@ -290,10 +290,10 @@ class Worker:
             "use 'except Exception:' instead of 'except:' or 'except BaseException:'",
             attempt.id,
             attempt.workflow.name,
-            where(coroutine),
+            await_location(coroutine),
         )
 
-    def lost(self, attempt: Attempt) -> None:
+    def release_after_store_error(self, attempt: Attempt) -> None:
         """Release the run of an attempt whose write failed, as soon as the store works again."""
         self.release_claim(attempt.state.but(epoch=attempt.epoch))
 
@@ -346,7 +346,7 @@ class Worker:
         attempt: Attempt,
         level: str,
         message: str,
-        step: Place | None,
+        step: StepRef | None,
         fields: dict[str, Any],
         *,
         always: bool = False,
@@ -392,16 +392,16 @@ class Worker:
                 del self.left[key]
             if change.state.ready_at is not None:
                 # Also if it had an attempt here: that has just been fenced, and any worker may claim the run.
-                self.claims.backlog = True
-        if self.claims.backlog:
-            self.claims.claim_more()
+                self.claimer.backlog = True
+        if self.claimer.backlog:
+            self.claimer.claim_more()
 
     def park_runs(self) -> None:
         """Start no more steps, and park each run as soon as its running steps have ended."""
         self.warm.clear()
         for attempt in list(self.attempts.values()):
             attempt.stopping = True
-            if attempt.is_still:
+            if attempt.is_idle:
                 attempt.park_now()
 
     async def wait_until_idle(self, timeout_s: float) -> None:

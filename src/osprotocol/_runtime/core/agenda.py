@@ -217,7 +217,7 @@ class Agenda:
             attempt.pending_lookups -= 1
             self._checked_at = max(at, now)
             if operation.error is not None:
-                attempt.refused(operation.error)
+                attempt.on_write_rejected(operation.error)
             attempt.pump()
 
         attempt.busy += 1

@@ -25,9 +25,9 @@ from osprotocol._runtime.core.awaitables import hosting, not_awaited
 from osprotocol._runtime.core.branches import Branch, is_run_held
 from osprotocol._runtime.core.driver import Drive, Wait
 from osprotocol._runtime.core.map_progress import MapProgress
-from osprotocol._runtime.core.mismatch import Difference, unasked
+from osprotocol._runtime.core.mismatch import Difference, uncalled_operation
 from osprotocol._runtime.core.pacing import FEW, SLICE_S, Pacer
-from osprotocol._runtime.core.write_buffer import Outbox
+from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay import ANSWERS, CANCEL, PAUSES, Replay
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.versions import Definition, definitions_elsewhere
@@ -128,7 +128,7 @@ class Attempt:
         self._map_progress: MapProgress | None = None
         self._deliveries: deque[tuple[Wait, Any]] | None = None
         self._gated_waits: list[Wait] | None = None
-        self.out = Outbox(self)
+        self.out = WriteBuffer(self)
         self._linger: asyncio.TimerHandle | None = None
         self._swallowed = 0
         self.warned_locations = _NOTHING
@@ -406,7 +406,7 @@ class Attempt:
 
     def begin_step(self, branch: Branch, step: RunningStep) -> None:
         """Count a branch as suspended while it executes a step, so that the other branches can continue."""
-        branch.step = step.place
+        branch.step = step.ref
         self.worker.running.begin(step)
         self.busy += 1
         self.runnable -= 1
@@ -491,7 +491,7 @@ class Attempt:
         recorded = replay.recorded[position]
         if wait is None:
             if self.busy == 0 and not any(branch.wait is None for branch in self.branches.values()):
-                self.differs(unasked(position, recorded, "it is waiting for something else"))
+                self.stop_for_mismatch(uncalled_operation(position, recorded, "it is waiting for something else"))
             return
         replay.cursor += 1
         self.resolve(wait, recorded.completed)
@@ -523,7 +523,7 @@ class Attempt:
         if self.busy or self._foreign or self._must_cancel() or self.judging:
             return
         if self.misuse is not None and not self.is_held:
-            self.worker.give_up(self, self.misuse)
+            self.worker.fail_attempt(self, self.misuse)
             return
         state = self.state
         due = min((at for at in (self._wake_at, timeout_at(state)) if at is not None), default=None)
@@ -546,7 +546,7 @@ class Attempt:
             self.out.send(c.Yield(self.epoch, self.seen, self._wake_at, runnable=self._has_more))
         if self._linger is None:
             self._linger = self.loop.call_later(linger_s, self.park, context=Context())  # a copy would keep us alive
-            self.worker.lingers(self)
+            self.worker.on_attempt_idle(self)
 
     @property
     def _wake_at(self) -> int | None:
@@ -558,7 +558,7 @@ class Attempt:
         return bool(self._gated_waits or self._deliveries or (self._agenda is not None and self._agenda.has_arrived))
 
     @property
-    def is_still(self) -> bool:
+    def is_idle(self) -> bool:
         """Whether the attempt could be unwound now without losing work."""
         return self.runnable == 0 and self.busy == 0 and not (self._deliveries and not self.is_held)
 
@@ -566,7 +566,7 @@ class Attempt:
         if self._linger is not None:
             self._linger.cancel()
             self._linger = None
-            self.worker.works(self)
+            self.worker.on_attempt_active(self)
 
     def activate(self) -> None:
         """Mark the run as executing again."""
@@ -581,10 +581,10 @@ class Attempt:
         if self._linger is not None:
             self._linger.cancel()
             self._linger = None
-        if self.unwinding or self.is_parked or not self.is_still or not self.replay.is_over:
+        if self.unwinding or self.is_parked or not self.is_idle or not self.replay.is_over:
             return
         is_ending = self.stopping or self.judging or self.timing_out or self.state.cancel != "none"
-        if is_ending or self.pending_lookups or self._foreign or not self.worker.keep(self):
+        if is_ending or self.pending_lookups or self._foreign or not self.worker.keep_warm(self):
             self.park_now()
             return
         self.is_parked = True
@@ -642,22 +642,22 @@ class Attempt:
         """Return the code versions that other workers have for this run, except those that mismatched."""
         found = self.read(self._definitions_elsewhere)
         if for_input:
-            return {one.input_code for one in found} - self.replay.gave_up - {self.workflow._input_code}
-        return {one.code for one in found} - self.replay.gave_up
+            return {one.input_code for one in found} - self.replay.mismatched_codes - {self.workflow._input_code}
+        return {one.code for one in found} - self.replay.mismatched_codes
 
     def _definitions_elsewhere(self) -> list[Definition]:
         worker, reader = self.worker, self.worker.store.here
         workers = reader.rows("living_workers")
         return definitions_elsewhere(workers, worker.key, self.state, reader.load, worker.clock.now())
 
-    def differs(self, difference: Difference) -> None:
+    def stop_for_mismatch(self, difference: Difference) -> None:
         """Stop the attempt because its code and its journal disagree."""
         stop_for(self, difference)
 
-    def refused(self, error: BaseException) -> None:
+    def on_write_rejected(self, error: BaseException) -> None:
         """Fence the attempt after a rejected write: it has lost its run, or the store has failed."""
         if isinstance(error, StoreError):
-            self.worker.lost(self)
+            self.worker.release_after_store_error(self)
         self.fence()
 
     def read(self, query: Callable[..., T], *arguments: Any) -> T:
@@ -677,7 +677,7 @@ class Attempt:
         if isinstance(error, CorruptDatabaseError):
             stop_for_damage(self, error)
         else:
-            self.refused(error)
+            self.on_write_rejected(error)
 
     def fence(self) -> None:
         """Unwind the code without further writes, because this worker no longer owns the run."""
@@ -689,7 +689,7 @@ class Attempt:
         """Continue after the verdict of `before_cancel` was committed."""
         self.judging = False
         if operation.error is not None:
-            self.refused(operation.error)
+            self.on_write_rejected(operation.error)
         else:
             self.pump()
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from osprotocol import _limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._runtime.core.mismatch import INPUT, Difference
-from osprotocol._runtime.replay import GAVE_UP, NEAR_LIMIT
+from osprotocol._runtime.replay import MISMATCHED, NEAR_LIMIT
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.versions import definitions_elsewhere
 from osprotocol._values.json import digest as digest_of
@@ -26,12 +26,12 @@ def stop_for(attempt: Attempt, difference: Difference) -> None:
     """
     worker, key, workflow, for_input = attempt.worker, attempt.key, attempt.workflow, difference.key == INPUT
     codes = {"code": workflow.code, "inputCode": workflow._input_code} if for_input else {"code": workflow.code}
-    tried = {*attempt.replay.gave_up, *codes.values()}
+    tried = {*attempt.replay.mismatched_codes, *codes.values()}
     payload = encode({**difference.payload, "tried": sorted(tried)})
     note = encode({**codes, "key": difference.key, "recorded": difference.recorded, "asked": difference.asked})
 
     def record_mismatch(transaction: Transaction) -> Any:
-        state = transaction.apply(key, c.Note(GAVE_UP, note)).state
+        state = transaction.apply(key, c.Note(MISMATCHED, note)).state
         workers = transaction.rows("living_workers")
         found = definitions_elsewhere(workers, worker.key, state, transaction.state_if_any, transaction.now)
         others = {one.input_code if for_input else one.code for one in found} - tried

@@ -13,7 +13,7 @@ from osprotocol._runtime.signals import ChapterEnded
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.groups import BranchGroup
-    from osprotocol._runtime.core.host import Place
+    from osprotocol._runtime.core.host import StepRef
 
 
 class Withdrawn(Exception):
@@ -52,7 +52,7 @@ class Branch:
         self.group = group
         self.count = 0
         self.marks: tuple[Callable[[], str], ...] = () if parent is None else parent.marks
-        self.step: Place | None = None
+        self.step: StepRef | None = None
         self.task: asyncio.Task[Any] | None = None
         self.wait: Wait | None = None
         self.is_joining = False

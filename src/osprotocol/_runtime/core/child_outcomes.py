@@ -11,11 +11,11 @@ from osprotocol._runtime.core.branches import Withdrawn
 from osprotocol._runtime.core.lookups import look_up
 from osprotocol._runtime.core.pacing import FEW
 from osprotocol._values.json import encode
-from osprotocol._values.large import with_last
+from osprotocol._values.large import with_last_field
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._store.interface import Reading
+    from osprotocol._store.interface import Reader
 
 WITHDRAWN = "another operation finished first"
 """The cancel reason of a child run that lost a `ctx.first`."""
@@ -62,9 +62,9 @@ def request_outcome(attempt: Attempt, run_id: str, then: Callable[[str | None], 
     attempt.child_outcomes.pending.append((run_id, then))
 
 
-def read_outcomes(run_ids: Sequence[str], reading: Reading) -> dict[str, str]:
+def read_outcomes(run_ids: Sequence[str], reader: Reader) -> dict[str, str]:
     """Return the JSON of each run's outcome by run id, omitting runs that have not ended."""
-    return {state.id: outcome_of(state, result, error) for state, result, error in reading.ended_among(run_ids)}
+    return {state.id: outcome_of(state, result, error) for state, result, error in reader.ended_among(run_ids)}
 
 
 def outcome_of(state: RunState, result: str | None, error: str | None) -> str:
@@ -72,4 +72,4 @@ def outcome_of(state: RunState, result: str | None, error: str | None) -> str:
     if state.cancel_reason == WITHDRAWN:
         error = encode({"type": Withdrawn.__name__, "message": WITHDRAWN})
     head = encode({"runId": state.id, "status": state.status.value})
-    return with_last(f'{head[:-1]},"error":{error or "null"},"result":', result or "null")
+    return with_last_field(f'{head[:-1]},"error":{error or "null"},"result":', result or "null")

@@ -18,7 +18,7 @@ def foreign_await(attempt: Attempt, coroutine: Any, awaited: Any) -> Exception |
     """Warn of a foreign await, once for each location. For a strict workflow, return the error instead."""
     if attempt.unwinding:
         return None
-    location, what = where(coroutine), name_of(awaited)
+    location, what = await_location(coroutine), name_of(awaited)
     error = ForeignAwaitError(attempt.workflow.name, location, what)
     if attempt.workflow.strict:
         return error
@@ -37,7 +37,7 @@ def name_of(awaited: Any) -> str:
     return f"a {type(awaited).__name__} that is not from its context (asyncio.sleep, asyncio.gather, a socket, ...)"
 
 
-def where(coroutine: Any) -> str:
+def await_location(coroutine: Any) -> str:
     """Return the file and line at which the user's code in a suspended coroutine waits."""
     location = "unknown"
     while coroutine is not None:

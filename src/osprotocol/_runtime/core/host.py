@@ -18,14 +18,14 @@ if TYPE_CHECKING:
     from osprotocol._runtime.core.running_steps import RunningSteps
     from osprotocol._runtime.core.threads import StepThreads
     from osprotocol._store.interface import Store
-    from osprotocol._store.reader_pool import Readers
+    from osprotocol._store.reader_pool import ReaderPool
     from osprotocol._store.transaction import Transaction
     from osprotocol._store.writer import Writer
     from osprotocol.protocol.retry import Retry
     from osprotocol.protocol.run import RunOptions
     from osprotocol.workflow import Workflow
 
-Place: TypeAlias = tuple[str, str]
+StepRef: TypeAlias = tuple[str, str]
 """The name of a step, and its position in the code."""
 
 
@@ -33,7 +33,7 @@ class Host(Protocol):
     """Executes attempts: the worker of this process."""
 
     store: Store
-    readers: Readers
+    readers: ReaderPool
     writer: Writer
     clock: Clock
     ids: Ids
@@ -58,19 +58,19 @@ class Host(Protocol):
     def attempt_ended(self, attempt: Attempt, error: BaseException | None, result: Any) -> None:
         """Finish an attempt whose code returned or raised."""
 
-    def give_up(self, attempt: Attempt, error: Exception) -> None:
+    def fail_attempt(self, attempt: Attempt, error: Exception) -> None:
         """Unwind the code of an attempt, and end the attempt with an error."""
 
-    def lost(self, attempt: Attempt) -> None:
+    def release_after_store_error(self, attempt: Attempt) -> None:
         """Release the run of an attempt after the store failed."""
 
-    def lingers(self, attempt: Attempt) -> None:
+    def on_attempt_idle(self, attempt: Attempt) -> None:
         """Free the slot of an attempt that now only waits."""
 
-    def works(self, attempt: Attempt) -> None:
+    def on_attempt_active(self, attempt: Attempt) -> None:
         """Count a waiting attempt as executing again."""
 
-    def keep(self, attempt: Attempt) -> bool:
+    def keep_warm(self, attempt: Attempt) -> bool:
         """Return whether an attempt that is about to park stays in memory, in case its run is claimed here again."""
 
     def abandon(self, attempt: Attempt, coroutine: Any) -> None:
@@ -84,7 +84,7 @@ class Host(Protocol):
         attempt: Attempt,
         level: str,
         message: str,
-        step: Place | None,
+        step: StepRef | None,
         fields: dict[str, Any],
         *,
         always: bool = False,

@@ -19,7 +19,7 @@ from osprotocol._runtime.core.branches import Branch, Withdrawn
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.groups import BranchGroup, stop
 from osprotocol._runtime.core.lineage import lineage, tracing_tasks
-from osprotocol._runtime.core.mismatch import unasked
+from osprotocol._runtime.core.mismatch import uncalled_operation
 from osprotocol._runtime.core.numbering import Numbering, subject_of_next
 from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
@@ -336,7 +336,7 @@ class Hosted:
         position = replay.order[replay.cursor]
         if position.startswith(f"{self._position}."):
             how = f"in {_REPLAY_TIMEOUT_S:g} seconds, it did not ask for it, or it asked with other arguments"
-            self.attempt.differs(unasked(position, replay.recorded[position], how))
+            self.attempt.stop_for_mismatch(uncalled_operation(position, replay.recorded[position], how))
 
 
 async def host(attempt: Attempt, branch: Branch, coroutine: Coroutine[Any, Any, Any], key: str | None) -> Any:

@@ -11,14 +11,14 @@ from osprotocol._runtime.signals import Unwind
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.branches import Branch
-    from osprotocol._store.interface import Reading
+    from osprotocol._store.interface import Reader
 
 T = TypeVar("T")
 
 
 def look_up(
     attempt: Attempt,
-    query: Callable[[Reading], T],
+    query: Callable[[Reader], T],
     then: Callable[[T], None],
     *,
     is_long: bool = False,
@@ -45,11 +45,11 @@ def look_up(
 
     attempt.busy += 1
     attempt.pending_lookups += for_outcome
-    attempt.worker.readers.tell(query, on_result, is_long=is_long)
+    attempt.worker.readers.read_later(query, on_result, is_long=is_long)
     is_late = True
 
 
-async def find(attempt: Attempt, branch: Branch, query: Callable[[Reading], T], *, for_outcome: bool = True) -> T:
+async def find(attempt: Attempt, branch: Branch, query: Callable[[Reader], T], *, for_outcome: bool = True) -> T:
     """Like `look_up`, but suspend a branch for the result, which reflects every event that the attempt has seen.
 
     Raises:

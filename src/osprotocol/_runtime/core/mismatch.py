@@ -13,7 +13,7 @@ from osprotocol._runtime.failures import text_of
 from osprotocol._runtime.replay import Recorded, describe
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.json import encode
-from osprotocol._values.large import at_hand, found_in, is_away
+from osprotocol._values.large import large_value_in, needs_loading, with_loaded_value
 from osprotocol._values.redaction import redact
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.large import preview
@@ -140,7 +140,7 @@ def check_recorded(attempt: Attempt, position: str, asked: OperationCall) -> Rec
         return None
     is_same_code = recorded.code == attempt.workflow.code
     difference = _difference(attempt, position, recorded, asked, parts)
-    attempt.differs(difference._replace(may_replace=may_replace, is_same_code=is_same_code))
+    attempt.stop_for_mismatch(difference._replace(may_replace=may_replace, is_same_code=is_same_code))
     raise Unwind
 
 
@@ -167,9 +167,9 @@ def _can_substitute(attempt: Attempt, recorded: Recorded, asked: OperationCall) 
     if recorded.completed is None or recorded.completed.type == "step.failed":
         return recorded.completed is not None or recorded.kind == "child"
     outcome = recorded.completed.value or "null"
-    found = found_in(outcome) if is_away(outcome) else None
+    found = large_value_in(outcome) if needs_loading(outcome) else None
     if found is not None:
-        outcome = at_hand(outcome, attempt.read(lambda: attempt.worker.store.here.value(found[0])))
+        outcome = with_loaded_value(outcome, attempt.read(lambda: attempt.worker.store.here.value(found[0])))
     try:
         asked.load(outcome)
     except Exception:  # noqa: BLE001 - a type of the user's may raise anything
@@ -181,7 +181,7 @@ def _shown(values: dict[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in values.items() if value and len(encode(value)) <= SHOWN_CHARACTERS}
 
 
-def unasked(position: str, recorded: Recorded, how: str) -> Difference:
+def uncalled_operation(position: str, recorded: Recorded, how: str) -> Difference:
     """Return the mismatch for a record whose operation the code never called; `how` says what it did instead."""
     text = f"At position {position}, the journal has {recorded.description}, but the code does not: {how}"
     return Difference(position, recorded.description, f"nothing: {how}", text, {})
@@ -202,5 +202,5 @@ def load(attempt: Attempt, key: str, what: str, codec: Callable[[D], T], data: D
         details = "; ".join(f"{path}: {message}" for path, message in problems[:_PROBLEMS])
         values = {"problems": [{"path": path, "message": message} for path, message in problems[:_PROBLEMS]]}
         text = f"The stored {what} no longer fits its type: {details}"
-        attempt.differs(Difference(key, f"the {what}", f"a value that fits: {details}", text, _shown(values)))
+        attempt.stop_for_mismatch(Difference(key, f"the {what}", f"a value that fits: {details}", text, _shown(values)))
         raise Unwind from None

@@ -77,7 +77,7 @@ class Numbering:
     def knows(self, name: str, arguments: Any, content: Any = None) -> bool:
         """Return whether the journal has a record of the operation that this task would get if it called now."""
         caller, replay = self.caller, self._attempt.replay
-        if not (replay.recorded or replay.offers or replay.undone):
+        if not (replay.recorded or replay.reusable or replay.undone):
             return False
         identity, subject = Arguments(_identifying(name, arguments), {}), subject_of(content)
         for call in {f"{name} {digest}" for digest in (identity.digest, identity.old_digests[0])}:
@@ -109,7 +109,7 @@ class Numbering:
         call = f"{name} {identity.digest}"
         label, mark = self._claim(call, subject)
         prefix = self._numbered(call, label)
-        is_settled = not (replay.recorded or replay.offers or replay.undone) or replay.knows_branch(prefix)
+        is_settled = not (replay.recorded or replay.reusable or replay.undone) or replay.knows_branch(prefix)
         if not is_settled and identity.old_digests[0] != identity.digest:  # 62416b8 may have assigned it another number
             call = f"{name} {identity.old_digests[0]}"
             old = self._numbered(call, self._claim(call, Subject())[0])
@@ -126,9 +126,11 @@ class Numbering:
                 "Tasks in ctx.host ask for equal operations in another order than before, and cannot be told apart; "
                 "run each in a ctx.host(..., key=...) of its own"
             )
-            self._attempt.differs(Difference(self._position, "equal operations", "them in another order", text, {}))
+            self._attempt.stop_for_mismatch(
+                Difference(self._position, "equal operations", "them in another order", text, {})
+            )
             raise asyncio.CancelledError("the run no longer runs here") from None
-        if self._attempt.replay.offers and self._twins_of(call).has_replaced(caller, turn, subject, label):
+        if self._attempt.replay.reusable and self._twins_of(call).has_replaced(caller, turn, subject, label):
             self._attempt.replay.diverged.add(host_of(self._position) or self._position)
         if not (subject.exact or self.root.born):
             return label, None  # no other task runs concurrently

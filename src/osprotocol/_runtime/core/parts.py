@@ -126,9 +126,9 @@ class _Batch:
 
     def write(self, transaction: Transaction) -> None:
         if self.rows:
-            transaction.change("add_parts", encode(self.rows))
+            transaction.execute("add_parts", encode(self.rows))
         if self.deletions:
-            transaction.change("drop_parts", encode(self.deletions))
+            transaction.execute("drop_parts", encode(self.deletions))
 
 
 class LiveParts:

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from decimal import Decimal
 
     from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.core.host import Place
+    from osprotocol._runtime.core.host import StepRef
     from osprotocol._store.transaction import Transaction
     from osprotocol._store.writer import Writer
 
@@ -153,7 +153,7 @@ class RunningStep(CurrentStep):
     def log(self, message: str = _compat.MISSING, /, **fields: Any) -> None:
         if message is _compat.MISSING:
             message = _compat.pop_first("current_step().log", "message", fields)
-        self.run.worker.on_loop(self.run.worker.log, self.run, "info", str(message), self.place, fields)
+        self.run.worker.on_loop(self.run.worker.log, self.run, "info", str(message), self.ref, fields)
 
     def spend(self, *, usd: float | Decimal = 0, tokens: int = 0) -> None:
         self.add_spent((parts_of(usd, "spend.usd"), count_of(tokens, "spend.tokens")))
@@ -194,7 +194,7 @@ class RunningStep(CurrentStep):
             self.run.worker.on_loop(self.run.worker.running.send, self)
 
     @property
-    def place(self) -> Place:
+    def ref(self) -> StepRef:
         """Its name and its position in the code."""
         return self.name, self.position
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from osprotocol._store.transaction import Transaction
 
 
-class Sent(Operation):
+class Write(Operation):
     """A queued command of an attempt.
 
     Attributes:
@@ -30,7 +30,7 @@ class Sent(Operation):
 
     __slots__ = ("attempt", "buffer", "command", "done", "number")
 
-    def __init__(self, buffer: Outbox, command: Any, done: Callable[[Operation], None] | None = None) -> None:
+    def __init__(self, buffer: WriteBuffer, command: Any, done: Callable[[Operation], None] | None = None) -> None:
         self.buffer, self.command, self.done = buffer, command, done
         self.attempt = buffer.attempt()  # keeps the attempt alive until this write has finished
         self.number = 0
@@ -48,7 +48,7 @@ class Sent(Operation):
         self.buffer.on_finished(self)
 
 
-class RecordsWrite(Sent):
+class RecordsWrite(Write):
     """Queued journal records. More can be added until the commit begins."""
 
     __slots__ = ()
@@ -57,7 +57,7 @@ class RecordsWrite(Sent):
         return transaction.apply(self.buffer.key, c.Record(self.buffer.epoch, tuple(self.command)))
 
 
-class FinalWrite(Sent):
+class FinalWrite(Write):
     """The last command of an attempt, with the records that directly precede it."""
 
     __slots__ = ("entries",)
@@ -67,7 +67,7 @@ class FinalWrite(Sent):
         return transaction.apply(self.buffer.key, self.command, entries=self.entries)
 
 
-class FunctionWrite(Sent):
+class FunctionWrite(Write):
     """Any other work that an attempt does in a transaction."""
 
     __slots__ = ()
@@ -76,7 +76,7 @@ class FunctionWrite(Sent):
         return self.command(transaction)
 
 
-class Outbox:
+class WriteBuffer:
     """Buffers the commands and journal records of one attempt until they are committed.
 
     Attributes:
@@ -130,7 +130,7 @@ class Outbox:
 
     def send(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
         """Send a command, after everything that was sent before."""
-        self._put(Sent(self, command, done))
+        self._put(Write(self, command, done))
 
     def end(self, command: c.Command, done: Callable[[Operation], None] | None = None) -> None:
         """Send the last command. The records of this round are applied with it, as one change."""
@@ -147,14 +147,14 @@ class Outbox:
         """Run a function in a transaction, in order with all other writes."""
         self._put(FunctionWrite(self, run, done))
 
-    def _put(self, operation: Sent, *, critical: bool = True, is_seen: bool = True) -> None:
+    def _put(self, operation: Write, *, critical: bool = True, is_seen: bool = True) -> None:
         self._sent = operation.number = self._sent + critical
         if is_seen:
             self.seen = self._sent
         self._recorded = None  # later records must follow this operation
         self._writer.put(operation, lazy=not critical)
 
-    def on_finished(self, operation: Sent) -> None:
+    def on_finished(self, operation: Write) -> None:
         """Handle a write that was committed or rejected, and resume the branches that waited for it."""
         attempt, error = operation.attempt, operation.error
         self.durable = operation.number
@@ -165,7 +165,7 @@ class Outbox:
         if operation.done is not None:
             operation.done(operation)
         elif error is not None:
-            attempt.refused(error)
+            attempt.on_write_rejected(error)
         while self._waits and self._waits[0][0] <= operation.number and not attempt.unwinding:
             attempt.resolve(self._waits.popleft()[1])
 

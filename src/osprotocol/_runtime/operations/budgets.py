@@ -19,7 +19,7 @@ from osprotocol.errors import BudgetExceededError, FencedError, StoreError
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.branches import Branch
-    from osprotocol._store.interface import Reading
+    from osprotocol._store.interface import Reader
     from osprotocol._store.transaction import Operation, Transaction
 
 _STEPS_SHOWN = 10
@@ -49,9 +49,9 @@ async def pass_budget(attempt: Attempt, branch: Branch, step: str) -> BudgetExce
     return None
 
 
-def _nearest_exhausted(run_id: str | None, reading: Reading) -> UsedUp | None:
+def _nearest_exhausted(run_id: str | None, reader: Reader) -> UsedUp | None:
     """Return the nearest exhausted budget of a run or its ancestors. Stop at a run that is being cancelled."""
-    while run_id is not None and (state := reading.find(run_id)) is not None and state.cancel == "none":
+    while run_id is not None and (state := reader.find(run_id)) is not None and state.cancel == "none":
         if (spent := used_up(state)) is not None:
             return spent
         run_id = state.parent_id
@@ -80,9 +80,9 @@ def _request_budget(attempt: Attempt, transaction: Transaction) -> None:
 
 def _on_requested(attempt: Attempt, operation: Operation) -> None:
     if isinstance(operation.error, StoreError | FencedError):
-        attempt.refused(operation.error)
+        attempt.on_write_rejected(operation.error)
     elif isinstance(operation.error, Exception):
-        attempt.worker.give_up(attempt, operation.error)  # the limit on open requests is reached
+        attempt.worker.fail_attempt(attempt, operation.error)  # the limit on open requests is reached
 
 
 def _budget_request(key: int, spent: UsedUp, events: Sequence[Event]) -> c.OpenRequest:

@@ -52,5 +52,5 @@ def reuse_request(transaction: Transaction, attempt: Attempt, carried: Recorded,
     request_id = decode(carried.begun.value)["requestId"]
     decision = transaction.apply(attempt.key, c.ReuseRequest(attempt.epoch, request_id, position, mark))
     # A query for the newest request at this position must not find one of an earlier chapter.
-    transaction.change("leave_requests", attempt.key, position)
+    transaction.execute("leave_requests", attempt.key, position)
     return decision

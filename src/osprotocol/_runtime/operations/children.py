@@ -25,12 +25,12 @@ from osprotocol._runtime.operations.reuse import take_reusable
 from osprotocol._runtime.replay import Recorded, is_decided
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.interface import Store
-from osprotocol._store.reader import newest_of, read_input
+from osprotocol._store.reader import last_successor, read_input
 from osprotocol._store.transaction import Operation
 from osprotocol._values.annex import without_annex
 from osprotocol._values.content import Content
 from osprotocol._values.json import decode, digest, encode
-from osprotocol._values.large import is_away, value_in
+from osprotocol._values.large import needs_loading, value_in
 from osprotocol.errors import (
     ChildFailedError,
     InvalidOptionError,
@@ -102,7 +102,7 @@ class _ChildCall(OperationCall):
     def finish(self, outcome: str | None) -> None:
         """Deliver the outcome, if there is one and the code still waits for it."""
         attempt = self.attempt
-        if outcome is not None and is_away(outcome):
+        if outcome is not None and needs_loading(outcome):
             fetch(attempt, outcome, self.finish)
         elif outcome is not None and self.position in attempt.answers and not self._is_cancelled_with_parent(outcome):
             del attempt.answers[self.position]
@@ -197,7 +197,7 @@ async def run_child(
         if not attempt.replayed(branch, position):
             await attempt.outcome(branch, position)
         return _outcome(child, ended, recorded)
-    if recorded is None and attempt.replay.offers:
+    if recorded is None and attempt.replay.reusable:
         await _drop_withdrawn(child, branch)
     reusable = await take_reusable(attempt, branch, position, child) if recorded is None else None
     if reusable is not None and reusable.completed is not None:
@@ -241,12 +241,12 @@ async def _drop_withdrawn(child: _ChildCall, branch: Branch) -> None:
     Unless the call loses again, a new child run starts.
     """
     attempt = child.attempt
-    for reusable in attempt.replay.offers.at(child.position) if branch.race is not None else ():
+    for reusable in attempt.replay.reusable.at(child.position) if branch.race is not None else ():
         ended = reusable.completed
         if reusable.kind == "child" and ended is not None and _is_withdrawn(ended):
             await attempt.pass_boundary(branch, durable=False)
             await attempt.agenda.await_old_turn(branch, ended)
-            attempt.replay.offers.take(child.position, "child", reusable.name, reusable.digest)
+            attempt.replay.reusable.take(child.position, "child", reusable.name, reusable.digest)
 
 
 def _is_withdrawn(ended: Event) -> bool:
@@ -266,7 +266,7 @@ async def _find_previous(child: _ChildCall, branch: Branch, recorded: Recorded) 
     if child.position in attempt.replay.recorded:
         child.id = previous_id
         return None
-    newest = attempt.read(lambda run_id: newest_of(attempt.worker.store.here.find, run_id), previous_id)
+    newest = attempt.read(lambda run_id: last_successor(attempt.worker.store.here.find, run_id), previous_id)
     previous_id = previous_id if newest is None else newest.id
     ended = (await find(attempt, branch, partial(read_outcomes, [previous_id]))).get(previous_id)
     if ended is not None and decode(ended)["status"] == "completed":
@@ -297,7 +297,7 @@ def _start(child: _ChildCall, previous_id: str | None) -> None:
         if isinstance(operation.error, InvalidTransitionError) and previous_id is not None:
             child.use_previous_outcome(previous_id, operation.error)
         elif operation.error is not None:
-            attempt.refused(operation.error)
+            attempt.on_write_rejected(operation.error)
         elif attempt.runnable == 0:
             attempt.pump()
 

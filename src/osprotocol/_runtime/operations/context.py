@@ -43,7 +43,7 @@ from osprotocol._runtime.operations.steps import execute_step
 from osprotocol._runtime.replay import PATCH
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import opened
+from osprotocol._values.large import expanded
 from osprotocol.context import Context
 from osprotocol.errors import InvalidOptionError, LimitExceededError, WrongTaskError
 from osprotocol.protocol._options import duration_ms, given_span
@@ -464,7 +464,7 @@ def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[]
     recorded = check_recorded(attempt, position, OperationCall("value", name))
     if recorded is not None and recorded.completed is not None:
         return recorded.completed.value or "0"
-    reusable = attempt.replay.offers.take(position, "value", name, None)
+    reusable = attempt.replay.reusable.take(position, "value", name, None)
     value = make() if reusable is None else reusable.last.value or "0"
     attempt.out.record(c.Entry("value.recorded", position, name, None, None, value))
     return value
@@ -485,7 +485,7 @@ async def execute(attempt: Attempt) -> Any:
     stored: str | bytes = attempt.replay.input or "null"
     if attempt.replay.input is not None and attempt.replay.input[:1] == " ":
         assert attempt.root is not None
-        stored = opened(await fetched(attempt, attempt.root, attempt.replay.input))
+        stored = expanded(await fetched(attempt, attempt.root, attempt.replay.input))
         attempt.replay.input = None  # the code has it now
     args, kwargs = load_input(attempt, stored)
     try:

@@ -171,7 +171,7 @@ def identify(attempt: Attempt, definition: StepDefinition, arguments: Arguments)
     """Return the identity of a call, from its function and its live arguments."""
     replay, workflow = attempt.replay, attempt.workflow
     scope = replay.scope or Scope(workflow.function)
-    if attempt.out.seen or replay.recorded or replay.offers:  # a run with one step does not need it again
+    if attempt.out.seen or replay.recorded or replay.reusable:  # a run with one step does not need it again
         replay.scope = scope
     surroundings = Surroundings(scope)
     surroundings.add(None if definition.origin else definition.function, arguments.content)

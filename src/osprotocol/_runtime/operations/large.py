@@ -9,20 +9,20 @@ from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.lookups import look_up
 from osprotocol._runtime.signals import Unwind
-from osprotocol._values.large import Large, at_hand, found_in, is_away
+from osprotocol._values.large import Large, large_value_in, needs_loading, with_loaded_value
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.branches import Branch
-    from osprotocol._store.interface import Reading
+    from osprotocol._store.interface import Reader
 
 
 def fetch(attempt: Attempt, text: str, then: Callable[[Large], None]) -> None:
     """Call `then` with the text of a record once its large value is loaded."""
 
-    def read(reading: Reading) -> Large:
-        found = found_in(text)
-        return at_hand(text, b"null" if found is None else reading.value(found[0]))
+    def read(reader: Reader) -> Large:
+        found = large_value_in(text)
+        return with_loaded_value(text, b"null" if found is None else reader.value(found[0]))
 
     look_up(attempt, read, then, is_long=True)
 
@@ -35,7 +35,7 @@ async def fetched(attempt: Attempt, branch: Branch, text: str) -> str:
     Raises:
         Unwind: the run left memory.
     """
-    if not is_away(text):
+    if not needs_loading(text):
         return text
     found, wait = list[Large](), Wait(loop=attempt.loop)
 

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any, cast
 from osprotocol._ids import check_name
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, payload_of, shown_digest
-from osprotocol._lifecycle.eligibility import involves, is_from, required_of, verdict_of
-from osprotocol._lifecycle.open_request import check_one_more
+from osprotocol._lifecycle.eligibility import involves, is_from, required_approvals_of, verdict_of
+from osprotocol._lifecycle.open_request import check_open_request_limit
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.request_checks import (
     approval_of,
@@ -19,11 +19,11 @@ from osprotocol._lifecycle.request_checks import (
     approval_text,
     check_config,
     check_prompt,
+    eligibility_fields,
     input_request,
     message_request,
     rules_of,
     topic_of,
-    who_may,
 )
 from osprotocol._lifecycle.rules import parse_rules, text_of
 from osprotocol._lifecycle.schema import Strictness, problems_in
@@ -51,7 +51,7 @@ from osprotocol._values.codec import Codec
 from osprotocol._values.content import canonical
 from osprotocol._values.declared_types import codec_of
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import is_away, opened, value_in, with_last
+from osprotocol._values.large import expanded, needs_loading, value_in, with_last_field
 from osprotocol.errors import (
     FencedError,
     InputExpiredError,
@@ -65,7 +65,7 @@ from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.request import Approval
 
 if TYPE_CHECKING:
-    from osprotocol._store.interface import Reading
+    from osprotocol._store.interface import Reader
     from osprotocol._store.transaction import Change, Transaction
 
 ACCEPT = "accept"
@@ -283,7 +283,7 @@ class _ApprovalCall(_RequestCall):
         rules = stored._replace(not_by=config.not_by, four_eyes=config.four_eyes)
         # The stored status is valid only under the stored rules: an earlier release let an editor approve alone.
         status = request.status if stored.four_eyes else "open"
-        required = required_of(
+        required = required_approvals_of(
             request._replace(required=config.required_approvals, rules=text_of(rules), status=status)
         )
         verdict = verdict_of(votes, approvers, required, config.reject_threshold, rules.excluded, request.at_sign)
@@ -321,23 +321,23 @@ class _InputCall(_RequestCall):
 
     def command(self, key: int) -> c.OpenRequest:
         request = input_request(key, self.attempt.epoch, self.position, self.text[0], self.codec, self.timeout_ms)
-        return request if self.config is None else request._replace(**who_may(self.config))
+        return request if self.config is None else request._replace(**eligibility_fields(self.config))
 
     def outcome_of(self, request: RequestState) -> str | None:
         if request.status == "expired":
             return encode({"expired": True})
         answer = request.answer or "null"
         try:
-            self.codec.load(opened(answer))
+            self.codec.load(expanded(answer))
         except InvalidValueError as error:
             self.reopen(request, error.problems)
             return None
-        return with_last('{"expired":false,"value":', answer)
+        return with_last_field('{"expired":false,"value":', answer)
 
     def is_settled_by(self, recorded: Recorded, request: RequestState) -> bool:
         if not super().is_settled_by(recorded, request):
             return False
-        is_checked_later = request.status == "expired" or is_away(request.answer)
+        is_checked_later = request.status == "expired" or needs_loading(request.answer)
         return is_checked_later or not problems_in(decode(request.answer), self.codec.schema(), Strictness.TYPE)
 
 
@@ -386,7 +386,7 @@ class _MessageCall(_InputCall):
 
         attempt.pending_lookups += 1  # the next message may already be stored
         attempt.out.transact(
-            lambda transaction: messages.pass_over(transaction, attempt.key, request, command), on_skipped
+            lambda transaction: messages.skip_invalid(transaction, attempt.key, request, command), on_skipped
         )
 
 
@@ -504,7 +504,7 @@ async def _ask(branch: Branch, call: _RequestCall) -> str:
     def on_answered(request: RequestState | None) -> None:
         if request is None or request.status in ("open", "cancelled") or position not in attempt.answers:
             return
-        if request.answer is not None and is_away(request.answer):
+        if request.answer is not None and needs_loading(request.answer):
             fetch(attempt, request.answer, lambda answer: take(request._replace(answer=answer)))
         else:
             take(request)
@@ -541,7 +541,7 @@ async def _wait_for_answer(
     def on_opened(operation: Operation) -> None:
         attempt.pending_lookups -= 1
         if isinstance(operation.error, StoreError | FencedError):
-            attempt.refused(operation.error)
+            attempt.on_write_rejected(operation.error)
         elif isinstance(operation.error, InvalidTransitionError) and not attempt.cancel_delivered:
             pass  # a cancel came first, and is delivered to this wait
         elif operation.error is not None:
@@ -564,7 +564,7 @@ async def _wait_for_answer(
         existing = await find(attempt, branch, newest)
     if not is_opened:
         # Checked here, where the error cannot arrive after the run has left memory.
-        check_one_more(attempt.id, attempt.awaited_requests)
+        check_open_request_limit(attempt.id, attempt.awaited_requests)
     attempt.answers[position] = on_closed
     attempt.awaited_requests += 1
     try:
@@ -643,7 +643,7 @@ def _newest_in_state(state: RunState, position: str) -> RequestState | None:
     return next((request for request in reversed(state.requests) if request.position == position), None)
 
 
-def _read_newest(run: int, position: str, reading: Reading) -> RequestState | None:
+def _read_newest(run: int, position: str, reader: Reader) -> RequestState | None:
     """Read the newest request at a position from the store."""
-    rows = reading.rows("request_at", (run, position))
+    rows = reader.rows("request_at", (run, position))
     return RequestState._make(rows[0]) if rows else None

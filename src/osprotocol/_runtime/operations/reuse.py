@@ -43,7 +43,7 @@ def find_undone(replay: Replay, position: str, name: str, identity: Identity) ->
 
 def find_reusable(replay: Replay, position: str, name: str, identity: Identity) -> Match | None:
     """Return the record whose outcome is, or may be, that of a call. Return None if the call must be executed."""
-    reusable = replay.offers
+    reusable = replay.reusable
     found = _best_match(
         chain(reusable.at(position), _equal_records(reusable, name, identity)), position, name, identity
     )
@@ -107,12 +107,12 @@ def uncertain_call_request(match: Match, position: str, name: str) -> tuple[str,
 
 async def take_reusable(attempt: Attempt, branch: Branch, position: str, call: OperationCall) -> Recorded | None:
     """Take the reusable record that matches a call, and record its outcome at the new position if it has one."""
-    if not attempt.replay.offers:
+    if not attempt.replay.reusable:
         return None
     await attempt.pass_boundary(branch, durable=False)
     if call.kind == "request" and host_of(position) in attempt.replay.diverged:
         return None  # the step that it approved would be executed a second time
-    found = attempt.replay.offers.take(position, call.kind, call.name, call.digest, call.can_reuse)
+    found = attempt.replay.reusable.take(position, call.kind, call.name, call.digest, call.can_reuse)
     if found is not None:
         await record_reused(attempt, branch, position, found)
     return found
@@ -120,7 +120,7 @@ async def take_reusable(attempt: Attempt, branch: Branch, position: str, call: O
 
 def note_divergence(replay: Replay, position: str) -> None:
     """Mark hosted code as diverged if it has a step at a position where another step's outcome is still reusable."""
-    if (host := host_of(position)) and any(one.failure is None for one in replay.offers.at(position)):
+    if (host := host_of(position)) and any(one.failure is None for one in replay.reusable.at(position)):
         replay.diverged.add(host)
 
 

@@ -86,7 +86,7 @@ def _closest(attempt: Attempt, recorded: Recorded, items: dict[int, _Item], numb
     if number in best and MARK not in (recorded.digest or ""):
         return number  # an earlier release, which used the set's own order
     text = f"At position {recorded.position}, the journal does not tell which item of a set it has; map over a list"
-    attempt.differs(Difference(recorded.position, recorded.description, "one of several objects", text, {}))
+    attempt.stop_for_mismatch(Difference(recorded.position, recorded.description, "one of several objects", text, {}))
     raise Unwind
 
 

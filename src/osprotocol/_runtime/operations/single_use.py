@@ -43,7 +43,9 @@ def register_iterators(attempt: Attempt, name: str, position: str, identity: Ide
             f"At position {position}, step {name} gets an iterator that step {replayed.step} has read from, but a "
             f"replay does not read it again, so it would get the same items; {_ADVICE}"
         )
-        attempt.differs(Difference(position, f"step {replayed.step}", f"step {name} with the same iterator", text, {}))
+        attempt.stop_for_mismatch(
+            Difference(position, f"step {replayed.step}", f"step {name} with the same iterator", text, {})
+        )
         raise Unwind
     if uses:
         problem = f"is an iterator that step {uses[0].step} has read from, so a replay cannot continue here; {_ADVICE}"

@@ -17,7 +17,7 @@ from osprotocol._runtime.operations.single_use import Bookmarks
 from osprotocol._runtime.replay import Recorded
 from osprotocol._values.copies import Copier
 from osprotocol._values.json import digest as digest_of
-from osprotocol._values.large import opened
+from osprotocol._values.large import expanded
 from osprotocol.errors import (
     InvalidValueError,
 )
@@ -104,7 +104,7 @@ class StepCall(OperationCall):
     def match_first_release(self, fn: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         """Identify a call of a `functools.partial` as the first release did, if the journal has it in that form."""
         replay, position = self.attempt.replay, self.position
-        records = (replay.recorded.get(position), *replay.offers.at(position), *replay.undone.at(position))
+        records = (replay.recorded.get(position), *replay.reusable.at(position), *replay.undone.at(position))
         known = {(one.name, one.digest) for one in records if one is not None and one.kind == "step"}
         if not any(MARK not in (digest or "") for _, digest in known):
             return
@@ -133,7 +133,7 @@ class StepCall(OperationCall):
         return {"arguments": excerpt(self.definition.function, args, kwargs)}
 
     def load(self, outcome: str) -> object:
-        return self.definition.result.load(opened(outcome))
+        return self.definition.result.load(expanded(outcome))
 
 
 def _untyped() -> Any:

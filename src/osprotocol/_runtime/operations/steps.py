@@ -48,7 +48,7 @@ from osprotocol._runtime.replay import KEY, Recorded
 from osprotocol._runtime.signals import Unwind
 from osprotocol._tasks import within
 from osprotocol._values.json import decode, encode
-from osprotocol._values.large import LARGE_BYTES, stand_in
+from osprotocol._values.large import LARGE_BYTES, placeholder_for
 from osprotocol._values.streams import is_single_use
 from osprotocol.errors import (
     InvalidValueError,
@@ -80,7 +80,7 @@ async def execute_step(
         call = StepCall(attempt, branch, step_definition(fn), args, kwargs)
     arguments, definition, replay = call.arguments, call.definition, attempt.replay
     recorded = check_recorded(attempt, call.position, call) if replay.recorded else None
-    if recorded is not None and replay.offers:
+    if recorded is not None and replay.reusable:
         note_divergence(replay, call.position)
     if recorded is not None and recorded.completed is not None:
         event = recorded.completed
@@ -97,12 +97,12 @@ async def execute_step(
     if arguments.content is not None:
         call.copies = copied(*call.original_arguments)
     uncertain = None
-    if recorded is None and replay.offers:
+    if recorded is None and replay.reusable:
         await attempt.pass_boundary(branch, durable=False)
         uncertain = find_reusable(replay, call.position, call.name, call.identify())
         if uncertain is not None and uncertain.likeness is Likeness.SAME:
             recorded, uncertain = uncertain.recorded, None
-            replay.offers.remove(recorded)
+            replay.reusable.remove(recorded)
             await record_reused(attempt, branch, call.position, recorded)
             if recorded.completed is not None:
                 return _replayed(call, recorded.completed)
@@ -139,7 +139,7 @@ def _text_of(attempt: Attempt, data: bytes) -> str:
     if len(data) <= LARGE_BYTES:
         return data.decode()
     attempt.worker.writer.has_large = True
-    return stand_in(data)
+    return placeholder_for(data)
 
 
 def _replayed(call: StepCall, outcome: Event | c.Entry, *, may_have_read: bool = True) -> Any:
@@ -182,7 +182,7 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
         entry = call.entry("step.completed", _text_of(attempt, answer.encode()))
         await attempt.conclude(branch, entry)
         return entry
-    accepted = attempt.replay.offers.take(position, "step", call.name, answer.removeprefix(ACCEPT))
+    accepted = attempt.replay.reusable.take(position, "step", call.name, answer.removeprefix(ACCEPT))
     if accepted is None or accepted.completed is None:
         what = f"the outcome that was accepted for step {call.name!r}"
         raise InvalidValueError(what, (("$", "was given to another call meanwhile; retry the run"),))

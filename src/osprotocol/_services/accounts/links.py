@@ -10,7 +10,7 @@ from osprotocol._ids import Ids
 from osprotocol._services.accounts.credentials import hash_of
 from osprotocol._services.accounts.users import enabled_user, require_enabled
 from osprotocol._store.database import Database
-from osprotocol._store.directory import Ask
+from osprotocol._store.directory import Query
 from osprotocol._store.transaction import Transaction
 from osprotocol.engine import acting, operating_system_user
 from osprotocol.errors import RequestNotFoundError
@@ -60,7 +60,7 @@ class Links:
         def redeem(transaction: Transaction) -> UserInfo | None:
             user = _user_of_link(transaction.rows, hashed, _SIGN_IN, transaction.now)
             if user is not None:
-                transaction.change("use_link", hashed, transaction.now)
+                transaction.execute("use_link", hashed, transaction.now)
             return user
 
         return await self._database.write(redeem)
@@ -85,7 +85,7 @@ class Links:
         if not request_id:
             return None
         hashed, now = hash_of(code), self._database.clock.now()
-        user = await self._database.read_small(lambda reading: _user_of_link(reading.ask, hashed, request_id, now))
+        user = await self._database.read_small(lambda reader: _user_of_link(reader.query, hashed, request_id, now))
         return None if user is None else AnswerLink(hashed[:_LINK_ID_CHARACTERS], user)
 
     async def _add(self, user: str, expires_at: int, request_id: str | None = None, *, by: str = "") -> str:
@@ -99,15 +99,15 @@ class Links:
                 detail |= {"request": request_id, "link": hashed[:_LINK_ID_CHARACTERS]}
                 if not transaction.rows("request_by_id", request_id):
                     raise RequestNotFoundError(run_id, request_id)
-            transaction.change("forget_links", transaction.now)
-            transaction.change("add_link", hashed, key, expires_at, request_id or _SIGN_IN)
-            transaction.note("link.add", acting.get(), run_id, detail, by=by)
+            transaction.execute("forget_links", transaction.now)
+            transaction.execute("add_link", hashed, key, expires_at, request_id or _SIGN_IN)
+            transaction.audit("link.add", acting.get(), run_id, detail, by=by)
 
         await self._database.write(add)
         return secret
 
 
-def _user_of_link(fetch: Ask, hashed: str, request_id: str, now: int) -> UserInfo | None:
+def _user_of_link(fetch: Query, hashed: str, request_id: str, now: int) -> UserInfo | None:
     for (key,) in fetch("find_link", hashed, request_id, now):
         return enabled_user(fetch, key)
     return None

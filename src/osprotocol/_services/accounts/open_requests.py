@@ -6,11 +6,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple, TypeVar
 
-from osprotocol._lifecycle.eligibility import Bar, Seat
+from osprotocol._lifecycle.eligibility import DenialReason, VoterSlot
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._store.database import Database
-from osprotocol._store.directory import seat_in, why_unable
-from osprotocol._store.interface import Reading
+from osprotocol._store.directory import voter_slot_in, why_unable
+from osprotocol._store.interface import Reader
 from osprotocol._store.quorum import Problem, Roster
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.http import UserInfo, WaitingRequest
@@ -37,14 +37,14 @@ class OpenRequests:
     def __init__(self, database: Database) -> None:
         self._database = database
 
-    async def voter_slot(self, request_id: str, person: str, *, strict: bool) -> Seat | Bar | None:
+    async def voter_slot(self, request_id: str, person: str, *, strict: bool) -> VoterSlot | DenialReason | None:
         """Return the voter slot from which a person may answer now, or the denial reason; None if the request is gone.
 
         With `strict`, people cannot approve a run that they started, unless they are named or nobody else could.
         """
 
-        def read(reading: Reading) -> Seat | Bar | None:
-            return seat_in(reading.ask, request_id, person, self._database.clock.now(), strict=strict)
+        def read(reader: Reader) -> VoterSlot | DenialReason | None:
+            return voter_slot_in(reader.query, request_id, person, self._database.clock.now(), strict=strict)
 
         return await self._database.read_small(read)
 
@@ -53,9 +53,9 @@ class OpenRequests:
         if request.status != "open" or request.damaged or request.kind not in ("approval", "input"):
             return Obstacles()
 
-        def read(reading: Reading) -> Obstacles:
-            roster = Roster(reading.ask, self._database.clock.now(), strict=strict)
-            for state in map(RequestState._make, reading.ask("request_by_id", request.id)):
+        def read(reader: Reader) -> Obstacles:
+            roster = Roster(reader.query, self._database.clock.now(), strict=strict)
+            for state in map(RequestState._make, reader.query("request_by_id", request.id)):
                 unable = roster.unable(state, request.workflow)
                 return Obstacles(tuple(roster.problems(state, request.workflow)), tuple(unable.items()))
             return Obstacles()
@@ -93,9 +93,9 @@ class OpenRequests:
         return user.model_copy(update={"stranded": tuple(await self._collect(stranded))})
 
     async def _collect(self, results_of: Callable[[Roster, RequestState, str], list[T]]) -> list[T]:
-        def read(reading: Reading) -> list[T]:
-            roster, results = Roster(reading.ask, self._database.clock.now()), list[T]()
-            for *columns, workflow in reading.ask("open_for_people"):
+        def read(reader: Reader) -> list[T]:
+            roster, results = Roster(reader.query, self._database.clock.now()), list[T]()
+            for *columns, workflow in reader.query("open_for_people"):
                 with suppress(CorruptDatabaseError):  # lists show it as damaged, and it must not hide the others
                     results += results_of(roster, RequestState._make(columns), workflow)
             return results
@@ -104,7 +104,7 @@ class OpenRequests:
 
 
 def _waits_for(roster: Roster, request: RequestState, workflow: str, person: str) -> bool:
-    slot = roster.seat_waiting_for(request, person)
+    slot = roster.voter_slot_waiting_for(request, person)
     if slot is None:
         return False
     is_named = request.approvers != "[]" and (slot.group is None or roster.user(slot.name) != roster.user(person))

@@ -5,12 +5,12 @@ from __future__ import annotations
 from osprotocol._client.responder import check_text
 from osprotocol._engine.views.lookup import find_request
 from osprotocol._lifecycle.commands import Reassign
-from osprotocol._lifecycle.eligibility import Seat
+from osprotocol._lifecycle.eligibility import VoterSlot
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.votes import check_not_group, check_person
 from osprotocol._services.accounts.open_requests import OpenRequests
 from osprotocol._store.database import Database
-from osprotocol._store.directory import check_answers
+from osprotocol._store.directory import check_can_answer
 from osprotocol._store.quorum import Roster
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.problems import find_problem
@@ -55,7 +55,7 @@ class Reassigner:
         if request_id is None:
             request_ids = [waiting.request_id for waiting in await self._open_requests.waiting_for(old)]
         else:
-            request_ids = [(await self._database.read_small(lambda reading: find_request(reading, request_id))).id]
+            request_ids = [(await self._database.read_small(lambda reader: find_request(reader, request_id))).id]
 
         def reassign_all(transaction: Transaction) -> list[Reassignment]:
             roster, results = Roster(transaction.rows, transaction.now), list[Reassignment]()
@@ -77,7 +77,7 @@ def _check_people(roster: Roster, old: str, to: str, *, has_requests: bool) -> N
     if new_user is None and (old_user is not None or acting.get() is not None):
         raise UserNotFoundError(to[:_SHOWN_CHARACTERS])
     if new_user is not None:
-        check_answers(new_user, "to")
+        check_can_answer(new_user, "to")
         if new_user == old_user:
             raise InvalidOptionError("to", "must be another person")
 
@@ -95,7 +95,7 @@ def _reassign(
         return result
     if is_only:
         raise problem
-    has_slot = isinstance(roster.seat(request, workflow, command.to), Seat)
+    has_slot = isinstance(roster.slot(request, workflow, command.to), VoterSlot)
     is_needless = has_slot and not roster.shortage(request, workflow)
     text = problem.problem if isinstance(problem, InvalidOptionError) else str(problem)
     text = text.removeprefix(f"request {request.id}: ")

@@ -56,8 +56,8 @@ class Sessions:
 
         def add(transaction: Transaction) -> None:
             key, now = require_enabled(transaction, user), transaction.now
-            transaction.change("forget_sessions", now)
-            transaction.change("add_session", hash_of(secret), key, now, now, until)
+            transaction.execute("forget_sessions", now)
+            transaction.execute("add_session", hash_of(secret), key, now, now, until)
 
         await self._database.write(add)
         return secret
@@ -68,7 +68,7 @@ class Sessions:
         row = await self._find_row(hashed, self._database.clock.now())
         if row is None:
             return None
-        user = await self._database.read_small(lambda reading: enabled_user(reading.ask, row.user_key))
+        user = await self._database.read_small(lambda reader: enabled_user(reader.query, row.user_key))
         if user is None:
             return None
         return BrowserSession(hashed, user, *map(to_datetime, (row.created_at, row.seen_at, row.expires_at)))
@@ -78,12 +78,12 @@ class Sessions:
         now = self._database.clock.now()
         row = await self._find_row(session, now)
         if row is not None and self._last_use.should_write(session, row.seen_at, now):
-            await self._database.write(lambda transaction: transaction.change("touch_session", session, now))
+            await self._database.write(lambda transaction: transaction.execute("touch_session", session, now))
 
     async def close(self, session: str) -> None:
         """Sign out the session with this hash."""
         self._last_use.forget(session)
-        await self._database.write(lambda transaction: transaction.change("close_session", session))
+        await self._database.write(lambda transaction: transaction.execute("close_session", session))
 
     async def _find_row(self, hashed: str, now: int) -> _SessionRow | None:
         rows = await self._database.rows("find_session", hashed, now)

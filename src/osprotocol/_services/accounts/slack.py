@@ -15,8 +15,8 @@ from osprotocol._lifecycle.eligibility import identity
 from osprotocol._services.accounts.credentials import hash_of
 from osprotocol._services.accounts.stored_addresses import addresses_by_owner, addresses_of, is_person
 from osprotocol._store.database import Database
-from osprotocol._store.directory import Ask, find
-from osprotocol._store.interface import Reading
+from osprotocol._store.directory import Query, find
+from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import encode
 from osprotocol.engine import acting
@@ -42,18 +42,18 @@ class SlackAccounts:
     async def find_user(self, member: str) -> UserInfo | None:
         """Return the enabled user who has a member ID as an address, whether confirmed or not; else None."""
 
-        def read(reading: Reading) -> UserInfo | None:
-            owners = owners_of_member(reading.ask, member)
+        def read(reader: Reader) -> UserInfo | None:
+            owners = owners_of_member(reader.query, member)
             if len(owners) != 1:
                 return None
-            _, user = find(reading.ask, owners[0])
+            _, user = find(reader.query, owners[0])
             return None if user.disabled else user
 
         return await self._database.read_small(read)
 
     async def confirmed(self, name: str) -> tuple[str, ...]:
         """Return the member IDs that a user has proved to own."""
-        return await self._database.read_small(lambda reading: confirmed_accounts(reading.ask, name))
+        return await self._database.read_small(lambda reader: confirmed_accounts(reader.query, name))
 
     async def create_code(self, name: str, member: str) -> str:
         """Create the code with which a user proves to own a Slack account. Show it to that account only.
@@ -68,8 +68,8 @@ class SlackAccounts:
         def add(transaction: Transaction) -> None:
             key, _ = find(transaction.rows, name)
             expires_at = transaction.now + _CODE_LIFETIME_US
-            transaction.change("forget_links", transaction.now)
-            transaction.change("add_link", hash_of(code), key, expires_at, _CODE_SCOPE + member)
+            transaction.execute("forget_links", transaction.now)
+            transaction.execute("add_link", hash_of(code), key, expires_at, _CODE_SCOPE + member)
 
         await self._database.write(add)
         return code
@@ -77,7 +77,7 @@ class SlackAccounts:
     async def is_valid_code(self, name: str, member: str, code: str) -> bool:
         """Return whether `confirm` would accept a code."""
         now = self._database.clock.now()
-        return await self._database.read_small(lambda reading: _is_valid_code(reading.ask, name, member, code, now))
+        return await self._database.read_small(lambda reader: _is_valid_code(reader.query, name, member, code, now))
 
     async def confirm(self, name: str, member: str, code: str) -> bool:
         """Let a Slack account vote for a user from now on. Return False if the code is not valid for both.
@@ -88,7 +88,7 @@ class SlackAccounts:
         def confirm(transaction: Transaction) -> bool:
             if not _is_valid_code(transaction.rows, name, member, code, transaction.now):
                 return False
-            transaction.change("use_link", hash_of(code), transaction.now)
+            transaction.execute("use_link", hash_of(code), transaction.now)
             set_confirmed(transaction, name, {*confirmed_accounts(transaction.rows, name), member}, by=name)
             return True
 
@@ -100,7 +100,7 @@ def is_member(channel: str, to: str) -> bool:
     return channel == SLACK and to[:1] in ("U", "W")
 
 
-def owners_of_member(fetch: Ask, member: str) -> list[str]:
+def owners_of_member(fetch: Query, member: str) -> list[str]:
     """Return the identities of the users who have a member ID as an address."""
     return [
         owner
@@ -109,7 +109,7 @@ def owners_of_member(fetch: Ask, member: str) -> list[str]:
     ]
 
 
-def confirmed_accounts(fetch: Ask, name: str) -> tuple[str, ...]:
+def confirmed_accounts(fetch: Query, name: str) -> tuple[str, ...]:
     """Return the member IDs that a user has proved to own."""
     return tuple(one["to"] for one in addresses_of(fetch, name) if one.get(CONFIRMED))
 
@@ -124,16 +124,16 @@ def set_confirmed(transaction: Transaction, name: str, members: Collection[str],
         one.pop(CONFIRMED, None)
         if one["channel"] == SLACK and one["to"] in members:
             one[CONFIRMED] = True
-    transaction.change("put_reach", identity(name), encode(addresses))
+    transaction.execute("put_reach", identity(name), encode(addresses))
     key, user = find(transaction.rows, name)
     for member in sorted({*before} ^ {*members}):
         action = "slack.confirm" if member in members else "slack.end"
-        transaction.note(action, acting.get(), None, {"user": user.name, "member": member}, by=by)
+        transaction.audit(action, acting.get(), None, {"user": user.name, "member": member}, by=by)
     if set(before) - set(members):
-        transaction.change("close_answer_links", key)  # messages to the removed account contain such links
+        transaction.execute("close_answer_links", key)  # messages to the removed account contain such links
 
 
-def _is_valid_code(fetch: Ask, name: str, member: str, code: str, now: int) -> bool:
+def _is_valid_code(fetch: Query, name: str, member: str, code: str, now: int) -> bool:
     # The account must already be an address of the user, so that nobody can be tricked into confirming another one.
     if not SLACK_ID.fullmatch(member) or owners_of_member(fetch, member) != [identity(name)]:
         return False

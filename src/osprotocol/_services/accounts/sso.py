@@ -103,9 +103,9 @@ def _find_or_connect(transaction: Transaction, account: Account, via: str) -> in
         advice = f"osp user change {quote(name)} --account {quote(account.address)}"
         problem = f"another user has this name or address. If it is the same person, an admin can run '{advice}'"
         raise NotPermittedError(account.address, "sign in", problem)
-    transaction.change("connect_user", key, address_identity, account.issuer, account.subject)
+    transaction.execute("connect_user", key, address_identity, account.issuer, account.subject)
     detail = {"user": name, "account": account.address, "issuer": account.issuer}
-    transaction.note("user.change", Acting(name, via), None, detail)
+    transaction.audit("user.change", Acting(name, via), None, detail)
     return int(key)
 
 
@@ -119,11 +119,11 @@ def _add(transaction: Transaction, account: Account, roles: Mapping[str, bool], 
         raise InvalidNameError("user name", name[:40], "it contains a slash")
     if not granted:
         raise _no_role(account)
-    transaction.change("add_user", name, user_identity, encode(granted), encode(groups), None, transaction.now)
+    transaction.execute("add_user", name, user_identity, encode(granted), encode(groups), None, transaction.now)
     key, _ = find(transaction.rows, name)
-    transaction.change("connect_user", key, user_identity, account.issuer, account.subject)
+    transaction.execute("connect_user", key, user_identity, account.issuer, account.subject)
     detail = {"user": name, "roles": granted, "groups": groups, "issuer": account.issuer}
-    transaction.note("user.add", Acting(name, via), None, detail)
+    transaction.audit("user.add", Acting(name, via), None, detail)
     return load_user(transaction, key)
 
 
@@ -134,14 +134,14 @@ def _update(transaction: Transaction, key: int, account: Account, roles: Mapping
     groups = _groups_of(account) if roles else user.groups
     detail: dict[str, object] = {}
     if granted != user.roles:
-        transaction.change("set_roles", key, encode(granted))
-        transaction.change("close_answer_links", key)
+        transaction.execute("set_roles", key, encode(granted))
+        transaction.execute("close_answer_links", key)
         detail |= {"roles": granted, "rolesBefore": user.roles}
     if groups != user.groups:
-        transaction.change("set_groups", key, encode(groups))
+        transaction.execute("set_groups", key, encode(groups))
         detail |= {"groups": groups, "groupsBefore": user.groups}
     if detail:
-        transaction.note("user.change", Acting(user.name, via), None, {"user": user.name, **detail})
+        transaction.audit("user.change", Acting(user.name, via), None, {"user": user.name, **detail})
     return user.model_copy(update={"roles": granted, "groups": groups})
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from osprotocol._lifecycle.eligibility import identity, is_group
-from osprotocol._store.directory import Ask
+from osprotocol._store.directory import Query
 from osprotocol._values.json import decode_or
 
 EVERYBODY: Final = "*"
@@ -20,13 +20,13 @@ def is_person(owner: str) -> bool:
     return owner != EVERYBODY and not is_group(owner)
 
 
-def addresses_of(fetch: Ask, name: str) -> list[StoredAddress]:
+def addresses_of(fetch: Query, name: str) -> list[StoredAddress]:
     """Return the addresses of one owner."""
     for (text,) in fetch("find_reach", identity(name)):
         return decode_or(text, list, [])
     return []
 
 
-def addresses_by_owner(fetch: Ask) -> dict[str, list[StoredAddress]]:
+def addresses_by_owner(fetch: Query) -> dict[str, list[StoredAddress]]:
     """Return all addresses, by the identity of their owner."""
     return {owner: decode_or(text, list, []) for owner, text in fetch("all_reach")}

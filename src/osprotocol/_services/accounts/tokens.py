@@ -55,7 +55,7 @@ class Tokens:
             return None
         used_at = 0 if token.used_at is None else from_datetime(token.used_at)
         if self._last_use.should_write(token.id, used_at, now):
-            self._database.write_later(lambda transaction: transaction.change("touch_token", token.id, now))
+            self._database.write_later(lambda transaction: transaction.execute("touch_token", token.id, now))
         roles = tuple(role for role in token.roles if role in decode(user_roles))
         return token.model_copy(update={"roles": roles})
 
@@ -106,9 +106,9 @@ class Tokens:
                 raise InvalidOptionError("expires_at", "must be in the future")
             scope_json = None if scope is None else encode(scope)
             values = (token_id, key, label, hash_of(secret), encode(granted), scope_json, transaction.now, until)
-            transaction.change("add_token", *values)
+            transaction.execute("add_token", *values)
             detail = {"token": token_id, "user": owner.name, "label": label, "roles": granted, "workflows": scope}
-            transaction.note("token.add", acting.get(), None, detail, by=by)
+            transaction.audit("token.add", acting.get(), None, detail, by=by)
             return _load(transaction, token_id)
 
         return await self._database.write(add), secret
@@ -126,9 +126,9 @@ class Tokens:
             token = _load(transaction, token_id)
             if token.revoked_at is not None:
                 return token
-            transaction.change("revoke_token", token_id, transaction.now)
-            transaction.change("put_setting", RIGHTS_VERSION, self._secret_ids.token_id())
-            transaction.note("token.revoke", acting.get(), None, {"token": token_id, "user": token.user}, by=by)
+            transaction.execute("revoke_token", token_id, transaction.now)
+            transaction.execute("put_setting", RIGHTS_VERSION, self._secret_ids.token_id())
+            transaction.audit("token.revoke", acting.get(), None, {"token": token_id, "user": token.user}, by=by)
             return _load(transaction, token_id)
 
         return await self._database.write(revoke)

@@ -13,7 +13,7 @@ from osprotocol._invisible import has_invisible
 from osprotocol._lifecycle.votes import check_not_group, check_person, identity
 from osprotocol._services.accounts.slack import set_confirmed
 from osprotocol._store.database import Database
-from osprotocol._store.directory import Ask, check_answers, find, user_of_row
+from osprotocol._store.directory import Query, check_can_answer, find, user_of_row
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import encode
 from osprotocol.engine import acting
@@ -72,17 +72,17 @@ class Users:
             if rows := transaction.rows("find_user", user_identity):
                 raise UserExistsError(user_of_row(rows[0]).name)
             values = (name, user_identity, encode(new_roles), encode(new_groups), password_hash, transaction.now)
-            transaction.change("add_user", *values)
+            transaction.execute("add_user", *values)
             key, _ = find(transaction.rows, name)
             if account:
                 _reserve_account(transaction, key, account)
             if scope is not None:
-                transaction.change("set_workflows", key, encode(scope))
+                transaction.execute("set_workflows", key, encode(scope))
             detail = {"user": name, "roles": new_roles, "password": password_hash is not None}
             detail |= {"groups": new_groups} if new_groups else {}
             detail |= {"workflows": scope} if scope else {}
             detail |= {"account": account} if account else {}
-            transaction.note("user.add", acting.get(), None, detail, by=by)
+            transaction.audit("user.add", acting.get(), None, detail, by=by)
             return load_user(transaction, key)
 
         return await self._database.write(add)
@@ -136,35 +136,35 @@ class Users:
             key, user = find(transaction.rows, name)
             detail: dict[str, Any] = {"user": user.name}
             if new_roles is not None:
-                transaction.change("set_roles", key, encode(new_roles))
+                transaction.execute("set_roles", key, encode(new_roles))
                 detail |= {"roles": new_roles, "rolesBefore": user.roles}
             if new_groups is not None:
-                transaction.change("set_groups", key, encode(new_groups))
+                transaction.execute("set_groups", key, encode(new_groups))
                 detail |= {"groups": new_groups, "groupsBefore": user.groups}
             if scope is not None or all_workflows:
-                transaction.change("set_workflows", key, None if scope is None else encode(scope))
+                transaction.execute("set_workflows", key, None if scope is None else encode(scope))
                 detail |= {"workflows": scope or "all", "workflowsBefore": user.workflows or "all"}
             if account is not None:
                 _reserve_account(transaction, key, account)
                 detail["account"] = account
             if password_hash is not None:
-                transaction.change("set_password", key, password_hash)
+                transaction.execute("set_password", key, password_hash)
                 detail["password"] = True
             if disabled is not None:
-                transaction.change("set_disabled", key, transaction.now if disabled else None)
+                transaction.execute("set_disabled", key, transaction.now if disabled else None)
                 detail["disabled"] = disabled
             if password_hash is not None or disabled:
-                transaction.change("close_sessions", key)
-                transaction.change("close_links", key)
+                transaction.execute("close_sessions", key)
+                transaction.execute("close_links", key)
             if disabled or account is not None:
                 set_confirmed(transaction, user.name, (), by=by)
             if new_roles not in (None, user.roles) or account is not None:
-                transaction.change("close_answer_links", key)
+                transaction.execute("close_answer_links", key)
             users = map(user_of_row, transaction.rows("all_users"))
             if keep_an_admin and not any(map(_manages_users, users)):
                 raise InvalidOptionError("user", f"{user.name} is the only admin; make another user an admin first")
-            transaction.change("put_setting", RIGHTS_VERSION, self._secret_ids.token_id())
-            transaction.note("user.change", acting.get(), None, detail, by=by)
+            transaction.execute("put_setting", RIGHTS_VERSION, self._secret_ids.token_id())
+            transaction.audit("user.change", acting.get(), None, detail, by=by)
             return load_user(transaction, key)
 
         return await self._database.write(change)
@@ -183,21 +183,21 @@ class Users:
         def change(transaction: Transaction) -> UserInfo:
             key, user = find(transaction.rows, name)
             if ends_at is None:
-                transaction.change("set_away", key, None, None)
-                transaction.note("user.back", acting.get(), None, {"user": user.name}, by=by)
+                transaction.execute("set_away", key, None, None)
+                transaction.audit("user.back", acting.get(), None, {"user": user.name}, by=by)
                 return load_user(transaction, key)
             _, other = find(transaction.rows, deputy or "")
             if ends_at <= transaction.now:
                 raise InvalidOptionError("until", "must be in the future")
             if other.name == user.name:
                 raise InvalidOptionError("deputy", "must be another person")
-            check_answers(user, "user")  # a deputy must not give an answer that the user could not give
-            check_answers(other, "deputy")
+            check_can_answer(user, "user")  # a deputy must not give an answer that the user could not give
+            check_can_answer(other, "deputy")
             if user.workflows is not None and not any(map(other.sees, user.workflows)):
                 raise InvalidOptionError("deputy", f"{other.name} cannot use any workflow of {user.name}")
-            transaction.change("set_away", key, other.name, ends_at)
+            transaction.execute("set_away", key, other.name, ends_at)
             detail = {"user": user.name, "until": to_iso(ends_at), "deputy": other.name}
-            transaction.note("user.away", acting.get(), None, detail, by=by)
+            transaction.audit("user.away", acting.get(), None, detail, by=by)
             return load_user(transaction, key)
 
         return await self._database.write(change)
@@ -209,7 +209,7 @@ def load_user(transaction: Transaction, key: int) -> UserInfo:
     return user_of_row(row)
 
 
-def enabled_user(fetch: Ask, key: int) -> UserInfo | None:
+def enabled_user(fetch: Query, key: int) -> UserInfo | None:
     """Return the user with this key; None if there is none, or the user is disabled."""
     return next((user for user in map(user_of_row, fetch("user_by_key", key)) if not user.disabled), None)
 
@@ -239,7 +239,7 @@ def _reserve_account(transaction: Transaction, key: int, address: str) -> None:
         if owner_key != key:
             name = load_user(transaction, owner_key).name
             raise InvalidOptionError("account", f"{address[:_SHOWN_CHARACTERS]} is the account of user {name}")
-    transaction.change("connect_user", key, address_identity, None, None)
+    transaction.execute("connect_user", key, address_identity, None, None)
 
 
 def check_roles(roles: Iterable[str]) -> tuple[str, ...]:

@@ -23,8 +23,8 @@ from osprotocol._services.notifications.recipients import (
     read_channels,
 )
 from osprotocol._store.database import Database
-from osprotocol._store.directory import Ask, find
-from osprotocol._store.interface import Reading
+from osprotocol._store.directory import Query, find
+from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
 from osprotocol._text.status import now_asked
 from osprotocol._values.json import decode, encode
@@ -55,7 +55,7 @@ class Addresses:
         """Replace the channels that users can choose. An empty mapping leaves them as they are."""
         if kinds:
             value = encode(kinds)
-            await self._database.write(lambda transaction: transaction.change("put_setting", CHANNELS_SETTING, value))
+            await self._database.write(lambda transaction: transaction.execute("put_setting", CHANNELS_SETTING, value))
 
     async def check(self, addresses: Sequence[Address]) -> None:
         """Reject addresses that cannot receive notifications.
@@ -63,7 +63,7 @@ class Addresses:
         Raises:
             InvalidOptionError: a channel does not exist, or an address is not valid for its channel.
         """
-        channels = await self._database.read_small(lambda reading: read_channels(reading.ask))
+        channels = await self._database.read_small(lambda reader: read_channels(reader.query))
         for address in addresses:
             _check(address, channels)
 
@@ -74,19 +74,19 @@ class Addresses:
             UserNotFoundError: there is no such user.
         """
 
-        def read(reading: Reading) -> Reach:
-            name, owner_identity = _resolve_owner(reading.ask, owner)
-            return _reach(reading, self._recipients(reading), owner_identity, name)
+        def read(reader: Reader) -> Reach:
+            name, owner_identity = _resolve_owner(reader.query, owner)
+            return _reach(reader, self._recipients(reader), owner_identity, name)
 
         return await self._database.read_small(read)
 
     async def all(self) -> list[Reach]:
         """Return where each owner with a destination is notified."""
 
-        def read(reading: Reading) -> list[Reach]:
-            recipients = self._recipients(reading)
+        def read(reader: Reader) -> list[Reach]:
+            recipients = self._recipients(reader)
             owners = sorted({destination.owner for destination in recipients.all_destinations()})
-            return [_reach(reading, recipients, owner, recipients.name_of(owner) or owner) for owner in owners]
+            return [_reach(reader, recipients, owner, recipients.name_of(owner) or owner) for owner in owners]
 
         return await self._database.read_small(read)
 
@@ -112,8 +112,8 @@ class Addresses:
     async def unreached_approvers(self) -> list[str]:
         """Return the approvers, and possibly `EVERYBODY`, who have no destination. Empty without channels."""
 
-        def read(reading: Reading) -> list[str]:
-            recipients = self._recipients(reading)
+        def read(reader: Reader) -> list[str]:
+            recipients = self._recipients(reader)
             return recipients.unreached([*recipients.approvers, EVERYBODY]) if recipients.channels else []
 
         return await self._database.read_small(read)
@@ -121,9 +121,9 @@ class Addresses:
     async def unknown_approvers(self) -> list[str]:
         """Return the names in open requests for which no user can answer. Empty if no user is an approver."""
 
-        def read(reading: Reading) -> list[str]:
-            recipients = self._recipients(reading)
-            requests = map(OpenRequestRow._make, reading.rows("open_questions") if recipients.approvers else [])
+        def read(reader: Reader) -> list[str]:
+            recipients = self._recipients(reader)
+            requests = map(OpenRequestRow._make, reader.rows("open_questions") if recipients.approvers else [])
             return recipients.unknown(dict.fromkeys(name for request in requests for name in names_in(request)))
 
         return await self._database.read_small(read)
@@ -133,14 +133,14 @@ class Addresses:
         answered = {identity(name) for one in request.responses for name in (one.by, one.on_behalf_of) if name}
         names = [name for name in now_asked(request) or (EVERYBODY,) if identity(name) not in answered]
 
-        def read(reading: Reading) -> list[str]:
-            recipients = self._recipients(reading)
+        def read(reader: Reader) -> list[str]:
+            recipients = self._recipients(reader)
             return recipients.unreached(names) if recipients.channels else []
 
         return await self._database.read_small(read) if request.status == "open" else []
 
-    def _recipients(self, reading: Reading) -> Recipients:
-        return Recipients(reading, self._database.clock.now())
+    def _recipients(self, reader: Reader) -> Recipients:
+        return Recipients(reader, self._database.clock.now())
 
 
 def _replace_addresses(transaction: Transaction, owner: str, addresses: Sequence[Address], by: str) -> None:
@@ -157,14 +157,14 @@ def _replace_addresses(transaction: Transaction, owner: str, addresses: Sequence
     slack.set_confirmed(transaction, owner, confirmed, by=by)
     for member in confirmed:
         stored_by_id[Destination(owner, slack.SLACK, member).id][slack.CONFIRMED] = True
-    transaction.change("put_reach", owner, encode(list(stored_by_id.values())))
+    transaction.execute("put_reach", owner, encode(list(stored_by_id.values())))
     for destination_id, pace in outbox.pace_by_address(transaction.rows).items():
         destination_owner, *_ = decode(destination_id)
         if destination_owner == owner and (pace.failures or destination_id not in stored_by_id):
-            transaction.change("delete_address", destination_id)  # a failing address is tried again at once
+            transaction.execute("delete_address", destination_id)  # a failing address is tried again at once
     run_results.update_subscription(transaction)
     detail = {"owner": name, "channels": [one.channel for one in addresses]}
-    transaction.note("reach.set", acting.get(), None, detail, by=by)
+    transaction.audit("reach.set", acting.get(), None, detail, by=by)
 
 
 def _check(address: Address, channels: dict[str, Kind]) -> None:
@@ -181,7 +181,7 @@ def _check(address: Address, channels: dict[str, Kind]) -> None:
         raise InvalidOptionError("address", f"{address.to[:60]!r} is not valid for {address.channel}; use {advice}")
 
 
-def _resolve_owner(fetch: Ask, owner: str) -> tuple[str, str]:
+def _resolve_owner(fetch: Query, owner: str) -> tuple[str, str]:
     """Return the display name and the identity of an owner."""
     if owner == EVERYBODY:
         return EVERYBODY, EVERYBODY
@@ -194,12 +194,12 @@ def _resolve_owner(fetch: Ask, owner: str) -> tuple[str, str]:
     return user.name, identity(user.name)
 
 
-def _reach(reading: Reading, recipients: Recipients, owner: str, name: str) -> Reach:
+def _reach(reader: Reader, recipients: Recipients, owner: str, name: str) -> Reach:
     # Devices are left out: each is added and removed in its own browser.
     destinations = [one for one in recipients.destinations_of(owner) if one.channel != PUSH]
     failing = list[FailingAddress]()
     for one in destinations:
-        pace = outbox.read_pace(reading.ask, one.id)
+        pace = outbox.read_pace(reader.query, one.id)
         if pace.failing_since is not None:
             since, problem = to_datetime(pace.failing_since), pace.problem or ""
             failing.append(FailingAddress(channel=one.channel, to=one.to, since=since, problem=problem))
@@ -207,7 +207,7 @@ def _reach(reading: Reading, recipients: Recipients, owner: str, name: str) -> R
         Address(channel=one.channel, to=one.to, after_ms=one.after_us // US_PER_MS, outcomes=one.wants_results)
         for one in destinations
     ]
-    confirmed = slack.confirmed_accounts(reading.ask, owner)
+    confirmed = slack.confirmed_accounts(reader.query, owner)
     members = [one.to for one in destinations if slack.is_member(one.channel, one.to) and is_person(owner)]
     return Reach(
         owner=name,

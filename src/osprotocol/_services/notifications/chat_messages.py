@@ -7,8 +7,8 @@ from typing import Final, NamedTuple
 
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._services.settings import read_setting
-from osprotocol._store.directory import Ask
-from osprotocol._store.interface import Reading
+from osprotocol._store.directory import Query
+from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode_or, encode
 
@@ -41,10 +41,10 @@ def state_of(request: RequestState) -> str:
     return f"{request.status} {request.revision} {len(request.responses)}"
 
 
-def outdated_messages(reading: Reading) -> list[ChatMessage]:
+def outdated_messages(reader: Reader) -> list[ChatMessage]:
     """Return the tracked messages whose request has changed."""
-    messages = _tracked(reading.ask)
-    rows = reading.ask("requests_by_ids", encode([one.request for one in messages])) if messages else []
+    messages = _tracked(reader.query)
+    rows = reader.query("requests_by_ids", encode([one.request for one in messages])) if messages else []
     state_by_request = {request.id: state_of(request) for request in map(RequestState._make, rows)}
     return [one for one in messages if one.shown != state_by_request.get(one.request, GONE)]
 
@@ -69,7 +69,7 @@ def untrack(transaction: Transaction, message: ChatMessage) -> None:
     _store(transaction, _others(transaction, message))
 
 
-def _tracked(fetch: Ask) -> list[ChatMessage]:
+def _tracked(fetch: Query) -> list[ChatMessage]:
     return [ChatMessage._make(one) for one in decode_or(read_setting(fetch, _SETTING) or "[]", list, [])]
 
 
@@ -78,4 +78,4 @@ def _others(transaction: Transaction, message: ChatMessage) -> list[ChatMessage]
 
 
 def _store(transaction: Transaction, messages: Iterable[ChatMessage]) -> None:
-    transaction.change("put_setting", _SETTING, encode([list(one) for one in messages][-_MAX_TRACKED:]))
+    transaction.execute("put_setting", _SETTING, encode([list(one) for one in messages][-_MAX_TRACKED:]))

@@ -69,8 +69,8 @@ class Devices:
             if len(others) >= _limits.DEVICES_PER_PERSON:
                 limit = f"at most DEVICES_PER_PERSON = {_limits.DEVICES_PER_PERSON} are allowed; remove one first"
                 raise InvalidOptionError("devices", limit)
-            transaction.change("put_device", id, owner, name, endpoint, key, auth, transaction.now)
-            transaction.note("device.add", acting.get(), None, {"device": name}, by=user)
+            transaction.execute("put_device", id, owner, name, endpoint, key, auth, transaction.now)
+            transaction.audit("device.add", acting.get(), None, {"device": name}, by=user)
 
         await self._database.write(add)
         self._database.wake_subscribers()  # the device is also notified of the requests that are already open
@@ -82,7 +82,7 @@ class Devices:
         """
 
         def remove(transaction: Transaction) -> None:
-            if transaction.change("delete_device", id, identity(user)):
-                transaction.note("device.remove", acting.get(), None, {"device": id}, by=user)
+            if transaction.execute("delete_device", id, identity(user)):
+                transaction.audit("device.remove", acting.get(), None, {"device": id}, by=user)
 
         await self._database.write(remove)

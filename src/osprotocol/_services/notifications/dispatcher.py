@@ -13,15 +13,15 @@ from osprotocol._error_log import is_outage
 from osprotocol._services.background import BackgroundService
 from osprotocol._services.journal_cursor import Batch, JournalCursor
 from osprotocol._services.notifications import outbox, run_results
-from osprotocol._services.notifications.outbox import News, Notification, Pace, Settlement
+from osprotocol._services.notifications.outbox import Digest, Notification, Pace, Settlement
 from osprotocol._services.notifications.recipients import Destination, OpenRequestRow, Recipients
 from osprotocol._store.database import Database
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
 from osprotocol._tasks import cancel_all
 from osprotocol._values.json import encode
 
-Send = Callable[[News], Awaitable[str | None]]
+Send = Callable[[Digest], Awaitable[str | None]]
 """Sends a digest. Returns why it did not arrive, or None."""
 
 CHANNEL_CONCURRENCY: Final = 4
@@ -115,13 +115,13 @@ class NotificationDispatcher(BackgroundService):
 
     # --------------------------------------------------------------------- scanning
 
-    def _find_work(self, reading: Reading) -> _Work:
+    def _find_work(self, reader: Reader) -> _Work:
         """Compare the approvers of the open requests with the outbox, and read new results."""
         now = self._database.clock.now()
-        recipients = Recipients(reading, now, errors=self._errors)
-        newest_event = next((event_id for event_id, *_ in reading.shown("newest_events", (1,))), 0)
+        recipients = Recipients(reader, now, errors=self._errors)
+        newest_event = next((event_id for event_id, *_ in reader.rows_for_display("newest_events", (1,))), 0)
         checkpoint: _Checkpoint | None = _Checkpoint(newest_event, recipients.snapshot)
-        stored, requests = self._read_changed(reading, recipients)
+        stored, requests = self._read_changed(reader, recipients)
         stored_revisions = {(row.request, row.address): row.revision for row in stored}
         new, open_keys = list[Notification](), {0}
         for request in requests:
@@ -141,32 +141,30 @@ class NotificationDispatcher(BackgroundService):
                     ):
                         new.append(Notification(request.run, request.key, one.id, request.revision, now + one.after_us))
         closed = sorted({row.run for row in stored if row.revision and row.request not in open_keys})
-        due_at_by_address = {} if closed else dict(reading.rows("next_notifications"))
-        due, due_at = self._find_due(reading, recipients.all_destinations(), due_at_by_address, now)
-        results, has_more = run_results.read_batch(reading, self._journal, recipients, now, self._errors)
+        due_at_by_address = {} if closed else dict(reader.rows("next_notifications"))
+        due, due_at = self._find_due(reader, recipients.all_destinations(), due_at_by_address, now)
+        results, has_more = run_results.read_batch(reader, self._journal, recipients, now, self._errors)
         return _Work(new, closed, results, has_more, due, due_at, checkpoint)
 
-    def _read_changed(
-        self, reading: Reading, recipients: Recipients
-    ) -> tuple[list[Notification], list[OpenRequestRow]]:
+    def _read_changed(self, reader: Reader, recipients: Recipients) -> tuple[list[Notification], list[OpenRequestRow]]:
         """Return the notifications and open requests of the runs changed since the checkpoint; all if users changed."""
         checkpoint, changed = self._checkpoint, None
         if checkpoint is not None and checkpoint.recipients == recipients.snapshot:
-            runs = [run for (run,) in reading.rows("runs_of_events_after", (checkpoint.event, _MAX_INCREMENTAL_EVENTS))]
+            runs = [run for (run,) in reader.rows("runs_of_events_after", (checkpoint.event, _MAX_INCREMENTAL_EVENTS))]
             if len(runs) < _MAX_INCREMENTAL_EVENTS and 0 not in runs:  # an event of no run means that runs were deleted
                 changed = (encode(sorted(set(runs))),)
         if changed is None:
-            notifications, requests = reading.rows("all_notifications"), reading.rows("open_questions")
+            notifications, requests = reader.rows("all_notifications"), reader.rows("open_questions")
         else:
-            notifications = reading.rows("notifications_of_runs", changed)
-            requests = reading.rows("open_questions_of_runs", changed)
+            notifications = reader.rows("notifications_of_runs", changed)
+            requests = reader.rows("open_questions_of_runs", changed)
         return list(map(Notification._make, notifications)), list(map(OpenRequestRow._make, requests))
 
     def _find_due(
-        self, reading: Reading, destinations: Iterable[Destination], due_at_by_address: dict[str, int], now: int
+        self, reader: Reader, destinations: Iterable[Destination], due_at_by_address: dict[str, int], now: int
     ) -> tuple[list[Destination], int]:
         """Return the destinations to which something can be sent now, and when to scan again."""
-        pace_by_address = outbox.pace_by_address(reading.ask)
+        pace_by_address = outbox.pace_by_address(reader.query)
         due, next_at = list[Destination](), now + _SCAN_INTERVAL_US
         for one in destinations:
             if one.id in due_at_by_address and one.channel in self._semaphore_by_channel:
@@ -201,7 +199,7 @@ class NotificationDispatcher(BackgroundService):
             digest, settlements = await database.read(
                 partial(outbox.read_digest, destination=destination, now=now, strict=self._strict, errors=self._errors)
             )
-            sent = bool(digest.questions or digest.outcomes)
+            sent = bool(digest.requests or digest.results)
             problem = await self._try_send(digest) if sent else None
             if sent:
                 self._log_first_failure(destination.channel, problem)
@@ -213,7 +211,7 @@ class NotificationDispatcher(BackgroundService):
                 partial(outbox.release, claimed=claimed, problem=problem, sent=sent, random=database.ids.fraction)
             )
 
-    async def _try_send(self, digest: News) -> str | None:
+    async def _try_send(self, digest: Digest) -> str | None:
         try:
             return await self._send(digest)
         except Exception as error:

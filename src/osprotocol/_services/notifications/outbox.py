@@ -12,13 +12,13 @@ from typing import Any, Final, NamedTuple
 
 from osprotocol._clock import US_PER_MS, US_PER_S
 from osprotocol._error_log import ErrorLog, is_outage
-from osprotocol._lifecycle.eligibility import Seat
+from osprotocol._lifecycle.eligibility import VoterSlot
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import TITLE, RequestState
 from osprotocol._services.background import backoff_us
 from osprotocol._services.notifications.recipients import Destination, Recipients
-from osprotocol._store.directory import Ask
-from osprotocol._store.interface import Reading
+from osprotocol._store.directory import Query
+from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode_or
 
@@ -27,9 +27,9 @@ CLAIM_US: Final = 60 * US_PER_S
 MIN_GAP_US: Final = 60 * US_PER_S
 MAX_GAP_US: Final = 3_600 * US_PER_S
 RETRY_WINDOW_US: Final = 86_400 * US_PER_S
-LISTED: Final = 10
+MAX_LISTED: Final = 10
 """A message names at most this many requests, and this many results."""
-COUNTED: Final = 1_000
+MAX_DIGEST_SIZE: Final = 1_000
 """A digest has at most this many notifications; the rest follow in the next one."""
 
 
@@ -79,11 +79,11 @@ class PendingRequest(NamedTuple):
 
     request: RequestState
     workflow: str
-    seat: Seat
+    slot: VoterSlot
     is_reminder: bool
 
 
-class Outcome(NamedTuple):
+class RunResult(NamedTuple):
     """The result of a run that the recipient started, or of a request in it.
 
     Attributes:
@@ -101,7 +101,7 @@ class Outcome(NamedTuple):
     is_reply: bool = False
 
 
-class News(NamedTuple):
+class Digest(NamedTuple):
     """A digest: the content of one message to one destination.
 
     Attributes:
@@ -112,8 +112,8 @@ class News(NamedTuple):
     destination: Destination
     person: str | None
     at: int
-    questions: tuple[PendingRequest, ...] = ()
-    outcomes: tuple[Outcome, ...] = ()
+    requests: tuple[PendingRequest, ...] = ()
+    results: tuple[RunResult, ...] = ()
 
 
 class Settlement(NamedTuple):
@@ -154,12 +154,12 @@ def _due_row(row: tuple[Any, ...]) -> _DueRow:
     return _DueRow._make((*row[:own_columns], None if request_key is None else RequestState._make(request_columns)))
 
 
-def read_pace(fetch: Ask, address: str) -> Pace:
+def read_pace(fetch: Query, address: str) -> Pace:
     """Return the pace of a destination."""
     return next(map(Pace._make, fetch("find_address", address)), Pace())
 
 
-def pace_by_address(fetch: Ask) -> dict[str, Pace]:
+def pace_by_address(fetch: Query) -> dict[str, Pace]:
     """Return the pace of every destination that has a stored one."""
     return {address: Pace._make(columns) for address, *columns in fetch("all_addresses")}
 
@@ -167,19 +167,19 @@ def pace_by_address(fetch: Ask) -> dict[str, Pace]:
 def claim(transaction: Transaction, address: str) -> Claim | None:
     """Claim a destination. Return None if nothing may be sent there yet, or another process has claimed it."""
     pace, until = read_pace(transaction.rows, address), transaction.now + CLAIM_US
-    if pace.next_at > transaction.now or not transaction.change("claim_address", address, pace.next_at, until):
+    if pace.next_at > transaction.now or not transaction.execute("claim_address", address, pace.next_at, until):
         return None
     return Claim(address, until, pace)
 
 
 def read_digest(
-    reading: Reading, destination: Destination, now: int, *, strict: bool, errors: ErrorLog
-) -> tuple[News, list[Settlement]]:
+    reader: Reader, destination: Destination, now: int, *, strict: bool, errors: ErrorLog
+) -> tuple[Digest, list[Settlement]]:
     """Return the digest of what is due at a destination and still concerns its owner, with the settlements."""
-    rows = list(map(_due_row, reading.rows("due_notifications", (destination.id, now, COUNTED))))
+    rows = list(map(_due_row, reader.rows("due_notifications", (destination.id, now, MAX_DIGEST_SIZE))))
     requests = {row.request_key: row.request for row in rows if row.request is not None}
-    recipients = Recipients(reading, now, strict=strict, requests=tuple(requests.values()), errors=errors)
-    pending, results, settlements = list[PendingRequest](), list[Outcome](), list[Settlement]()
+    recipients = Recipients(reader, now, strict=strict, requests=tuple(requests.values()), errors=errors)
+    pending, results, settlements = list[PendingRequest](), list[RunResult](), list[Settlement]()
     for row in rows:
         request, due_at, was_sent = row.request, None, row.sent_at is not None
         if row.revision == 0:
@@ -188,15 +188,15 @@ def read_digest(
             is_sent = has_ended and recipients.sees(destination.owner, row.workflow)
             if is_sent:
                 title = decode_or(row.labels, dict, {}).get(TITLE)
-                request = request and _with_edit(reading, request, len(results))
-                results.append(Outcome(row.run_id, row.workflow, title, row.status, request, was_sent))
+                request = request and _with_edit(reader, request, len(results))
+                results.append(RunResult(row.run_id, row.workflow, title, row.status, request, was_sent))
         elif request is not None and request.is_open and request.revision == row.revision:
-            available: Seat | int | None = now + MAX_GAP_US
+            available: VoterSlot | int | None = now + MAX_GAP_US
             with errors.guard(f"cannot find who may answer request {request.id}", unless=is_outage):
                 available = recipients.availability(destination.owner, request, row.workflow)
-            is_sent = isinstance(available, Seat)
-            if isinstance(available, Seat):
-                shown = _with_edit(reading, request, len(pending))
+            is_sent = isinstance(available, VoterSlot)
+            if isinstance(available, VoterSlot):
+                shown = _with_edit(reader, request, len(pending))
                 pending.append(PendingRequest(shown, row.workflow, available, was_sent))
                 remind_ms = parse_rules(request.rules).remind_ms
                 due_at = None if remind_ms is None else now + remind_ms * US_PER_MS
@@ -205,14 +205,14 @@ def read_digest(
         else:
             continue  # the next scan of the open requests updates or deletes this row
         settlements.append(Settlement(row.run, row.request_key, row.revision, row.due_at, due_at, is_sent))
-    return News(destination, recipients.name_of(destination.owner), now, tuple(pending), tuple(results)), settlements
+    return Digest(destination, recipients.name_of(destination.owner), now, tuple(pending), tuple(results)), settlements
 
 
-def _with_edit(reading: Reading, request: RequestState, position: int) -> RequestState:
+def _with_edit(reader: Reader, request: RequestState, position: int) -> RequestState:
     """Return the request with both versions of its payload, if it may have been edited and the message will name it."""
-    if request.kind != "approval" or request.revision == 1 or position >= LISTED:
+    if request.kind != "approval" or request.revision == 1 or position >= MAX_LISTED:
         return request
-    rows = reading.ask("request_by_id", request.id)
+    rows = reader.query("request_by_id", request.id)
     return RequestState._make(rows[0]) if rows else request
 
 
@@ -221,9 +221,9 @@ def settle(transaction: Transaction, address: str, settlements: Sequence[Settlem
     for one in settlements:
         row = one.run, one.request, address, one.revision
         if one.revision == 0:
-            transaction.change("delete_notification", *row)
+            transaction.execute("delete_notification", *row)
         else:
-            transaction.change("settle_notification", *row, one.due_at, transaction.now if one.is_sent else None)
+            transaction.execute("settle_notification", *row, one.due_at, transaction.now if one.is_sent else None)
 
 
 def release(
@@ -248,7 +248,7 @@ def release(
         is_busy = now <= before.next_at + before.gap
         gap = min(max(2 * before.gap, MIN_GAP_US), MAX_GAP_US) if is_busy else MIN_GAP_US
         after = Pace(now + gap, gap)
-    transaction.change("release_address", claimed.address, claimed.until, *after)
+    transaction.execute("release_address", claimed.address, claimed.until, *after)
 
 
 def abandoned(settlements: Sequence[Settlement], before: Pace, now: int) -> list[Settlement]:

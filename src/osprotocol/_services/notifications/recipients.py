@@ -8,13 +8,22 @@ from typing import Final, Literal, NamedTuple
 
 from osprotocol._clock import US_PER_MS, from_datetime
 from osprotocol._error_log import ErrorLog
-from osprotocol._lifecycle.eligibility import GROUP, Seat, Standing, identity, is_group, name_key, required_of, seat_of
+from osprotocol._lifecycle.eligibility import (
+    GROUP,
+    Eligibility,
+    VoterSlot,
+    identity,
+    is_group,
+    name_key,
+    required_approvals_of,
+    voter_slot_of,
+)
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._services.accounts.stored_addresses import EVERYBODY, addresses_by_owner, is_person
 from osprotocol._services.settings import read_setting
-from osprotocol._store.directory import Ask, standing_of, user_of_row
-from osprotocol._store.interface import Reading
+from osprotocol._store.directory import Query, eligibility_of, user_of_row
+from osprotocol._store.interface import Reader
 from osprotocol._values.json import decode_or, encode
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.http import Away, UserInfo
@@ -63,7 +72,7 @@ class Recipients:
     """The users and their destinations as of one instant.
 
     Args:
-        reading: the database.
+        reader: the database.
         now: the instant.
         strict: people cannot approve a run that they started, unless they are named or nobody else could.
         requests: those for which `availability` will be called.
@@ -72,33 +81,33 @@ class Recipients:
 
     def __init__(
         self,
-        reading: Reading,
+        reader: Reader,
         now: int,
         *,
         strict: bool = True,
         requests: Sequence[RequestState] = (),
         errors: ErrorLog | None = None,
     ) -> None:
-        self._fetch, self._now, self._strict, self._requests = reading.ask, now, strict, requests
+        self._fetch, self._now, self._strict, self._requests = reader.query, now, strict, requests
         self._errors = errors
-        users = map(user_of_row, reading.rows("all_users"))
+        users = map(user_of_row, reader.rows("all_users"))
         self._user_by_owner = {identity(user.name): user for user in users if not user.disabled}
         self._owner_by_alias = {
             name_key(one.account): owner for owner, one in self._user_by_owner.items() if one.account
         }
         self._owner_by_alias |= {name_key(owner): owner for owner in self._user_by_owner}
-        self._addresses_by_owner = addresses_by_owner(reading.ask)
+        self._addresses_by_owner = addresses_by_owner(reader.query)
         self._devices_by_owner = dict[str, list[str]]()
-        for owner, device in reading.rows("all_devices"):
+        for owner, device in reader.rows("all_devices"):
             self._devices_by_owner.setdefault(owner, []).append(device)
-        self.channels = read_channels(reading.ask)
+        self.channels = read_channels(reader.query)
         self._members_by_group: dict[str, list[str]] = {}
         for owner, user in self._user_by_owner.items():
             for group in user.groups if _is_approver(user) else ():
                 self._members_by_group.setdefault(GROUP + identity(group), []).append(owner)
         self._destinations_by_owner: dict[str, tuple[Destination, ...]] = {}
         self._owners_by_request: dict[tuple[str, str], tuple[str, ...]] = {}
-        self._eligibility_by_owner: dict[str, Standing] = {}
+        self._eligibility_by_owner: dict[str, Eligibility] = {}
 
     @property
     def snapshot(self) -> tuple[object, ...]:
@@ -199,18 +208,18 @@ class Recipients:
         """Return whether an owner may be notified about a workflow. Only users can be restricted."""
         return owner not in self._user_by_owner or self._user_by_owner[owner].sees(workflow)
 
-    def availability(self, owner: str, request: RequestState, workflow: str) -> Seat | int | None:
+    def availability(self, owner: str, request: RequestState, workflow: str) -> VoterSlot | int | None:
         """Return the voter slot from which an owner can answer an open request now.
 
         Return an instant if others cover for the owner until then, and None if the owner cannot answer or delegated.
         """
         if owner == EVERYBODY:
-            return Seat(EVERYBODY)
+            return VoterSlot(EVERYBODY)
         if is_group(owner):
             members = self._members_by_group.get(owner, ())
             # An empty group counts, because users may join it at their first sign-in.
             can_answer = not members or any(self._voter_slot(one, request, workflow) is not None for one in members)
-            return Seat(owner, owner) if can_answer else None
+            return VoterSlot(owner, owner) if can_answer else None
         slot, away = self._voter_slot(owner, request, workflow), self._absence_of(owner)
         delegations = () if slot is None else parse_rules(request.rules).handed
         if slot is None or owner in (self.owner_of(one.by) for one in delegations if not one.reassigned):
@@ -219,7 +228,7 @@ class Recipients:
             return from_datetime(away.until)
         return slot
 
-    def _is_covered(self, owner: str, away: Away, request: RequestState, workflow: str, slot: Seat) -> bool:
+    def _is_covered(self, owner: str, away: Away, request: RequestState, workflow: str, slot: VoterSlot) -> bool:
         """Return whether others can decide a request while its approver is away."""
         if slot.group is None:
             deputy = identity(away.deputy)
@@ -227,24 +236,24 @@ class Recipients:
         members = self._members_by_group.get(identity(slot.group), ())
         present = [one for one in members if self._absence_of(one) is None]
         able = [one for one in present if one != owner and self._voter_slot(one, request, workflow) is not None]
-        return len(able) >= required_of(request)
+        return len(able) >= required_approvals_of(request)
 
     def _absence_of(self, owner: str) -> Away | None:
         user = self._user_by_owner.get(owner)
         away = None if user is None else user.away
         return away if away is not None and from_datetime(away.until) > self._now else None
 
-    def _voter_slot(self, owner: str, request: RequestState, workflow: str) -> Seat | None:
+    def _voter_slot(self, owner: str, request: RequestState, workflow: str) -> VoterSlot | None:
         """Return a user's voter slot by the same rules that judge votes; None without the approver role."""
         user = self._user_by_owner.get(owner)
         if user is None or not _is_approver(user) or not user.sees(workflow):
             return None
         if owner not in self._eligibility_by_owner:
-            eligibility = standing_of(self._fetch, user.name, self._requests, self._now, strict=self._strict)
+            eligibility = eligibility_of(self._fetch, user.name, self._requests, self._now, strict=self._strict)
             self._eligibility_by_owner[owner] = eligibility
         with suppress(CorruptDatabaseError):
-            slot = seat_of(request, user.name, self._eligibility_by_owner[owner])
-            return slot if isinstance(slot, Seat) else None
+            slot = voter_slot_of(request, user.name, self._eligibility_by_owner[owner])
+            return slot if isinstance(slot, VoterSlot) else None
         return None
 
 
@@ -257,7 +266,7 @@ def names_in(request: OpenRequestRow) -> list[str]:
     return names
 
 
-def read_channels(fetch: Ask) -> dict[str, Kind]:
+def read_channels(fetch: Query) -> dict[str, Kind]:
     """Return the kind of each of the server's channels, by name."""
     return decode_or(read_setting(fetch, CHANNELS_SETTING) or "{}", dict, {})
 

@@ -12,7 +12,7 @@ from osprotocol._services.journal_cursor import Batch, EventHeader, JournalCurso
 from osprotocol._services.notifications.outbox import Notification
 from osprotocol._services.notifications.recipients import Recipients
 from osprotocol._services.settings import read_setting
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode_or
 
@@ -28,39 +28,39 @@ def update_subscription(transaction: Transaction) -> None:
     """Start reading the journal at its end if an address subscribes to results; stop reading if none does."""
     is_wanted = any(one["outcomes"] for addresses in addresses_by_owner(transaction.rows).values() for one in addresses)
     if not is_wanted:
-        transaction.change("forget_setting", _CURSOR_SETTING)
+        transaction.execute("forget_setting", _CURSOR_SETTING)
     elif read_setting(transaction.rows, _CURSOR_SETTING) is None:
-        transaction.change("put_setting", _CURSOR_SETTING, str(end_of_journal(transaction)))
+        transaction.execute("put_setting", _CURSOR_SETTING, str(end_of_journal(transaction)))
 
 
 def read_batch(
-    reading: Reading, journal: JournalCursor, recipients: Recipients, now: int, errors: ErrorLog
+    reader: Reader, journal: JournalCursor, recipients: Recipients, now: int, errors: ErrorLog
 ) -> tuple[Batch[Notification] | None, bool]:
     """Read the next events. Return the batch to store, if any, and whether there may be more events to read.
 
     Args:
-        reading: the database.
+        reader: the database.
         journal: this process's position.
         recipients: the subscribers.
         now: when the notifications are due.
         errors: gets the error of an event that cannot be read, which is then skipped.
     """
-    cursor = read_setting(reading.ask, _CURSOR_SETTING)
+    cursor = read_setting(reader.query, _CURSOR_SETTING)
     if cursor is None:
         return None, False
 
     def notifications_of(header: EventHeader) -> list[Notification]:
         notifications = list[Notification]()
         with errors.guard(f"notifications leave out event {header.id}", unless=is_outage):
-            notifications = _notifications_of(reading, recipients, header, now)
+            notifications = _notifications_of(reader, recipients, header, now)
         return notifications
 
-    return journal.read(reading, int(cursor), _RESULT_EVENTS, notifications_of), journal.has_more
+    return journal.read(reader, int(cursor), _RESULT_EVENTS, notifications_of), journal.has_more
 
 
-def _notifications_of(reading: Reading, recipients: Recipients, header: EventHeader, now: int) -> list[Notification]:
+def _notifications_of(reader: Reader, recipients: Recipients, header: EventHeader, now: int) -> list[Notification]:
     """Return the notifications of an event: for the starters of its run, except the person who caused it."""
-    rows = reading.rows("started_run", (header.run,))
+    rows = reader.rows("started_run", (header.run,))
     if not rows:
         return []
     [(parent, policy)] = rows
@@ -68,11 +68,11 @@ def _notifications_of(reading: Reading, recipients: Recipients, header: EventHea
     subscribed = [one for owner in owners for one in recipients.destinations_of(owner) if one.wants_results]
     if not subscribed or (header.type in _RUN_ENDS and parent is not None):  # a child run is part of its parent
         return []
-    event = read_event(reading, header) if header.type in _CAUSED_BY_PEOPLE else None
+    event = read_event(reader, header) if header.type in _CAUSED_BY_PEOPLE else None
     data = decode_or(event.value, dict, {}) if event else {}
     request_key = 0
     if header.type == "request.closed":
-        request = next(map(RequestState._make, reading.rows("request_by_id", (data.get("requestId"),))), None)
+        request = next(map(RequestState._make, reader.rows("request_by_id", (data.get("requestId"),))), None)
         if request is None or request.kind not in ("approval", "input") or data.get("outcome") not in _DECIDED:
             return []
         request_key = request.key
@@ -84,6 +84,6 @@ def _notifications_of(reading: Reading, recipients: Recipients, header: EventHea
 
 def store_batch(transaction: Transaction, batch: Batch[Notification]) -> None:
     """Move the cursor and add the notifications to the outbox, unless another server has moved it meanwhile."""
-    if transaction.change("move_setting", _CURSOR_SETTING, str(batch.cursor), str(batch.next_cursor)):
+    if transaction.execute("move_setting", _CURSOR_SETTING, str(batch.cursor), str(batch.next_cursor)):
         for notification in batch.items:
-            transaction.change("add_notification", *notification)
+            transaction.execute("add_notification", *notification)

@@ -15,7 +15,7 @@ from osprotocol._services.webhooks import outbox, payloads
 from osprotocol._services.webhooks.outbox import BATCH_SIZE, MAX_PENDING, Delivery, Results
 from osprotocol._store.consumers import Webhook
 from osprotocol._store.database import Database
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol.errors import EngineClosedError
 
@@ -88,27 +88,25 @@ class WebhookDispatcher(BackgroundService):
             _log.warning("webhook %s: %s; it is tried again", self._name, problem)
         return list(zip(claimed, results, strict=True))
 
-    def _find_work(self, reading: Reading) -> _Work:
+    def _find_work(self, reader: Reader) -> _Work:
         """Read the next events unless the outbox is full, and find when the next try is due."""
-        webhook = outbox.find_webhook(reading.ask, self._name)
+        webhook = outbox.find_webhook(reader.query, self._name)
         if webhook is None or webhook.off_at is not None:
             return _Work()
         batch, has_more = None, False
-        [(pending, _oldest_at)] = reading.rows("count_deliveries", (self._name,))
+        [(pending, _oldest_at)] = reader.rows("count_deliveries", (self._name,))
         if pending < MAX_PENDING:
-            deliveries_of = partial(self._deliveries_of, reading)
-            batch = self._journal.read(
-                reading, webhook.cursor, webhook.event_types, deliveries_of, max_items=BATCH_SIZE
-            )
+            deliveries_of = partial(self._deliveries_of, reader)
+            batch = self._journal.read(reader, webhook.cursor, webhook.event_types, deliveries_of, max_items=BATCH_SIZE)
             has_more = self._journal.has_more
-        first = next(map(Delivery._make, reading.rows("due_deliveries", (self._name, ALL_ROWS, 1))), None)
+        first = next(map(Delivery._make, reader.rows("due_deliveries", (self._name, ALL_ROWS, 1))), None)
         due_at = None if first is None else max(first.next_at or 0, webhook.next_at)
         return _Work(batch, due_at, has_more)
 
-    def _deliveries_of(self, reading: Reading, header: EventHeader) -> list[Delivery]:
+    def _deliveries_of(self, reader: Reader, header: EventHeader) -> list[Delivery]:
         delivery = None
         with self._errors.guard(f"webhook {self._name} leaves out event {header.id}", unless=is_outage):
-            delivery = payloads.delivery_of(reading, header, self._server_url)
+            delivery = payloads.delivery_of(reader, header, self._server_url)
         return [] if delivery is None else [delivery]
 
 

@@ -16,7 +16,7 @@ from osprotocol._services.webhooks import outbox
 from osprotocol._services.webhooks.outbox import Delivery
 from osprotocol._store.consumers import Webhook, types_matching
 from osprotocol._store.database import Database
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import acting
@@ -60,7 +60,7 @@ class WebhookEndpoints:
             WebhookNotFoundError: there is none with this name.
         """
         webhook = await self.find(name)
-        return await self._database.read(lambda reading: _info(reading, webhook))
+        return await self._database.read(lambda reader: _info(reader, webhook))
 
     async def set(
         self, name: str, url: str, events: Sequence[str], *, private: bool | None = None, by: str
@@ -83,7 +83,7 @@ class WebhookEndpoints:
         patterns, secret = encode(_check_events(events)), new_secret(self._secret_ids)
         before, skipped_to = await self._find_or_none(name), 0
         if before is not None:
-            skipped_to, _ = await self._database.read(lambda reading: peek(reading, before.cursor, before.event_types))
+            skipped_to, _ = await self._database.read(lambda reader: peek(reader, before.cursor, before.event_types))
 
         def put(transaction: Transaction) -> str | None:
             known = outbox.find_webhook(transaction.rows, name)
@@ -94,14 +94,14 @@ class WebhookEndpoints:
                 new = Webhook(
                     name, url, patterns, int(is_private), secret, None, None, cursor, 0, None, 0, None, None, now
                 )
-                transaction.change("add_webhook", *new)
+                transaction.execute("add_webhook", *new)
             else:
                 if before is not None and patterns != known.events:
                     # The new patterns must not select past events that the old ones skipped.
-                    transaction.change("move_webhook", name, before.cursor, skipped_to)
-                transaction.change("change_webhook", name, url, patterns, int(is_private))
+                    transaction.execute("move_webhook", name, before.cursor, skipped_to)
+                transaction.execute("change_webhook", name, url, patterns, int(is_private))
             detail = {"webhook": name, "host": urlsplit(url).hostname, "events": decode(patterns)}
-            transaction.note("webhook.set", acting.get(), None, detail | {"private": bool(is_private)}, by=by)
+            transaction.audit("webhook.set", acting.get(), None, detail | {"private": bool(is_private)}, by=by)
             return secret if known is None else None
 
         added_secret = await self._database.write(put)
@@ -117,7 +117,7 @@ class WebhookEndpoints:
         secret = new_secret(self._secret_ids)
 
         def rotate(transaction: Transaction, webhook: Webhook) -> None:
-            transaction.change("rotate_webhook", name, secret, transaction.now + _OLD_SECRET_LIFETIME_US)
+            transaction.execute("rotate_webhook", name, secret, transaction.now + _OLD_SECRET_LIFETIME_US)
 
         await self._change(name, "webhook.rotate", rotate, by)
         return secret
@@ -130,7 +130,7 @@ class WebhookEndpoints:
         """
 
         def stop(transaction: Transaction, webhook: Webhook) -> None:
-            transaction.change("stop_webhook", name, transaction.now, f"switched off by {by}")
+            transaction.execute("stop_webhook", name, transaction.now, f"switched off by {by}")
 
         await self._change(name, "webhook.off", stop, by)
 
@@ -156,7 +156,7 @@ class WebhookEndpoints:
         """
         await self.find(name)
         at = from_datetime(since)
-        [(first_event,)] = await self._database.read(lambda reading: reading.rows("first_event_at", (at,)))
+        [(first_event,)] = await self._database.read(lambda reader: reader.rows("first_event_at", (at,)))
 
         def rewind(transaction: Transaction, webhook: Webhook) -> None:
             if first_event is not None:
@@ -172,13 +172,13 @@ class WebhookEndpoints:
         """
 
         def delete(transaction: Transaction, webhook: Webhook) -> None:
-            transaction.change("delete_deliveries", name)
-            transaction.change("delete_webhook", name)
+            transaction.execute("delete_deliveries", name)
+            transaction.execute("delete_webhook", name)
 
         await self._change(name, "webhook.delete", delete, by)
 
     async def _find_or_none(self, name: str) -> Webhook | None:
-        return await self._database.read_small(lambda reading: outbox.find_webhook(reading.ask, name))
+        return await self._database.read_small(lambda reader: outbox.find_webhook(reader.query, name))
 
     async def _change(
         self, name: str, action: str, change: Callable[[Transaction, Webhook], None], by: str, **detail: Any
@@ -188,7 +188,7 @@ class WebhookEndpoints:
             if webhook is None:
                 raise WebhookNotFoundError(name)
             change(transaction, webhook)
-            transaction.note(action, acting.get(), None, {"webhook": name, **detail}, by=by)
+            transaction.audit(action, acting.get(), None, {"webhook": name, **detail}, by=by)
 
         await self._database.write(change_and_audit)
         self._database.wake_subscribers()
@@ -234,15 +234,15 @@ def _check_events(patterns: Sequence[str]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(patterns)) or DEFAULT_EVENTS
 
 
-def _all_info(reading: Reading) -> list[WebhookInfo]:
-    return [_info(reading, Webhook._make(row)) for row in reading.rows("all_webhooks")]
+def _all_info(reader: Reader) -> list[WebhookInfo]:
+    return [_info(reader, Webhook._make(row)) for row in reader.rows("all_webhooks")]
 
 
-def _info(reading: Reading, webhook: Webhook) -> WebhookInfo:
-    [(pending, oldest_at)] = reading.rows("count_deliveries", (webhook.name,))
-    failed = [Delivery._make(row) for row in reading.rows("failed_deliveries", (webhook.name, _SHOWN_FAILURES))]
+def _info(reader: Reader, webhook: Webhook) -> WebhookInfo:
+    [(pending, oldest_at)] = reader.rows("count_deliveries", (webhook.name,))
+    failed = [Delivery._make(row) for row in reader.rows("failed_deliveries", (webhook.name, _SHOWN_FAILURES))]
     if oldest_at is None:
-        _, oldest_at = peek(reading, webhook.cursor, webhook.event_types)
+        _, oldest_at = peek(reader, webhook.cursor, webhook.event_types)
     instants = {"off_at": webhook.off_at, "failing_since": webhook.failing_since, "oldest_at": oldest_at}
     return WebhookInfo(
         name=webhook.name,

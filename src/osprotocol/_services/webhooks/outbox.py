@@ -13,7 +13,7 @@ from osprotocol._clock import US_PER_S
 from osprotocol._services.background import SendResult, backoff_us
 from osprotocol._services.journal_cursor import Batch, end_of_journal
 from osprotocol._store.consumers import RETENTION_US, Webhook
-from osprotocol._store.directory import Ask
+from osprotocol._store.directory import Query
 from osprotocol._store.transaction import Transaction
 
 CLAIM_US: Final = 60 * US_PER_S
@@ -55,7 +55,7 @@ class Delivery(NamedTuple):
 Results = Sequence[tuple[Delivery, SendResult]]
 
 
-def find_webhook(fetch: Ask, name: str) -> Webhook | None:
+def find_webhook(fetch: Query, name: str) -> Webhook | None:
     """Return the webhook with this name, or None."""
     rows = fetch("find_webhook", name)
     return Webhook._make(rows[0]) if rows else None
@@ -79,9 +79,9 @@ def advance(
         webhook = find_webhook(transaction.rows, name)
     if webhook is None or webhook.off_at is not None:
         return webhook, []
-    if batch is not None and transaction.change("move_webhook", name, batch.cursor, batch.next_cursor):
+    if batch is not None and transaction.execute("move_webhook", name, batch.cursor, batch.next_cursor):
         for new in batch.items:
-            transaction.change("add_delivery", name, new.event, new.run, new.id, new.at, new.body, transaction.now)
+            transaction.execute("add_delivery", name, new.event, new.run, new.id, new.at, new.body, transaction.now)
     return webhook, _claim(transaction, webhook)
 
 
@@ -92,7 +92,7 @@ def _claim(transaction: Transaction, webhook: Webhook) -> list[Delivery]:
         return claimed
     limit = 1 if webhook.failures >= _OUTAGE_FAILURES else BATCH_SIZE
     for due in map(Delivery._make, transaction.rows("due_deliveries", webhook.name, now, limit)):
-        if transaction.change("claim_delivery", webhook.name, due.run, due.event, due.tries, now + CLAIM_US):
+        if transaction.execute("claim_delivery", webhook.name, due.run, due.event, due.tries, now + CLAIM_US):
             claimed.append(due._replace(tries=due.tries + 1))
     return claimed
 
@@ -103,9 +103,9 @@ def _record_results(transaction: Transaction, webhook: Webhook, results: Results
     failures, failing_since, next_at = webhook.failures, webhook.failing_since, webhook.next_at
     delivered = [delivery for delivery, result in results if result.problem is None]
     for delivery in delivered:
-        transaction.change("delete_delivery", name, delivery.run, delivery.event)
+        transaction.execute("delete_delivery", name, delivery.run, delivery.event)
     if delivered and failing_since is not None:
-        transaction.change("hurry_deliveries", name, failing_since, now)  # the endpoint has recovered
+        transaction.execute("hurry_deliveries", name, failing_since, now)  # the endpoint has recovered
         failures, failing_since, next_at = 0, None, 0
     for delivery, result in results:
         if result.problem is None:
@@ -122,12 +122,12 @@ def _record_results(transaction: Transaction, webhook: Webhook, results: Results
         elif _is_exhausted(failures, now - failing_since):
             switch_off(transaction, name, _OFF_REASON.format(problem=result.problem))
         failed = name, delivery.run, delivery.event, delivery.tries
-        transaction.change("fail_delivery", *failed, since, due_at, result.problem)
+        transaction.execute("fail_delivery", *failed, since, due_at, result.problem)
         if failures >= _OUTAGE_FAILURES:
             next_at = now + _PROBE_INTERVAL_US
     if (failures, failing_since, next_at) != (webhook.failures, webhook.failing_since, webhook.next_at):
-        transaction.change("note_failures", name, failures, failing_since, next_at)
-        transaction.change("forget_deliveries", name, now - RETENTION_US)
+        transaction.execute("note_failures", name, failures, failing_since, next_at)
+        transaction.execute("forget_deliveries", name, now - RETENTION_US)
 
 
 def _is_exhausted(failures: int, failing_us: int) -> bool:
@@ -138,31 +138,31 @@ def _is_exhausted(failures: int, failing_us: int) -> bool:
 def release(transaction: Transaction, name: str, claimed: Sequence[Delivery]) -> None:
     """Release the claims of a process that stops, so that others need not wait for them to expire."""
     for delivery in claimed:
-        transaction.change("release_delivery", name, delivery.run, delivery.event, delivery.tries, transaction.now)
+        transaction.execute("release_delivery", name, delivery.run, delivery.event, delivery.tries, transaction.now)
 
 
 def switch_off(transaction: Transaction, name: str, reason: str) -> bool:
     """Stop delivering to a webhook, which keeps its cursor and pending deliveries. Return whether it was on."""
-    if not transaction.change("stop_webhook", name, transaction.now, reason):
+    if not transaction.execute("stop_webhook", name, transaction.now, reason):
         return False
-    transaction.note("webhook.off", None, None, {"webhook": name, "reason": reason}, by="osprotocol")
+    transaction.audit("webhook.off", None, None, {"webhook": name, "reason": reason}, by="osprotocol")
     return True
 
 
 def switch_on(transaction: Transaction, name: str) -> None:
     """Resume a webhook, and make its pending deliveries due now."""
-    transaction.change("resume_webhook", name)
-    transaction.change("restart_deliveries", name, transaction.now)
+    transaction.execute("resume_webhook", name)
+    transaction.execute("restart_deliveries", name, transaction.now)
 
 
 def skip_to_end(transaction: Transaction, webhook: Webhook) -> None:
     """Drop a webhook's deliveries and skip its unread events."""
-    transaction.change("delete_deliveries", webhook.name)
-    transaction.change("move_webhook", webhook.name, webhook.cursor, end_of_journal(transaction))
+    transaction.execute("delete_deliveries", webhook.name)
+    transaction.execute("move_webhook", webhook.name, webhook.cursor, end_of_journal(transaction))
 
 
 def rewind(transaction: Transaction, webhook: Webhook, cursor: int) -> None:
     """Deliver the events after a cursor again, including abandoned ones."""
     cursor = min(cursor, webhook.cursor)
-    transaction.change("move_webhook", webhook.name, webhook.cursor, cursor)
-    transaction.change("revive_deliveries", webhook.name, cursor, transaction.now)
+    transaction.execute("move_webhook", webhook.name, webhook.cursor, cursor)
+    transaction.execute("revive_deliveries", webhook.name, cursor, transaction.now)

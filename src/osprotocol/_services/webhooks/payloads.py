@@ -5,13 +5,13 @@ from __future__ import annotations
 from osprotocol._clock import to_iso
 from osprotocol._services.journal_cursor import EventHeader, read_event
 from osprotocol._services.webhooks.outbox import Delivery
-from osprotocol._store.interface import Reading
+from osprotocol._store.interface import Reader
 from osprotocol._values.json import decode_or, encode
 
 
-def delivery_of(reading: Reading, header: EventHeader, server_url: str) -> Delivery | None:
+def delivery_of(reader: Reader, header: EventHeader, server_url: str) -> Delivery | None:
     """Return the delivery for an event; None if its run was deleted, or inherited the request from another run."""
-    runs, event = reading.shown("named_run", (header.run,)), read_event(reading, header)
+    runs, event = reader.rows_for_display("named_run", (header.run,)), read_event(reader, header)
     if not runs or event is None:
         return None
     [(run_id, workflow)] = runs

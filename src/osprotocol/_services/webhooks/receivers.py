@@ -55,9 +55,9 @@ class Receivers:
         check_name(receiver.name, "receiver name")
 
         def put(transaction: Transaction) -> None:
-            transaction.change("put_receiver", *receiver._replace(created_at=transaction.now))
+            transaction.execute("put_receiver", *receiver._replace(created_at=transaction.now))
             detail = {"receiver": receiver.name, "scheme": receiver.scheme, "workflow": receiver.workflow}
-            transaction.note("receiver.set", acting.get(), None, detail, by=by)
+            transaction.audit("receiver.set", acting.get(), None, detail, by=by)
 
         await self._database.write(put)
 
@@ -70,7 +70,7 @@ class Receivers:
         await self.find(name)
 
         def delete(transaction: Transaction) -> None:
-            transaction.change("delete_receiver", name)
-            transaction.note("receiver.delete", acting.get(), None, {"receiver": name}, by=by)
+            transaction.execute("delete_receiver", name)
+            transaction.audit("receiver.delete", acting.get(), None, {"receiver": name}, by=by)
 
         await self._database.write(delete)

@@ -6,7 +6,7 @@ import re
 import shlex
 import sys
 from datetime import timedelta
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -22,9 +22,6 @@ from osprotocol.cli.values import duration, ending
 from osprotocol.engine import operating_system_user
 from osprotocol.errors import UserNotFoundError
 from osprotocol.protocol.http import AuditEntry, TokenInfo, UserInfo
-
-if TYPE_CHECKING:
-    pass
 
 _MAX_PASSWORD_LINE_CHARACTERS = 1_024
 _LINK_LIFETIME = timedelta(days=1)

@@ -22,7 +22,7 @@ from osprotocol.cli.target import load_workflows
 from osprotocol.errors import NotSupportedError
 
 if TYPE_CHECKING:
-    from osprotocol._sqlite.replay_check import Rehearsed
+    from osprotocol._sqlite.replay_check import ReplayResult
 
 _MAX_LISTED_RUNS = 3
 _MAX_LISTED_PROBLEMS = 20
@@ -41,14 +41,14 @@ async def check(
     The runs are replayed on a copy of the database until something new would happen. No step is executed and nothing
     is changed. --db can also be a backup. The exit code is 1 if a run would stop.
     """
-    from osprotocol._sqlite.replay_check import rehearse
+    from osprotocol._sqlite.replay_check import check_replays
 
     if session.is_remote:
         raise NotSupportedError("check", session.scheme, "use --db on the server's machine, or with a backup")
-    found: dict[str, list[Rehearsed]] = defaultdict(list)
+    found: dict[str, list[ReplayResult]] = defaultdict(list)
     async with _database_file(session) as path:
         load_workflows(targets)
-        async for one in rehearse(path, workflow):
+        async for one in check_replays(path, workflow):
             found[one.workflow].append(one)
     for name in sorted(found):
         _write_report(session, name, found[name])
@@ -77,9 +77,9 @@ async def _database_file(session: Session) -> AsyncIterator[Path]:
         raise CommandError(f"no database at {path}; choose another one with --db", "no-database", ExitCode.NOT_FOUND)
 
 
-def _write_report(session: Session, name: str, runs: list[Rehearsed]) -> None:
+def _write_report(session: Session, name: str, runs: list[ReplayResult]) -> None:
     stopped = [one for one in runs if one.problem is not None]
-    replacing = sum(one.asks_anew for one in runs if one.problem is None)
+    replacing = sum(one.replaces_request for one in runs if one.problem is None)
     if session.json:
         totals = {"workflow": name, "runs": len(runs), "goOn": len(runs) - len(stopped), "askAnew": replacing}
         write(to_json({**totals, "stop": [_problem_to_wire(one) for one in stopped]}))
@@ -98,7 +98,7 @@ def _write_report(session: Session, name: str, runs: list[Rehearsed]) -> None:
         write(f"  and {len(by_frequency) - _MAX_LISTED_PROBLEMS} more reasons; --json lists all")
 
 
-def _problem_to_wire(one: Rehearsed) -> dict[str, Any]:
+def _problem_to_wire(one: ReplayResult) -> dict[str, Any]:
     difference = one.difference
     sides = {} if difference is None else {"key": difference.key, "recorded": difference.recorded}
     asked = {} if difference is None else {"asked": difference.asked}

@@ -76,12 +76,12 @@ async def _serve(client: Client, address: str | None, input_fd: int, output_fd: 
     import anyio
     from mcp.server.stdio import stdio_server
 
-    from osprotocol.server.agents.gateway import Desk
+    from osprotocol.server.agents.gateway import Gateway
     from osprotocol.server.agents.mcp import mcp_server
 
-    gateway = Desk(client, "mcp", address)
+    gateway = Gateway(client, "mcp", address)
 
-    def gateway_of(ctx: Any) -> Desk:
+    def gateway_of(ctx: Any) -> Gateway:
         return gateway
 
     server, lines = mcp_server(gateway_of), _read_lines(input_fd)

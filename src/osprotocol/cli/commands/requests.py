@@ -13,7 +13,7 @@ from osprotocol._text.status import approvals_of, now_asked, tally
 from osprotocol.cli.commands.runs import all_requests, find
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.changes import changed_payload
-from osprotocol.cli.interactive.forms import NobodyAnswersError, ask_value, show_payload
+from osprotocol.cli.interactive.forms import InputEndedError, ask_value, show_payload
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.output import clean, say, short, to_json, when, write
 from osprotocol.cli.registry import command
@@ -203,7 +203,7 @@ async def _read_answer(session: Session, request: Request, argument: str | None)
     show_payload(request.payload, request.id)
     try:
         return await ask_value(Terminal(), "Answer", schema)
-    except NobodyAnswersError:
+    except InputEndedError:
         raise CommandError("no answer; the request stays open") from None
 
 

@@ -14,9 +14,9 @@ from osprotocol._definition.parameters import Arguments, named_by_shape
 from osprotocol.cli.commands.run_each import start_each
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
-from osprotocol.cli.interactive.display import Bar, Lines, Silence
-from osprotocol.cli.interactive.follow import Follower, LeftError
-from osprotocol.cli.interactive.forms import NobodyAnswersError, ask_missing
+from osprotocol.cli.interactive.display import Bar, Display, Lines
+from osprotocol.cli.interactive.follow import DetachedError, Follower
+from osprotocol.cli.interactive.forms import InputEndedError, ask_missing
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.log_output import BackgroundLogHandler
@@ -118,11 +118,11 @@ async def run(
                 await _report_other_runs(client, execution)
             if not quiet and not session.json and not is_worker and execution.snapshot.stuck:
                 say(f"run {execution.id} is waiting: {clean(execution.snapshot.stuck)}")
-            display = Silence() if quiet or session.json else (Bar() if session.interactive else Lines())
+            display = Display() if quiet or session.json else (Bar() if session.interactive else Lines())
             follower = Follower(session, client, execution, interrupts, display, target, scripted_answers, wait)
             try:
                 status = await follower.to_end()
-            except LeftError as detached:
+            except DetachedError as detached:
                 if session.json:
                     write(to_json(execution.snapshot))
                 return detached.exit_code
@@ -158,7 +158,7 @@ async def input_from(
     if session.interactive:
         try:
             value = await ask_missing(Terminal(), named_by_shape(value, schema), schema, schema)
-        except NobodyAnswersError:
+        except InputEndedError:
             raise CommandError(f"{what} is missing", "input") from None
     return workflow.parameters.read(value)
 

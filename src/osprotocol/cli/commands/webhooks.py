@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -14,9 +14,6 @@ from osprotocol.cli.session import Session
 from osprotocol.cli.values import moment
 from osprotocol.engine import operating_system_user
 from osprotocol.protocol.webhook import NewWebhook, WebhookInfo, WebhookTest
-
-if TYPE_CHECKING:
-    pass
 
 _API = "/api/v1/webhooks"
 
@@ -91,9 +88,9 @@ async def webhook_test(session: Session, name: Name) -> ExitCode:
 
     The exit code is 1 if the webhook did not accept it.
     """
-    from osprotocol.server.outbound.webhooks import Sending
+    from osprotocol.server.outbound.webhooks import WebhookSender
 
-    async with session.services(alternative=_API) as services, Sending(SystemClock()) as sender:
+    async with session.services(alternative=_API) as services, WebhookSender(SystemClock()) as sender:
         response = await sender.test(await services.webhooks.find(name))
     result = WebhookTest(ok=response.problem is None, problem=response.problem)
     session.write(result, f"{name} accepted the message" if result.ok else f"{name}: {result.problem}")

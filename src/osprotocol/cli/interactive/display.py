@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 _STEPS_SHOWN = 2
 
 
-class Silence:
+class Display:
     """Shows nothing."""
 
     def show(self, run: RunSnapshot, running: Sequence[StepRecord] = ()) -> None:
@@ -30,7 +30,7 @@ class Silence:
         """Clear the display for other output, until the next `show`."""
 
 
-class Lines(Silence):
+class Lines(Display):
     """Shows changes of status and progress as lines on standard error."""
 
     def __init__(self) -> None:
@@ -51,7 +51,7 @@ class Lines(Silence):
         say(log_text(line))
 
 
-class Bar(Silence):
+class Bar(Display):
     """Shows a progress bar below the log, on standard error."""
 
     def __init__(self) -> None:

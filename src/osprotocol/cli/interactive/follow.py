@@ -14,8 +14,8 @@ from osprotocol._runtime.operations.interruption import note_interruption
 from osprotocol._tasks import cancel_all
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
-from osprotocol.cli.interactive.display import Silence
-from osprotocol.cli.interactive.forms import NobodyAnswersError, ask_request, votes_and_expiry_text
+from osprotocol.cli.interactive.display import Display
+from osprotocol.cli.interactive.forms import InputEndedError, ask_request, votes_and_expiry_text
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.output import clean, say, short
@@ -30,7 +30,7 @@ from osprotocol.protocol.run import RunStatus
 _REFRESH_INTERVAL_S = 0.2
 
 
-class LeftError(Exception):
+class DetachedError(Exception):
     """The command exits and leaves the run unfinished.
 
     Attributes:
@@ -56,7 +56,7 @@ class Follower:
     client: Client
     execution: Execution[Any]
     interrupts: Interrupts
-    display: Silence
+    display: Display
     target: str
     answers: Answers | None = None
     wait: bool = True
@@ -71,7 +71,7 @@ class Follower:
         """Follow the run until it ends, and return its final status.
 
         Raises:
-            LeftError: the command left the run unfinished.
+            DetachedError: the command left the run unfinished.
         """
         listening = asyncio.create_task(self._listen())
         showing = asyncio.create_task(self._refresh_loop())
@@ -117,7 +117,7 @@ class Follower:
         """Refresh the display until this command can do nothing more for the run.
 
         Raises:
-            LeftError: the run waits for an answer from elsewhere, and `wait` is false.
+            DetachedError: the run waits for an answer from elsewhere, and `wait` is false.
         """
         while True:
             await self._refresh()
@@ -125,7 +125,7 @@ class Follower:
             open_ids = {wait.request_id for wait in self.execution.waiting_on if wait.request_id is not None}
             is_waiting = self.execution.status is RunStatus.AWAITING and open_ids
             if is_waiting and not self.wait and self._unanswered_ids.issuperset(open_ids):
-                raise LeftError(ExitCode.UNFINISHED)
+                raise DetachedError(ExitCode.UNFINISHED)
             with suppress(TimeoutError):
                 async with asyncio.timeout(_REFRESH_INTERVAL_S):
                     await self._wakeup.wait()
@@ -204,7 +204,7 @@ class Follower:
             if self.interrupts.received is None:
                 say(f"\n  {await self._close_reason(request)}")
             raise
-        except NobodyAnswersError:
+        except InputEndedError:
             say("")
             return False
         except InvalidAnswerError as error:
@@ -235,7 +235,7 @@ class Follower:
         """Cancel the run or leave it, as the user chooses. If there is no user to prompt, leave it.
 
         Raises:
-            LeftError: the command left the run unfinished.
+            DetachedError: the command left the run unfinished.
         """
         if self.interrupts.received is signal.SIGINT and self.session.interactive:
             ended = asyncio.create_task(self.execution.wait())
@@ -250,7 +250,7 @@ class Follower:
                 return
         self.display.hide()
         say(f"run {self.execution.id} is {self.execution.status.value}; it {self._continue_hint}")
-        raise LeftError(self.interrupts.exit_code)
+        raise DetachedError(self.interrupts.exit_code)
 
     async def _ask_whether_to_cancel(self) -> bool:
         async with self._screen_lock:

@@ -22,7 +22,7 @@ _MAX_CHANGES = 10
 _YES_OR_NO = {"y": True, "yes": True, "n": False, "no": False}
 
 
-class NobodyAnswersError(Exception):
+class InputEndedError(Exception):
     """The user ended the input (Ctrl-D) instead of answering."""
 
 
@@ -30,7 +30,7 @@ async def ask_value(terminal: Terminal, prompt: str, schema: Any, root: Any = No
     """Prompt until a value matches the schema. For an object, prompt for each required field.
 
     Raises:
-        NobodyAnswersError: the input ended.
+        InputEndedError: the input ended.
     """
     root = schema if root is None else root
     plain = resolve(schema, root)
@@ -59,7 +59,7 @@ async def ask_value(terminal: Terminal, prompt: str, schema: Any, root: Any = No
         if not problems:
             return value
         say("  " + "; ".join(clean(f"{path}: {message}") for path, message in problems))
-    raise NobodyAnswersError
+    raise InputEndedError
 
 
 async def ask_missing(terminal: Terminal, value: dict[str, Any], schema: dict[str, Any], root: Any) -> dict[str, Any]:
@@ -87,7 +87,7 @@ async def ask_request(terminal: Terminal, request: Request) -> Request:
     """Show a request, prompt the user and submit the answer. Return the updated request.
 
     Raises:
-        NobodyAnswersError: the input ended.
+        InputEndedError: the input ended.
         OSProtocolError: the answer was rejected.
     """
     say(f"\n{clean(request.workflow)} asks for {_article(request.kind)}: {clean(request.prompt, lines=True)}")
@@ -171,4 +171,4 @@ async def _ask_approval(terminal: Terminal, request: Request) -> Request:
             return await request.reject(reason.strip() or None)
         elif word:
             say(f"  answer y or n, not {short(word)!r}")
-    raise NobodyAnswersError
+    raise InputEndedError

@@ -23,13 +23,13 @@ from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.server.agents.a2a_messages import UnsupportedPartError, answer, check_message, value_in
 from osprotocol.server.agents.a2a_responses import KeptAlive, TaskStream
 from osprotocol.server.agents.a2a_tasks import CONTEXT, MESSAGE, STATES, card_of, context_of, task_of
-from osprotocol.server.agents.gateway import ServedDesk, find, wait_until
+from osprotocol.server.agents.gateway import ServerGateway, find, wait_until
 from osprotocol.server.agents.tools import PATIENCE_S, is_at_rest
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.middleware import BODY_BYTES
 from osprotocol.server.http.responses import JSON
 from osprotocol.server.routes.workflows import find_workflow
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = APIRouter(include_in_schema=False)
 Reader = Annotated[Principal, allow(Permission.READ)]
@@ -121,7 +121,7 @@ async def answer_agent_of_workflow(workflow: str, request: Request, here: Here, 
     return await _answer(request, here, find_workflow(here, workflow).name)
 
 
-async def _answer(request: Request, here: ServingFor, workflow: str | None) -> Response:
+async def _answer(request: Request, here: ScopedState, workflow: str | None) -> Response:
     call: dict[str, Any] = {}
     try:
         try:
@@ -136,12 +136,12 @@ async def _answer(request: Request, here: ServingFor, workflow: str | None) -> R
         params = call.get("params") or {}
         if not isinstance(params, dict):
             raise A2AError(_INVALID, "params must be an object")
-        methods = _Methods(ServedDesk(here, "a2a"), workflow)
+        methods = _Methods(ServerGateway(here, "a2a"), workflow)
         if call["method"] in ("SendStreamingMessage", "SubscribeToTask"):
             is_new = call["method"] == "SendStreamingMessage"
             update = await (methods.take_message(params) if is_new else methods.find_unfinished(params))
             subscription = await here.hub.subscribe(here.who, update.run_id)
-            return TaskStream(request, here, methods.desk, subscription, call.get("id"), to_question=is_new)
+            return TaskStream(request, here, methods.gateway, subscription, call.get("id"), to_question=is_new)
         return KeptAlive(partial(_result, methods, call, params), here.hub.pace)
     except _TOLD as error:
         return Response(_reply(call, error=_error_of(error).shown()), media_type=JSON)
@@ -165,12 +165,12 @@ class _Methods:
     """What other agents can call.
 
     Args:
-        desk: the runs, for whoever asks.
+        gateway: the runs, for whoever asks.
         workflow: whose runs are tasks here; None for all.
     """
 
-    def __init__(self, desk: ServedDesk, workflow: str | None) -> None:
-        self.desk = desk
+    def __init__(self, gateway: ServerGateway, workflow: str | None) -> None:
+        self.gateway = gateway
         self._workflow = workflow
 
     async def call(self, method: str, params: dict[str, Any]) -> Any:
@@ -194,7 +194,7 @@ class _Methods:
         raise A2AError(_NO_METHOD, f"no method {method[:80]!r}")
 
     async def _find(self, task_id: Any) -> Update:
-        update = await find(self.desk.engine, str(task_id or "-"))
+        update = await find(self.gateway.engine, str(task_id or "-"))
         if self._workflow not in (None, update.read().workflow):
             raise e.RunNotFoundError(update.run_id)
         return update
@@ -211,7 +211,7 @@ class _Methods:
         message = check_message(params.get("message"))
         if message.get("taskId"):
             return await self._take_answer(message)
-        workflow, digest = self._workflow_for(message), _digest(self.desk.person, message)
+        workflow, digest = self._workflow_for(message), _digest(self.gateway.person, message)
         options = RunOptions(
             labels={
                 CONTEXT: message.get("contextId") or digest[:32],
@@ -221,11 +221,11 @@ class _Methods:
             idempotency_key=f"a2a-{digest}",
         )
         value = None if workflow.input_schema is None else value_in(message["parts"])  # agents always say something
-        return await self.desk.start(workflow.name, value, options)
+        return await self.gateway.start(workflow.name, value, options)
 
     def _workflow_for(self, message: dict[str, Any]) -> WorkflowInfo:
         """The workflow that a message is for: that of the address, the only one, or the one that it names."""
-        infos = {info.name: info for info in self.desk.engine.workflows()}
+        infos = {info.name: info for info in self.gateway.engine.workflows()}
         metadata = message.get("metadata")
         name = self._workflow or (metadata.get("skill") if isinstance(metadata, dict) else None)
         if name is None and len(infos) == 1:
@@ -240,33 +240,33 @@ class _Methods:
         if message.get("contextId") not in (None, "", context_of(update)):
             problem = f"task {update.run_id} belongs to another context"
             raise e.InvalidValueError("message", (("$.message.contextId", problem),))
-        asked = [one for one in await open_requests(self.desk.engine, update) if one.kind in ("approval", "input")]
+        asked = [one for one in await open_requests(self.gateway.engine, update) if one.kind in ("approval", "input")]
         if update.status.is_final or not asked:
             state = update.status.value if update.status.is_final else "not waiting for a message"
             raise A2AError("UNSUPPORTED_OPERATION", f"task {update.run_id} is {state}")
-        await answer(self.desk, update.run_id, asked, message["parts"])
-        return await self.desk.engine.get(update.run_id)
+        await answer(self.gateway, update.run_id, asked, message["parts"])
+        return await self.gateway.engine.get(update.run_id)
 
     async def _send(self, params: dict[str, Any]) -> Any:
         update = await self.take_message(params)
         configuration = params.get("configuration")
         if not (isinstance(configuration, dict) and configuration.get("returnImmediately")):
-            update = await wait_until(self.desk.engine, update.run_id, is_at_rest, PATIENCE_S)
-        return {"task": await task_of(self.desk, update)}
+            update = await wait_until(self.gateway.engine, update.run_id, is_at_rest, PATIENCE_S)
+        return {"task": await task_of(self.gateway, update)}
 
     async def _get(self, params: dict[str, Any]) -> Any:
-        return await task_of(self.desk, await self._find(params.get("id")))
+        return await task_of(self.gateway, await self._find(params.get("id")))
 
     async def _cancel(self, params: dict[str, Any]) -> Any:
         update = await self._find(params.get("id"))
         if update.status.is_final:
             raise A2AError("TASK_NOT_CANCELABLE", f"task {update.run_id} is already {update.status.value}")
         try:
-            await self.desk.cancel(update.run_id, None)
+            await self.gateway.cancel(update.run_id, None)
         except (e.InvalidTransitionError, e.CancelVetoedError) as error:
             raise A2AError("TASK_NOT_CANCELABLE", str(error)) from None
-        update = await wait_until(self.desk.engine, update.run_id, lambda now: now.status.is_final, _CLEANUP_S)
-        return await task_of(self.desk, update)
+        update = await wait_until(self.gateway.engine, update.run_id, lambda now: now.status.is_final, _CLEANUP_S)
+        return await task_of(self.gateway, update)
 
     async def _list(self, params: dict[str, Any]) -> Any:
         size, state, context = params.get("pageSize", _PAGE), params.get("status"), params.get("contextId")
@@ -283,11 +283,11 @@ class _Methods:
         elif state and not statuses:
             raise A2AError(_INVALID, f"no task has the status {str(state)[:40]!r}")
         chosen = Filter(tuple(statuses), self._workflow, {CONTEXT: context} if context else {})
-        engine = self.desk.engine
+        engine = self.gateway.engine
         page = await engine.list_runs(chosen, size, params.get("pageToken") or None)
         updates = [await engine.get(run.id) for run in page.items]
         with_artifacts = bool(params.get("includeArtifacts"))
-        tasks = [await task_of(self.desk, update, with_artifacts=with_artifacts) for update in updates]
+        tasks = [await task_of(self.gateway, update, with_artifacts=with_artifacts) for update in updates]
         tasks = [task for task in tasks if not state or task["status"]["state"] == state]
         tasks.sort(key=lambda task: str(task["status"]["timestamp"]), reverse=True)
         total = len(tasks) if page.next_cursor is None and not params.get("pageToken") else await self._count(chosen)
@@ -296,7 +296,7 @@ class _Methods:
     async def _count(self, chosen: Filter) -> int:
         count, cursor = 0, None
         for _ in range(_COUNTED):
-            page = await self.desk.engine.list_runs(chosen, _limits.PAGE_SIZE, cursor)
+            page = await self.gateway.engine.list_runs(chosen, _limits.PAGE_SIZE, cursor)
             count, cursor = count + len(page.items), page.next_cursor
             if cursor is None:
                 break

@@ -10,7 +10,7 @@ from pydantic_core import from_json
 from osprotocol.errors import InvalidAnswerError, InvalidValueError
 from osprotocol.protocol.request import Request
 from osprotocol.server.agents.a2a_tasks import MODES
-from osprotocol.server.agents.gateway import Desk
+from osprotocol.server.agents.gateway import Gateway
 
 _YES, _NO = ("approve", "approved", "yes"), ("reject", "rejected", "no")
 
@@ -52,7 +52,9 @@ def value_in(parts: Sequence[Mapping[str, Any]]) -> Any:
     return "\n".join(str(part["text"]) for part in parts)
 
 
-async def answer(desk: Desk, run_id: str, requests: Sequence[Request], parts: Sequence[Mapping[str, Any]]) -> None:
+async def answer(
+    gateway: Gateway, run_id: str, requests: Sequence[Request], parts: Sequence[Mapping[str, Any]]
+) -> None:
     """Give a message to the question that it answers.
 
     With several open questions, a data part names one: ``{"request": ID, "value": …}``. For an approval, it may
@@ -78,9 +80,9 @@ async def answer(desk: Desk, run_id: str, requests: Sequence[Request], parts: Se
         if decision not in (*_YES, *_NO):
             raise InvalidAnswerError(run_id, request.id, (("$", "must be approve or reject"),))
         reason, seen = (None if one is None else str(one) for one in (reason, named.get("seen", given.get("seen"))))
-        await desk.vote(request, decision in _YES, reason, seen, given.get("value"))
+        await gateway.vote(request, decision in _YES, reason, seen, given.get("value"))
     else:
-        await desk.respond(request, _typed(value, request.schema_ or {}))
+        await gateway.respond(request, _typed(value, request.schema_ or {}))
 
 
 def _typed(value: Any, schema: Mapping[str, Any]) -> Any:

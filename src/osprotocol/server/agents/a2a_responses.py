@@ -21,10 +21,10 @@ from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import Part
 from osprotocol.protocol.run import RunStatus
 from osprotocol.server.agents.a2a_tasks import artifact_of, context_of, part_of, status_of, task_of
-from osprotocol.server.agents.gateway import ServedDesk
-from osprotocol.server.auth.authenticator import gate_of
+from osprotocol.server.agents.gateway import ServerGateway
+from osprotocol.server.auth.authenticator import authenticator_of
 from osprotocol.server.http.responses import JSON
-from osprotocol.server.state import ServingFor
+from osprotocol.server.state import ScopedState
 from osprotocol.server.streaming.frames import HEARTBEAT, MEDIA_TYPE
 from osprotocol.server.streaming.hub import Pace
 from osprotocol.server.streaming.subscription import Subscription
@@ -110,8 +110,8 @@ class TaskStream(StreamingResponse):
     def __init__(
         self,
         request: Request,
-        here: ServingFor,
-        desk: ServedDesk,
+        here: ScopedState,
+        gateway: ServerGateway,
         subscription: Subscription,
         call_id: Any,
         *,
@@ -119,7 +119,7 @@ class TaskStream(StreamingResponse):
     ) -> None:
         self._request = request
         self._here = here
-        self._desk = desk
+        self._gateway = gateway
         self._subscription = subscription
         self._run_id = subscription.run_id or ""
         self._call_id = call_id
@@ -137,18 +137,18 @@ class TaskStream(StreamingResponse):
         try:
             await super().__call__(scope, receive, send)
         finally:
-            self._here.hub.leave(self._subscription)
+            self._here.hub.unsubscribe(self._subscription)
             await cancel_all(*readers)
 
     async def _read_events(self) -> None:
         self._subscription.go_live()
-        while not self._subscription.over.is_set():
+        while not self._subscription.finished.is_set():
             await self._subscription.next(self._here.hub.pace.heartbeat_s)
             self._news.set()
 
     async def _read_parts(self) -> None:
         try:
-            async for part in self._desk.engine.parts(self._run_id):
+            async for part in self._gateway.engine.parts(self._run_id):
                 await self._parts.put(part)
                 self._news.set()
         except RunNotFoundError:
@@ -163,15 +163,15 @@ class TaskStream(StreamingResponse):
         pace = self._here.hub.pace
         before: Any = None
         sent_at = monotonic_s()
-        while not self._subscription.over.is_set():
+        while not self._subscription.finished.is_set():
             self._news.clear()
-            update = await self._desk.engine.get(self._run_id)
-            status = await status_of(self._desk, update)
+            update = await self._gateway.engine.get(self._run_id)
+            status = await status_of(self._gateway, update)
             told = status["state"], status.get("message", {}).get("parts")
             named = {"taskId": self._run_id, "contextId": context_of(update)}
             is_last = update.status.is_final or (self._to_question and status["state"] == "TASK_STATE_INPUT_REQUIRED")
             if before is None:
-                yield self._frame({"task": await task_of(self._desk, update)})
+                yield self._frame({"task": await task_of(self._gateway, update)})
                 if is_last:
                     return
                 before = told
@@ -180,7 +180,7 @@ class TaskStream(StreamingResponse):
                 sent_at = monotonic_s()
             if told != before:
                 if update.status is RunStatus.COMPLETED:
-                    made = await artifact_of(self._desk, update)
+                    made = await artifact_of(self._gateway, update)
                     yield self._frame({"artifactUpdate": {**named, "artifact": made, "lastChunk": True}})
                 yield self._frame({"statusUpdate": {**named, "status": status}})
                 before, sent_at = told, monotonic_s()
@@ -192,7 +192,7 @@ class TaskStream(StreamingResponse):
             with suppress(TimeoutError):
                 async with asyncio.timeout(sent_at + silence_s(pace) - monotonic_s()):
                     await self._news.wait()
-            if await gate_of(self._request).still(self._request) != self._here.who:
+            if await authenticator_of(self._request).current_principal(self._request) != self._here.who:
                 return
 
     async def _sent_parts(self, *, is_last: bool, is_final: bool) -> AsyncIterator[Part]:

@@ -9,7 +9,7 @@ from osprotocol import __version__
 from osprotocol.engine import Update
 from osprotocol.protocol.events import WorkflowInfo
 from osprotocol.protocol.run import RunStatus
-from osprotocol.server.agents.gateway import Desk
+from osprotocol.server.agents.gateway import Gateway
 from osprotocol.server.agents.run_status import failure_of, message_of, result_of, state_of
 
 CONTEXT, MESSAGE = "a2a-context", "a2a-message"
@@ -50,15 +50,15 @@ def card_of(infos: Iterable[WorkflowInfo], name: str, url: str) -> dict[str, Any
     }
 
 
-async def task_of(desk: Desk, update: Update, *, with_artifacts: bool = True) -> dict[str, Any]:
+async def task_of(gateway: Gateway, update: Update, *, with_artifacts: bool = True) -> dict[str, Any]:
     """A run as a task."""
     task: dict[str, Any] = {
         "id": update.run_id,
         "contextId": context_of(update),
-        "status": await status_of(desk, update),
+        "status": await status_of(gateway, update),
     }
     if with_artifacts and update.status is RunStatus.COMPLETED:
-        task["artifacts"] = [await artifact_of(desk, update)]
+        task["artifacts"] = [await artifact_of(gateway, update)]
     return task
 
 
@@ -67,7 +67,7 @@ def context_of(update: Update) -> str:
     return update.read().labels.get(CONTEXT, update.run_id)
 
 
-async def status_of(desk: Desk, update: Update) -> dict[str, Any]:
+async def status_of(gateway: Gateway, update: Update) -> dict[str, Any]:
     """Where a run stands, with the questions that it asks."""
     shown = {"timestamp": update.read().to_wire()["updatedAt"]}
     if update.status is RunStatus.COMPLETED:
@@ -75,7 +75,7 @@ async def status_of(desk: Desk, update: Update) -> dict[str, Any]:
     if update.status.is_final:
         said = _said(update, [{"text": failure_of(update.read())}])
         return {**shown, "state": STATES[update.status], "message": said}
-    told = await state_of(desk, update)
+    told = await state_of(gateway, update)
     # What an agent can answer comes first; attention is for operators.
     asked = sorted(told.get("requests", ()), key=lambda one: one["kind"] == "attention")
     needs_input = update.status is RunStatus.AWAITING and any(one["kind"] != "attention" for one in asked)
@@ -92,9 +92,9 @@ def _said(update: Update, parts: list[dict[str, Any]]) -> dict[str, Any]:
     return {**named, "role": "ROLE_AGENT", "parts": parts}
 
 
-async def artifact_of(desk: Desk, update: Update) -> dict[str, Any]:
+async def artifact_of(gateway: Gateway, update: Update) -> dict[str, Any]:
     """The result of a run. One that is made of parts goes out as it is, so that workflows can give files."""
-    value = await result_of(desk, update)
+    value = await result_of(gateway, update)
     if isinstance(value, dict) and set(value) == {"parts"} and isinstance(value["parts"], list):
         parts = value["parts"]
     else:

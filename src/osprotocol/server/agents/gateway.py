@@ -1,4 +1,4 @@
-"""`Desk`: the operations on runs that an agent performs for a person. `ServedDesk` is the variant inside a server."""
+"""`Gateway`: the operations on runs that an agent performs for a person. `ServerGateway` is the one in a server."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ from osprotocol.protocol.http import ApproveBody, RespondBody
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunOptions
 from osprotocol.server.auth.authenticator import acting_as
-from osprotocol.server.auth.permissions import Permission, right_to_answer
-from osprotocol.server.eligibility import blocked
+from osprotocol.server.auth.permissions import Permission, permission_to_answer
+from osprotocol.server.eligibility import denial_text
 from osprotocol.server.routes.requests import respond, vote
-from osprotocol.server.state import ServingFor
+from osprotocol.server.state import ScopedState
 from osprotocol.workflow import Workflow, known_workflows, served_workflow
 
 _POLL_INTERVAL_S = 1.0
@@ -31,7 +31,7 @@ _ANSWER_HINT_BY_CHANNEL: dict[Channel, str] = {
 }
 
 
-class Desk:
+class Gateway:
     """An agent's access to a client's runs, with the permissions of the person who started the process.
 
     Args:
@@ -63,25 +63,25 @@ class Desk:
         """Return whether this person's answer would count if it came through a channel for people."""
         return await is_for(self.engine, request, self.person)
 
-    def page_of(self, request: Request) -> str | None:
+    def page_url(self, request: Request) -> str | None:
         """Return the URL at which a person answers in a browser; None without a console."""
         return None if self._address is None else f"{self._address}/requests/{quote(request.id, safe='')}"
 
-    def url_of_file(self, request: Request, sha256: str) -> str | None:
+    def file_url(self, request: Request, sha256: str) -> str | None:
         """Return the URL of a request's file in the HTTP API; None without a server."""
         if self._address is None:
             return None
         return f"{self._address}/api/v1/requests/{quote(request.id, safe='')}/files/{sha256}"
 
-    def takes(self, request: Request) -> bool:
+    def accepts_answer(self, request: Request) -> bool:
         """Return whether an answer through this channel counts. An agent may give it, so approvals must allow it."""
         return request.kind == "input" or (request.kind == "approval" and self.channel in request.channels)
 
-    async def way_to_answer(self, request: Request) -> str:
+    async def answer_instructions(self, request: Request) -> str:
         """Return a text that says who answers a request, and how."""
-        if self.takes(request) and await self.can_answer(request):
+        if self.accepts_answer(request) and await self.can_answer(request):
             return _ANSWER_HINT_BY_CHANNEL[self.channel]
-        page = self.page_of(request)
+        page = self.page_url(request)
         if page is not None:
             return f"a person answers at {page}"
         verb = {"approval": "approve", "input": "respond"}.get(request.kind, "show")
@@ -131,7 +131,7 @@ class Desk:
         await execution.cancel(reason)
 
 
-class ServedDesk(Desk):
+class ServerGateway(Gateway):
     """The gateway for one request to a server: permission checks, person and audit log are those of the HTTP API.
 
     Args:
@@ -139,7 +139,7 @@ class ServedDesk(Desk):
         channel: the channel that votes come through.
     """
 
-    def __init__(self, here: ServingFor, channel: Channel) -> None:
+    def __init__(self, here: ScopedState, channel: Channel) -> None:
         super().__init__(here.client, channel, here.address)
         self._here = here
         self._who = here.who
@@ -155,7 +155,7 @@ class ServedDesk(Desk):
 
     async def can_answer(self, request: Request) -> bool:
         """Return whether this person can answer, by the same rules as in the console."""
-        return not await blocked(self._here, request)
+        return not await denial_text(self._here, request)
 
     async def _start(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions | None) -> Update:
         self._who.check(Permission.START)
@@ -173,7 +173,7 @@ class ServedDesk(Desk):
 
     async def respond(self, request: Request, value: Any) -> None:
         """Answer as the HTTP API does."""
-        self._who.check(right_to_answer(request.kind))
+        self._who.check(permission_to_answer(request.kind))
         with acting_as(self._who):
             await respond(self._here, request, RespondBody(value=value, seen=request.seen))
 

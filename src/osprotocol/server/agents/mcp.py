@@ -34,7 +34,7 @@ from osprotocol.errors import (
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.server.agents.elicitation import form_of, key_of, link_to, value_of
-from osprotocol.server.agents.gateway import Desk, find, wait_until
+from osprotocol.server.agents.gateway import Gateway, find, wait_until
 from osprotocol.server.agents.mcp_back_channel import back_channel_of
 from osprotocol.server.agents.run_status import message_of, state_of, text_of
 from osprotocol.server.agents.tools import MOMENT_S, PATIENCE_S, RUN_TOOLS, is_at_rest, tools_of, workflows_by_tool
@@ -49,7 +49,7 @@ _INSTRUCTIONS = (
 )
 
 Context = ServerRequestContext[Any, Any]
-DeskOf = Callable[[Context], Desk]
+GatewayOf = Callable[[Context], Gateway]
 Asks = dict[str, dict[str, Any]]
 
 
@@ -91,15 +91,15 @@ def declared(ctx: Context) -> Declared:
     return Declared(is_modern and TASKS in extensions, form, url, is_modern)
 
 
-def mcp_server(desk_of: DeskOf, keys: Sequence[str] | None = None, patience_s: float = PATIENCE_S) -> Server[Any]:
+def mcp_server(gateway_of: GatewayOf, keys: Sequence[str] | None = None, patience_s: float = PATIENCE_S) -> Server[Any]:
     """An MCP server for runs.
 
     Args:
-        desk_of: the runs for whoever sends a request.
+        gateway_of: the runs for whoever sends a request.
         keys: seal what clients bring back. Servers of the same runs share them; by default they end with the process.
         patience_s: how long a call waits for its run, for clients without tasks.
     """
-    handlers = _Handlers(desk_of, patience_s)
+    handlers = _Handlers(gateway_of, patience_s)
     server: Server[Any] = Server("osprotocol", version=__version__, instructions=_INSTRUCTIONS)
     server.add_request_handler("tools/list", types.PaginatedRequestParams, handlers.list_tools)
     server.add_request_handler("tools/call", types.CallToolRequestParams, handlers.call_tool)
@@ -109,7 +109,7 @@ def mcp_server(desk_of: DeskOf, keys: Sequence[str] | None = None, patience_s: f
     server.extensions[TASKS] = {}
 
     def person_of(ctx: Context) -> str:
-        return desk_of(ctx).person
+        return gateway_of(ctx).person
 
     security = (
         RequestStateSecurity.ephemeral(ttl=STATE_S)
@@ -130,9 +130,9 @@ def content(data: dict[str, Any], text: str | None = None, *, is_error: bool = F
     }
 
 
-async def _outcome(desk: Desk, update: Update) -> dict[str, Any]:
+async def _outcome(gateway: Gateway, update: Update) -> dict[str, Any]:
     """The result of a workflow's tool for a final run. Its text is the run's result or error alone."""
-    state = await state_of(desk, update)
+    state = await state_of(gateway, update)
     is_error = "error" in state
     return content(state, text_of(state["error" if is_error else "result"]), is_error=is_error)
 
@@ -158,78 +158,78 @@ def _for_tasks(handle: Callable[[Context, Any], Awaitable[dict[str, Any]]]) -> C
 class _Handlers:
     """The methods of the server."""
 
-    def __init__(self, desk_of: DeskOf, patience_s: float) -> None:
-        self._desk_of = desk_of
+    def __init__(self, gateway_of: GatewayOf, patience_s: float) -> None:
+        self._gateway_of = gateway_of
         self._patience_s = patience_s
 
     async def list_tools(self, ctx: Context, params: Any) -> dict[str, Any]:
-        return {"resultType": "complete", "tools": tools_of(self._desk_of(ctx)), "ttlMs": 0, "cacheScope": "private"}
+        return {"resultType": "complete", "tools": tools_of(self._gateway_of(ctx)), "ttlMs": 0, "cacheScope": "private"}
 
     async def call_tool(self, ctx: Context, params: types.CallToolRequestParams) -> dict[str, Any]:
-        desk, given = self._desk_of(ctx), params.arguments or {}
+        gateway, given = self._gateway_of(ctx), params.arguments or {}
         try:
             tool = RUN_TOOLS.get(params.name)
             if tool is not None:
-                return content(await tool.call(desk, given))
+                return content(await tool.call(gateway, given))
             run_id = params.request_state  # sealed: ours, for this person and these arguments
             if run_id is None:
-                workflow = workflows_by_tool(desk.engine.workflows()).get(params.name)
+                workflow = workflows_by_tool(gateway.engine.workflows()).get(params.name)
                 if workflow is None:
                     raise MCPError(code=types.INVALID_PARAMS, message=f"unknown tool: {params.name[:80]}")
-                run_id = (await desk.start(workflow.name, given)).run_id
+                run_id = (await gateway.start(workflow.name, given)).run_id
             responses = {key: one.model_dump(by_alias=True) for key, one in (params.input_responses or {}).items()}
-            return await self._follow(ctx, desk, run_id, responses)
+            return await self._follow(ctx, gateway, run_id, responses)
         except OSProtocolError as error:
             return content({"error": str(error)}, str(error), is_error=True)
 
-    async def _follow(self, ctx: Context, desk: Desk, run_id: str, responses: dict[str, Any]) -> dict[str, Any]:
+    async def _follow(self, ctx: Context, gateway: Gateway, run_id: str, responses: dict[str, Any]) -> dict[str, Any]:
         """Wait for a run and put its questions to the client, each once; else say where the run stands."""
         can, heard = declared(ctx), set[str]()
         while True:
             heard |= responses.keys()
-            opened = await take_answers(desk, can, run_id, responses)
+            opened = await take_answers(gateway, can, run_id, responses)
 
             def is_enough(update: Update, opened: set[str] = opened) -> bool:
                 asked = {one.request_id for one in update.read().waiting_on}
                 return is_at_rest(update) and (update.status.is_final or not opened & asked)
 
-            update = await wait_until(desk.engine, run_id, is_enough, MOMENT_S if can.tasks else self._patience_s)
+            update = await wait_until(gateway.engine, run_id, is_enough, MOMENT_S if can.tasks else self._patience_s)
             if update.status.is_final:
-                return await _outcome(desk, update)
-            asks = {key: ask for key, ask in (await asks_of(desk, can, update)).items() if key not in heard}
+                return await _outcome(gateway, update)
+            asks = {key: ask for key, ask in (await asks_of(gateway, can, update)).items() if key not in heard}
             if not asks:
                 break
             if can.is_modern:
                 return {"resultType": "input_required", "inputRequests": asks, "requestState": run_id}
-            responses = {key: await _ask_back(ctx, desk, run_id, key, ask["params"]) for key, ask in asks.items()}
+            responses = {key: await _ask_back(ctx, gateway, run_id, key, ask["params"]) for key, ask in asks.items()}
         if can.tasks:
             return {"resultType": "task", **_task(update), "status": "working"}
         advice = "tell the user what the run waits for; it continues by itself, and get_run shows its result"
-        return content({**await state_of(desk, update), "next": advice})
+        return content({**await state_of(gateway, update), "next": advice})
 
     async def get_task(self, ctx: Context, params: TaskParams) -> dict[str, Any]:
-        desk = self._desk_of(ctx)
-        update = await find(desk.engine, params.task_id)
+        gateway = self._gateway_of(ctx)
+        update = await find(gateway.engine, params.task_id)
         if update.status is RunStatus.CANCELLED:
             return {**_task(update), "status": "cancelled"}
         if update.status.is_final:
-            return {**_task(update), "status": "completed", "result": await _outcome(desk, update)}
-        asks = await asks_of(desk, declared(ctx), update)
+            return {**_task(update), "status": "completed", "result": await _outcome(gateway, update)}
+        asks = await asks_of(gateway, declared(ctx), update)
         told: dict[str, Any] = {"status": "input_required", "inputRequests": asks} if asks else {"status": "working"}
-        message = message_of(await state_of(desk, update))
+        message = message_of(await state_of(gateway, update))
         return {**_task(update), **told, **({"statusMessage": redact_text(message)} if message else {})}
 
     async def update_task(self, ctx: Context, params: TaskUpdateParams) -> dict[str, Any]:
-        desk = self._desk_of(ctx)
-        await find(desk.engine, params.task_id)
-        await take_answers(desk, declared(ctx), params.task_id, params.input_responses)
+        gateway = self._gateway_of(ctx)
+        await find(gateway.engine, params.task_id)
+        await take_answers(gateway, declared(ctx), params.task_id, params.input_responses)
         return {}
 
     async def cancel_task(self, ctx: Context, params: TaskParams) -> dict[str, Any]:
-        desk = self._desk_of(ctx)
-        await find(desk.engine, params.task_id)
+        gateway = self._gateway_of(ctx)
+        await find(gateway.engine, params.task_id)
         with suppress(InvalidTransitionError, CancelVetoedError):  # it has ended, is about to, or goes on
-            await desk.cancel(params.task_id, None)
+            await gateway.cancel(params.task_id, None)
         return {}
 
 
@@ -242,22 +242,22 @@ def _task(update: Update) -> dict[str, Any]:
 # --------------------------------------------------------------------------------------------------------- questions
 
 
-async def asks_of(desk: Desk, can: Declared, update: Update) -> Asks:
+async def asks_of(gateway: Gateway, can: Declared, update: Update) -> Asks:
     """What a client can put to its person now, of all that a run asks."""
-    found = {key_of(one): await _ask_of(desk, can, one) for one in await open_requests(desk.engine, update)}
+    found = {key_of(one): await _ask_of(gateway, can, one) for one in await open_requests(gateway.engine, update)}
     return {key: {"method": "elicitation/create", "params": ask} for key, ask in found.items() if ask is not None}
 
 
-async def _ask_of(desk: Desk, can: Declared, request: Request) -> dict[str, Any] | None:
+async def _ask_of(gateway: Gateway, can: Declared, request: Request) -> dict[str, Any] | None:
     """A form, if its answer counts; else a link to the console. None if this person or client cannot help."""
-    if request.kind not in ("approval", "input") or not await desk.can_answer(request):
+    if request.kind not in ("approval", "input") or not await gateway.can_answer(request):
         return None
-    page = desk.page_of(request)
-    form = form_of(request, page) if can.form and desk.takes(request) else None
+    page = gateway.page_url(request)
+    form = form_of(request, page) if can.form and gateway.accepts_answer(request) else None
     return form or (link_to(request, page) if can.url and page is not None else None)
 
 
-async def take_answers(desk: Desk, can: Declared, run_id: str, responses: Mapping[str, Any]) -> set[str]:
+async def take_answers(gateway: Gateway, can: Declared, run_id: str, responses: Mapping[str, Any]) -> set[str]:
     """Give to a run what a person entered. Gives the requests that the person opened in the console instead.
 
     An answer to what is not asked any more, or was changed meanwhile, is passed over.
@@ -268,8 +268,8 @@ async def take_answers(desk: Desk, can: Declared, run_id: str, responses: Mappin
     opened = set[str]()
     if not responses:
         return opened
-    for request in await open_requests(desk.engine, await desk.engine.get(run_id)):
-        response, ask = responses.get(key_of(request)), await _ask_of(desk, can, request)
+    for request in await open_requests(gateway.engine, await gateway.engine.get(run_id)):
+        response, ask = responses.get(key_of(request)), await _ask_of(gateway, can, request)
         if not isinstance(response, dict) or ask is None:
             continue
         sent = response.get("content")
@@ -281,16 +281,16 @@ async def take_answers(desk: Desk, can: Declared, run_id: str, responses: Mappin
         with suppress(RequestClosedError, StaleRequestError):  # somebody was quicker
             if request.kind == "approval" and response.get("action") != "cancel":
                 reason = str(entered.get("reason") or "") or None
-                await desk.vote(request, _is_approved(request, is_accepted, entered), reason, request.seen)
+                await gateway.vote(request, _is_approved(request, is_accepted, entered), reason, request.seen)
             elif request.kind == "input" and is_accepted:
-                await desk.respond(request, value_of(request, entered))
+                await gateway.respond(request, value_of(request, entered))
     return opened
 
 
-async def take_late_answer(desk: Desk, modes: Collection[str], run_id: str, key: str, response: Any) -> None:
+async def take_late_answer(gateway: Gateway, modes: Collection[str], run_id: str, key: str, response: Any) -> None:
     """Give to a run what a client of 2025 answers to a call that does not wait in this process."""
     can = Declared(tasks=False, form="form" in modes, url="url" in modes, is_modern=False)
-    await take_answers(desk, can, run_id, {key: response})
+    await take_answers(gateway, can, run_id, {key: response})
 
 
 def _is_approved(request: Request, is_accepted: bool, entered: Mapping[str, Any]) -> bool:
@@ -305,13 +305,13 @@ def _is_approved(request: Request, is_accepted: bool, entered: Mapping[str, Any]
     return bool(decision == "approve")
 
 
-async def _ask_back(ctx: Context, desk: Desk, run_id: str, key: str, ask: Mapping[str, Any]) -> Any:
+async def _ask_back(ctx: Context, gateway: Gateway, run_id: str, key: str, ask: Mapping[str, Any]) -> Any:
     """Ask over a connection of the time before clients brought answers back themselves."""
     channel = back_channel_of(ctx.request)
     if channel is not None:
 
         async def is_asked() -> bool:
-            return key in await asks_of(desk, declared(ctx), await desk.engine.get(run_id))
+            return key in await asks_of(gateway, declared(ctx), await gateway.engine.get(run_id))
 
         return await channel.ask(run_id, key, ask, is_asked)
     session, related = ctx.session, ctx.request_id

@@ -22,9 +22,9 @@ from osprotocol._ids import Ids
 from osprotocol._tasks import cancel_all
 from osprotocol._values.parsing import parse
 from osprotocol.errors import NotSignedInError, TooManyRequestsError, UsageError
-from osprotocol.server.auth.authenticator import gate_of
+from osprotocol.server.auth.authenticator import authenticator_of
 from osprotocol.server.http.middleware import BODY_BYTES
-from osprotocol.server.state import ServingFor
+from osprotocol.server.state import ScopedState
 from osprotocol.server.streaming.frames import HEARTBEAT, MEDIA_TYPE
 from osprotocol.server.streaming.subscription import Subscription
 
@@ -38,7 +38,7 @@ _STREAM_HEADERS = [(b"content-type", MEDIA_TYPE.encode()), (b"x-accel-buffering"
 
 Answers = dict[tuple[str, str], asyncio.Future[Any]]
 """What calls in this process wait for, by the person and the id of the question."""
-TakeAnswer = Callable[[ServingFor, Collection[str], str, str, Any], Awaitable[None]]
+TakeAnswer = Callable[[ScopedState, Collection[str], str, str, Any], Awaitable[None]]
 
 
 class BackChannels:
@@ -71,12 +71,12 @@ class BackChannels:
             channel = scope[_IN_SCOPE] = BackChannel(request, send, modes, self._answers)
             send = channel.send_result
         elif modes and "method" not in sent and isinstance(sent.get("id"), str):
-            await self._take(ServingFor(request), modes, sent["id"], sent.get("result", _DISMISSED))
+            await self._take(ScopedState(request), modes, sent["id"], sent.get("result", _DISMISSED))
             await Response(status_code=202)(scope, receive, send)
             return
         await self._app(scope, receive_again, send)
 
-    async def _take(self, here: ServingFor, modes: Collection[str], question: str, response: Any) -> None:
+    async def _take(self, here: ScopedState, modes: Collection[str], question: str, response: Any) -> None:
         waiting = self._answers.get((here.who.name, question))
         if waiting is not None and not waiting.done():
             waiting.set_result(response)
@@ -114,7 +114,7 @@ class BackChannel:
         Raises:
             NotSignedInError: the person's rights have changed meanwhile.
         """
-        here = ServingFor(self._request)
+        here = ScopedState(self._request)
         if self._is_over:
             return _DISMISSED
         try:
@@ -137,18 +137,18 @@ class BackChannel:
             return _DISMISSED
         finally:
             del self._answers[here.who.name, question]
-            here.hub.leave(subscription)
+            here.hub.unsubscribe(subscription)
             await cancel_all(*watchers)
 
     async def _while_asked(
-        self, here: ServingFor, subscription: Subscription, is_asked: Callable[[], Awaitable[bool]]
+        self, here: ScopedState, subscription: Subscription, is_asked: Callable[[], Awaitable[bool]]
     ) -> None:
         subscription.go_live()
         while await is_asked():
             await subscription.next(here.hub.pace.heartbeat_s)
-            if await gate_of(self._request).still(self._request) != here.who:
+            if await authenticator_of(self._request).current_principal(self._request) != here.who:
                 raise NotSignedInError("the token or its roles have changed during the call")
-            if subscription.over.is_set():
+            if subscription.finished.is_set():
                 self._is_over = True
                 return
             await self._send_chunk(HEARTBEAT)

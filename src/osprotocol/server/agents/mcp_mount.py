@@ -1,4 +1,4 @@
-"""`McpSite`: mounts the MCP server at ``/mcp``. Its SDK is imported in the background after startup."""
+"""`McpMount`: mounts the MCP server at ``/mcp``. Its SDK is imported in the background after startup."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from starlette.types import Receive, Scope, Send
 
 from osprotocol._extras import has_extra, require_extra
 from osprotocol._tasks import cancel_all
-from osprotocol.server.agents.gateway import ServedDesk
+from osprotocol.server.agents.gateway import ServerGateway
 from osprotocol.server.agents.mcp_back_channel import BackChannels
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.state import ServingFor
+from osprotocol.server.state import ScopedState
 
 if TYPE_CHECKING:
     from mcp.server.streamable_http_manager import StreamableHTTPSessionManager
@@ -28,7 +28,7 @@ _PRELOAD_AFTER_S = 0.25
 """An import slows the server's startup even from a thread, so it waits this long."""
 
 
-class McpSite:
+class McpMount:
     """Serves MCP clients statelessly, so that any server on the same runs can handle the next request.
 
     Args:
@@ -87,17 +87,17 @@ def _load() -> Any:
     return import_module("osprotocol.server.agents.mcp")
 
 
-async def _take_late_answer(here: ServingFor, modes: Collection[str], run_id: str, key: str, response: Any) -> None:
+async def _take_late_answer(here: ScopedState, modes: Collection[str], run_id: str, key: str, response: Any) -> None:
     mcp = await asyncio.to_thread(_load)
-    await mcp.take_late_answer(ServedDesk(here, "mcp"), modes, run_id, key, response)
+    await mcp.take_late_answer(ServerGateway(here, "mcp"), modes, run_id, key, response)
 
 
 def _new_session_manager(keys: list[str]) -> StreamableHTTPSessionManager:
     mcp = _load()
     manager: Any = import_module("mcp.server.streamable_http_manager").StreamableHTTPSessionManager
 
-    def gateway_of(ctx: Any) -> ServedDesk:
-        return ServedDesk(ServingFor(ctx.request), "mcp")
+    def gateway_of(ctx: Any) -> ServerGateway:
+        return ServerGateway(ScopedState(ctx.request), "mcp")
 
     instance: StreamableHTTPSessionManager = manager(
         mcp.mcp_server(gateway_of, keys), json_response=True, stateless=True
@@ -108,7 +108,7 @@ def _new_session_manager(keys: list[str]) -> StreamableHTTPSessionManager:
 class _DelegatedResponse(Response):
     """A response that delegates to another ASGI application."""
 
-    def __init__(self, app: McpSite) -> None:
+    def __init__(self, app: McpMount) -> None:
         super().__init__()
         self._app = app
 

@@ -16,7 +16,7 @@ from osprotocol.protocol.large import preview
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.server.agents.gateway import Desk
+from osprotocol.server.agents.gateway import Gateway
 
 _TEXT, _OBJECTS = {"type": "string"}, {"type": "array", "items": {"type": "object"}}
 STATE_SCHEMA = {
@@ -44,7 +44,7 @@ _LABEL_BY_DETAIL = {
 }
 
 
-async def result_of(gateway: Desk, update: Update) -> Any:
+async def result_of(gateway: Gateway, update: Update) -> Any:
     """Return a completed run's result. A person who may not read all of a large result gets its preview."""
     shown, large = preview(update.result)
     if large is not None:
@@ -72,7 +72,7 @@ def failure_of(run: RunSnapshot) -> str | None:
             return f"run {run.id} failed: {error}"
 
 
-async def state_of(gateway: Desk, update: Update) -> dict[str, Any]:
+async def state_of(gateway: Gateway, update: Update) -> dict[str, Any]:
     """Return a run's state, with its result or error, or with what it waits for and how to answer."""
     run = update.read()
     state: dict[str, Any] = {"run": run.id, "workflow": run.workflow, "status": run.status.value}
@@ -92,7 +92,7 @@ async def state_of(gateway: Desk, update: Update) -> dict[str, Any]:
     return state | run.model_dump(mode="json", by_alias=True, exclude_defaults=True, include=_RUN_FIELDS)
 
 
-async def _request_fields(gateway: Desk, request: Request) -> dict[str, Any]:
+async def _request_fields(gateway: Gateway, request: Request) -> dict[str, Any]:
     """Return every field of a request that the HTTP API sets, and how to answer it."""
     fields: dict[str, Any] = {"request": request.id, "kind": request.kind, "prompt": request.prompt}
     if request.kind == "approval":
@@ -100,8 +100,8 @@ async def _request_fields(gateway: Desk, request: Request) -> dict[str, Any]:
     fields |= request.model_dump(mode="json", by_alias=True, exclude_defaults=True, exclude={"id", "status", "digest"})
     files = attachments_in([request.payload, request.original])
     if files:
-        fields["files"] = [{**one._asdict(), "url": gateway.url_of_file(request, one.sha256)} for one in files]
-    return {**fields, "seen": request.seen, "toAnswer": await gateway.way_to_answer(request)}
+        fields["files"] = [{**one._asdict(), "url": gateway.file_url(request, one.sha256)} for one in files]
+    return {**fields, "seen": request.seen, "toAnswer": await gateway.answer_instructions(request)}
 
 
 def message_of(state: Mapping[str, Any]) -> str:

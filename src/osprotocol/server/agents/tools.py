@@ -12,7 +12,7 @@ from osprotocol.engine import Filter, Update
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.events import WorkflowInfo
 from osprotocol.protocol.run import RunStatus
-from osprotocol.server.agents.gateway import Desk, wait_until
+from osprotocol.server.agents.gateway import Gateway, wait_until
 from osprotocol.server.agents.run_status import STATE_SCHEMA, state_of
 from osprotocol.server.auth.permissions import Permission
 
@@ -52,7 +52,7 @@ class RunTool:
     description: str
     needs: Permission
     properties: dict[str, Any]
-    act: Callable[[Desk, Arguments], Awaitable[Any]]
+    act: Callable[[Gateway, Arguments], Awaitable[Any]]
     required: tuple[str, ...] = ()
     only_reads: bool = False
     output: dict[str, Any] = field(default_factory=lambda: STATE_SCHEMA)
@@ -69,7 +69,7 @@ class RunTool:
         schemas = {"inputSchema": self.schema, "outputSchema": self.output}
         return {"name": self.name, "description": self.description, **schemas, "annotations": hints}
 
-    async def call(self, desk: Desk, given: Arguments) -> Any:
+    async def call(self, gateway: Gateway, given: Arguments) -> Any:
         """Do it; gives JSON data.
 
         Raises:
@@ -78,13 +78,13 @@ class RunTool:
         problems = problems_in(dict(given), self.schema)
         if problems:
             raise InvalidValueError(f"input of tool {self.name!r}", problems)
-        return await self.act(desk, given)
+        return await self.act(gateway, given)
 
 
-async def _list_runs(desk: Desk, given: Arguments) -> Any:
+async def _list_runs(gateway: Gateway, given: Arguments) -> Any:
     status = (RunStatus(given["status"]),) if "status" in given else ()
     chosen = Filter(status=status, workflow=given.get("workflow"), text=given.get("text"))
-    page = await desk.engine.list_runs(chosen, _LISTED, None)
+    page = await gateway.engine.list_runs(chosen, _LISTED, None)
     found = [
         {
             "run": run.id,
@@ -98,16 +98,16 @@ async def _list_runs(desk: Desk, given: Arguments) -> Any:
     return {"runs": found, "more": page.next_cursor is not None}
 
 
-async def _get_run(desk: Desk, given: Arguments) -> Any:
-    update = await desk.engine.get(given["run"])
+async def _get_run(gateway: Gateway, given: Arguments) -> Any:
+    update = await gateway.engine.get(given["run"])
     if given.get("wait") and not update.status.is_final:
         before = _rest_of(update)
 
         def is_news(now: Update) -> bool:
             return is_at_rest(now) and _rest_of(now) != before
 
-        update = await wait_until(desk.engine, update.run_id, is_news, given["wait"])
-    return await state_of(desk, update)
+        update = await wait_until(gateway.engine, update.run_id, is_news, given["wait"])
+    return await state_of(gateway, update)
 
 
 def is_at_rest(update: Update) -> bool:
@@ -120,24 +120,24 @@ def _rest_of(update: Update) -> tuple[RunStatus, frozenset[Any]]:
     return update.status, frozenset((one.kind, one.request_id, one.since) for one in update.read().waiting_on)
 
 
-async def _answer(desk: Desk, given: Arguments) -> Any:
-    request = await desk.engine.find_request(given["request"])
+async def _answer(gateway: Gateway, given: Arguments) -> Any:
+    request = await gateway.engine.find_request(given["request"])
     if request.kind == "approval":
         if "decision" not in given:
             raise InvalidValueError("input of tool 'answer'", (("$.decision", "is missing; this is an approval"),))
         is_approved = given["decision"] == "approve"
-        await desk.vote(request, is_approved, given.get("reason"), given.get("seen"), given.get("value"))
+        await gateway.vote(request, is_approved, given.get("reason"), given.get("seen"), given.get("value"))
     elif "value" not in given:
         raise InvalidValueError("input of tool 'answer'", (("$.value", f"is missing; this is an {request.kind}"),))
     else:
-        await desk.respond(request, given["value"])
-    return await state_of(desk, await wait_until(desk.engine, request.run_id, is_at_rest, MOMENT_S))
+        await gateway.respond(request, given["value"])
+    return await state_of(gateway, await wait_until(gateway.engine, request.run_id, is_at_rest, MOMENT_S))
 
 
-async def _cancel_run(desk: Desk, given: Arguments) -> Any:
-    run_id = (await desk.engine.get(given["run"])).run_id
-    await desk.cancel(run_id, given.get("reason"))
-    return await state_of(desk, await wait_until(desk.engine, run_id, lambda now: now.status.is_final, MOMENT_S))
+async def _cancel_run(gateway: Gateway, given: Arguments) -> Any:
+    run_id = (await gateway.engine.get(given["run"])).run_id
+    await gateway.cancel(run_id, given.get("reason"))
+    return await state_of(gateway, await wait_until(gateway.engine, run_id, lambda now: now.status.is_final, MOMENT_S))
 
 
 RUN_TOOLS = {
@@ -207,9 +207,9 @@ def workflows_by_tool(infos: Iterable[WorkflowInfo]) -> dict[str, WorkflowInfo]:
     return found
 
 
-def tools_of(desk: Desk) -> list[dict[str, Any]]:
+def tools_of(gateway: Gateway) -> list[dict[str, Any]]:
     """What this person may use."""
-    infos = workflows_by_tool(desk.engine.workflows()) if desk.may(Permission.START) else {}
+    infos = workflows_by_tool(gateway.engine.workflows()) if gateway.may(Permission.START) else {}
     flows = [
         {
             "name": name,
@@ -219,4 +219,4 @@ def tools_of(desk: Desk) -> list[dict[str, Any]]:
         }
         for name, info in infos.items()
     ]
-    return [*flows, *(tool.shown() for tool in RUN_TOOLS.values() if desk.may(tool.needs))]
+    return [*flows, *(tool.shown() for tool in RUN_TOOLS.values() if gateway.may(tool.needs))]

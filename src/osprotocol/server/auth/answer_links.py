@@ -11,7 +11,7 @@ from osprotocol._lifecycle.eligibility import identity
 from osprotocol.errors import NotPermittedError
 from osprotocol.protocol import request as protocol
 from osprotocol.server.auth import csrf, permissions
-from osprotocol.server.auth.authenticator import gate_of
+from osprotocol.server.auth.authenticator import authenticator_of
 from osprotocol.server.auth.permissions import Permission, Principal
 
 FIELD = "code"
@@ -53,7 +53,7 @@ async def _link_principal(request: Request) -> Principal | None:
     """
     form = None if request.method in csrf.SAFE_METHODS else await request.form(max_files=0, max_fields=csrf.FORM_FIELDS)
     code = (request.query_params if form is None else form).get(FIELD)
-    authenticator = gate_of(request)
+    authenticator = authenticator_of(request)
     if not isinstance(code, str) or not 0 < len(code) <= _MAX_CODE_CHARACTERS:
         return None
     if authenticator.company.named_by_proxy(request) is not None:  # the proxy signs every user in
@@ -61,19 +61,19 @@ async def _link_principal(request: Request) -> Principal | None:
     if form is not None:
         csrf.check_from_our_page(request, "answer a request")
         _check_user_activated(request, form)
-    signed_in = await authenticator.still(request)
+    signed_in = await authenticator.current_principal(request)
     if signed_in is not None and form is None:
         return None
     request_id: str = request.path_params["request_id"]
     link = await authenticator.services.links.find_answer(code, request_id)
     if link is None:
-        authenticator.throttle.spend("unknown links", authenticator.address(request))
+        authenticator.rate_limiter.spend("unknown links", authenticator.address(request))
         return None
     if signed_in is not None and identity(signed_in.name) != identity(link.user.name):
         advice = "open the request again to answer it yourself"
         raise NotPermittedError(signed_in.name, f"answer as {link.user.name}", advice)
     via = f"link {link.id}"
-    authenticator.throttle.check_request(via, request.method, request.url.path)
+    authenticator.rate_limiter.check_request(via, request.method, request.url.path)
     return Principal.of(link.user, via, authenticator.settings, request=request_id)
 
 

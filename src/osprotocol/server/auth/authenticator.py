@@ -17,7 +17,7 @@ from osprotocol.errors import NotSignedInError, OSProtocolError
 from osprotocol.server.auth import csrf
 from osprotocol.server.auth.passwords import Passwords
 from osprotocol.server.auth.permissions import Permission, Principal
-from osprotocol.server.auth.rate_limit import Throttle, address_of
+from osprotocol.server.auth.rate_limit import RateLimiter, address_of
 from osprotocol.server.auth.sessions import Sessions
 from osprotocol.server.sso.company import Company
 
@@ -30,28 +30,28 @@ _SERVER_KEY_SETTING = "server_key"
 _MAX_TOKEN_CHARACTERS = 200
 
 
-class Gate:
-    """Authenticates requests. Each server has one, which a route gets with `gate_of`.
+class Authenticator:
+    """Authenticates requests. Each server has one, which a route gets with `authenticator_of`.
 
     Attributes:
         settings, services: those of the server.
         clock: decides when sessions expire.
         sessions: the browser sessions.
-        throttle: the rate limits.
+        rate_limiter: the rate limits.
         passwords: hashes and verifies passwords.
         company: single sign-on.
     """
 
-    def __init__(self, settings: ServerSettings, services: Services, throttle: Throttle | None = None) -> None:
+    def __init__(self, settings: ServerSettings, services: Services, throttle: RateLimiter | None = None) -> None:
         self.settings, self.services = settings, services
         self._key: bytes | None = None
         self.clock: Clock = services.clock
-        self.throttle = throttle or Throttle()
+        self.rate_limiter = throttle or RateLimiter()
         self.passwords = Passwords()
         self.company = Company(settings, services, self.clock)
         self._rights_changed = asyncio.Event()
         self._version_read: asyncio.Task[str | None] | None = None
-        self.sessions = Sessions(services, settings, self.clock, self.changed)
+        self.sessions = Sessions(services, settings, self.clock, self.notify_rights_changed)
 
     async def identify(self, request: Request) -> Principal | None:
         """Authenticate a request and count it against the rate limits. Return None without a token or a valid session.
@@ -64,28 +64,28 @@ class Gate:
         try:
             principal = await self._find_principal(request)
         except NotSignedInError:  # only failures count per address: valid callers may share one with an attacker
-            self.throttle.spend("requests with a wrong token", self.address(request))
+            self.rate_limiter.spend("requests with a wrong token", self.address(request))
             raise
         if principal is None:
             if self.sessions.cookie_name(request) in request.cookies:
-                self.throttle.spend("requests with a wrong token", self.address(request))
+                self.rate_limiter.spend("requests with a wrong token", self.address(request))
             return None
         limit_key = principal.via if principal.session is None else principal.name
-        self.throttle.check_request(limit_key, request.method, request.url.path)
+        self.rate_limiter.check_request(limit_key, request.method, request.url.path)
         if principal.session is not None:
             request.state.csrf = csrf.make_token(await self.server_key(), principal.session)
             if request.method not in csrf.SAFE_METHODS:
                 await csrf.check_token(request, request.state.csrf)
         return principal
 
-    async def still(self, request: Request) -> Principal | None:
+    async def current_principal(self, request: Request) -> Principal | None:
         """Return the request's principal as of now, or None. Applies no rate limit and no CSRF check."""
         try:
             return await self._find_principal(request)
         except NotSignedInError:
             return None
 
-    async def rights_change(self, request: Request, who: Principal, interval_s: float) -> None:
+    async def wait_for_rights_change(self, request: Request, who: Principal, interval_s: float) -> None:
         """Wait until a principal's credentials become invalid or its rights change.
 
         Args:
@@ -96,7 +96,7 @@ class Gate:
         while True:
             change = self._rights_changed
             with suppress(OSProtocolError):  # retried later; a failed read is no reason to end a stream
-                if await self.still(request) != who:
+                if await self.current_principal(request) != who:
                     return
             with suppress(TimeoutError):
                 async with asyncio.timeout(interval_s):
@@ -115,8 +115,8 @@ class Gate:
                 self._version_read = asyncio.create_task(self._read_version())
             version = await asyncio.shield(self._version_read)
             if version != checked_version:
-                with suppress(OSProtocolError):  # as in `rights_change`
-                    if await self.still(request) != who:
+                with suppress(OSProtocolError):  # as in `wait_for_rights_change`
+                    if await self.current_principal(request) != who:
                         return False
                     checked_version = version
             return True
@@ -130,7 +130,7 @@ class Gate:
         except OSProtocolError:
             return None
 
-    def changed(self) -> None:
+    def notify_rights_changed(self) -> None:
         """Make streams check their principal's rights immediately. Call it after changing users or tokens."""
         self._rights_changed.set()
         self._rights_changed = asyncio.Event()
@@ -175,9 +175,9 @@ class Gate:
         return self._key
 
 
-def gate_of(request: Request) -> Gate:
+def authenticator_of(request: Request) -> Authenticator:
     """Return the server's authenticator."""
-    authenticator: Gate = request.app.state.gate
+    authenticator: Authenticator = request.app.state.authenticator
     return authenticator
 
 

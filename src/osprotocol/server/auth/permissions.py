@@ -53,7 +53,7 @@ _GLOBAL_PERMISSIONS = frozenset((Permission.WORKERS, Permission.PEOPLE, Permissi
 """Permissions that affect all workflows. For example, a user who can create users can create an unlimited one."""
 
 
-def right_to_answer(kind: str) -> Permission:
+def permission_to_answer(kind: str) -> Permission:
     """Return the permission needed to answer a request. Attention requests concern code, so they go to operators."""
     return Permission.STEER if kind == "attention" else Permission.ANSWER
 
@@ -142,7 +142,7 @@ def allow(permission: Permission) -> Any:
             return None
         principal: Principal | None = getattr(request.state, "principal", None)
         if principal is None:
-            principal = request.state.principal = await request.app.state.gate.identify(request)
+            principal = request.state.principal = await request.app.state.authenticator.identify(request)
         if principal is None:
             raise NotSignedInError()
         principal.check(permission)

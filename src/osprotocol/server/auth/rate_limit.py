@@ -98,7 +98,7 @@ class Buckets:
         self._spent_by_key.pop(key, None)
 
 
-class Throttle:
+class RateLimiter:
     """All rate limits of a server."""
 
     def __init__(self, now: Callable[[], float] = monotonic_s, bound: int = BUCKETS) -> None:
@@ -144,12 +144,12 @@ class Throttle:
         pairs.take((address, person))
         persons.take(person)
 
-    def signed_in(self, address: str, name: str) -> None:
+    def record_sign_in(self, address: str, name: str) -> None:
         """Reset the counts of the address, and of the user at that address, after a successful sign-in."""
         self._buckets_by_limit["pairs"].reset((address, identity(name[:200])))
         self._buckets_by_limit["failed sign-ins"].reset(address)
 
-    def notes_failure(self) -> bool:
+    def may_audit_failure(self) -> bool:
         """Return whether another failed sign-in may be written to the audit log, and count it if so."""
         with suppress(TooManyRequestsError):
             self.spend("notes", None)

@@ -41,7 +41,7 @@ def _redact_field(value: Any, fully: bool) -> Any:
     return redact(value, fully=fully) if isinstance(value, dict | list) else value
 
 
-def clean_event(event: Event, *, fully: bool, workflow: str | None = None) -> Event:
+def redact_event(event: Event, *, fully: bool, workflow: str | None = None) -> Event:
     """Return an event with its secrets redacted.
 
     Args:
@@ -133,7 +133,7 @@ class _RedactedUpdate(Update):
         return [redact_request(request, fully=self._fully) for request in self._update.requests()]
 
     def events(self) -> list[Event]:
-        return [clean_event(event, fully=self._fully) for event in self._update.events()]
+        return [redact_event(event, fully=self._fully) for event in self._update.events()]
 
 
 def redact_update(update: Update, run: RunSnapshot, *, fully: bool) -> Update:

@@ -30,7 +30,7 @@ _NAMED_AFTER_CHILD: Final = ("child.started", "child.completed")
 _FAILURES: Final = ("run.failed", "run.retrying", "run.cancelled")
 
 
-def may_tell_of_others(event_type: str) -> bool:
+def may_reference_other_runs(event_type: str) -> bool:
     """Return whether events of a type can contain data of another run."""
     return event_type.startswith("child.") or event_type in _FAILURES
 
@@ -106,7 +106,7 @@ class Scope:
 
     async def _name_and_data(self, event: Event | EventHead) -> tuple[str | None, Any]:
         name, data = event.name, event.data
-        if not self._is_limited or not may_tell_of_others(event.type) or not isinstance(data, dict):
+        if not self._is_limited or not may_reference_other_runs(event.type) or not isinstance(data, dict):
             return name, data
         if event.type in _NAMED_AFTER_CHILD and not self._who.sees(name or ""):
             kept = {key: data[key] for key in ("status", "startedAt") if key in data}

@@ -1,4 +1,4 @@
-"""`SeenEngine`: the engine as one principal may see it.
+"""`ScopedEngine`: the engine as one principal may see it.
 
 Routes and pages read through `Here`, so none of them can forget to hide the runs of other workflows from a limited
 user or token, or to redact secrets.
@@ -19,7 +19,7 @@ from osprotocol._engine.views.events import events_with_value
 from osprotocol._engine.views.statistics import count, count_owned
 from osprotocol._ids import check_id
 from osprotocol._lifecycle.eligibility import identity
-from osprotocol._values.large import WHOLE_BYTES, found_in
+from osprotocol._values.large import WHOLE_BYTES, large_value_in
 from osprotocol._values.redaction import PieceRedactor, has_token, redact, redact_json, redact_text
 from osprotocol.engine import EventHead, Filter, Listener, RequestFilter, Update
 from osprotocol.errors import (
@@ -37,10 +37,10 @@ from osprotocol.protocol.request import Request
 from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.snapshot import RunSnapshot, in_words
 from osprotocol.protocol.statistics import Statistics
-from osprotocol.server.auth.permissions import Principal, right_to_answer, sees_redacted
+from osprotocol.server.auth.permissions import Principal, permission_to_answer, sees_redacted
 from osprotocol.server.auth.redaction import (
-    clean_event,
     redact_any,
+    redact_event,
     redact_model,
     redact_request,
     redact_result,
@@ -55,7 +55,7 @@ _TOKEN_OVERLAP_CHARACTERS = 1_000
 """The overlap between scanned chunks. The prefix that identifies a token is shorter."""
 
 
-class SeenEngine:
+class ScopedEngine:
     """The engine for one principal. Other engine methods are forwarded, and their results are redacted by type.
 
     Args:
@@ -155,13 +155,13 @@ class SeenEngine:
         """Yield events, scoped and redacted."""
         workflow = await self._workflow_of(run_id)
         async for event in self._engine.events(run_id, after):
-            yield clean_event(await self._scope.event(event), fully=self._fully, workflow=workflow)
+            yield redact_event(await self._scope.event(event), fully=self._fully, workflow=workflow)
 
     async def read_events(self, run_id: str | None, after: int, limit: int) -> list[Event]:
         """Return a batch of events, scoped and redacted."""
         workflow = await self._workflow_of(run_id)
         events = await self._engine.read_events(run_id, after, limit)
-        return [clean_event(await self._scope.event(event), fully=self._fully, workflow=workflow) for event in events]
+        return [redact_event(await self._scope.event(event), fully=self._fully, workflow=workflow) for event in events]
 
     async def read_heads(self, run_id: str, after: int, limit: int) -> list[EventHead]:
         """Return a batch of event heads, scoped and redacted."""
@@ -200,7 +200,7 @@ class SeenEngine:
             workflow = None
             with suppress(RunNotFoundError):  # deleted meanwhile: without the schema, all of a result is redacted
                 workflow = await self._workflow_of(loaded.run_id)
-            return await asyncio.to_thread(clean_event, loaded, fully=self._fully, workflow=workflow)
+            return await asyncio.to_thread(redact_event, loaded, fully=self._fully, workflow=workflow)
         visible: Holder = await asyncio.to_thread(redact_any, loaded, fully=self._fully)
         return visible
 
@@ -213,7 +213,7 @@ class SeenEngine:
         update = await self.get(run_id)
         if self._who.workflows is not None and await self._is_of_hidden_child(update.run_id, digest):
             raise ValueNotFoundError(run_id, digest)
-        result = None if update.result is None else found_in(update.result)
+        result = None if update.result is None else large_value_in(update.result)
         is_result = result is not None and result[0] == digest
         if self._fully:
             if result is None or not is_result or result[1] > WHOLE_BYTES:
@@ -234,7 +234,7 @@ class SeenEngine:
 
     async def _is_of_hidden_child(self, run_id: str, digest: str) -> bool:
         """Return whether a run holds a large value only as the result of a child in a hidden workflow."""
-        uses = await self._engine.readers.ask(lambda reading: events_with_value(reading, run_id, digest))
+        uses = await self._engine.readers.read(lambda reading: events_with_value(reading, run_id, digest))
         return bool(uses) and all(kind == "child.completed" and not self._who.sees(name) for kind, name in uses)
 
     async def read_file(self, request_id: str, digest: str) -> bytes:
@@ -276,7 +276,7 @@ class SeenEngine:
         workers, sees = await self._engine.workers(), self._who.sees
         if self._who.workflows is None:
             return workers
-        runs = await self._engine.readers.ask(lambda reading: count_owned(reading, sees))
+        runs = await self._engine.readers.read(lambda reading: count_owned(reading, sees))
         names = ("workflows", "child_workflows")
         limited = (
             one.model_copy(update={name: tuple(filter(sees, getattr(one, name))) for name in names}) for one in workers
@@ -295,7 +295,7 @@ class SeenEngine:
         if self._who.workflows is None:
             return await self._engine.statistics()
         now = self._engine.clock.now()
-        return await self._engine.readers.ask(lambda reading: count(reading, now, self._who.workflows))
+        return await self._engine.readers.read(lambda reading: count(reading, now, self._who.workflows))
 
     async def failures(self, filter: Filter, columns: int) -> Failures:
         """Return the failure statistics of the visible workflows. The engine has already redacted their messages."""
@@ -345,7 +345,7 @@ class SeenEngine:
         is_own = filter.person is not None and identity(filter.person) == identity(self._who.name)
 
         async def to_visible(request: Request) -> Request | None:
-            is_listed = not is_own or self._who.may(right_to_answer(request.kind))
+            is_listed = not is_own or self._who.may(permission_to_answer(request.kind))
             return redact_request(request, fully=self._fully) if is_listed else None
 
         return await _next_visible_page(cursor, lambda at: self._engine.requests(scoped, limit, at), to_visible)

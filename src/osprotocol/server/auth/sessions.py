@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 ABSOLUTE = timedelta(days=7)
 IDLE = timedelta(hours=12)
-LINK = timedelta(minutes=30)
+SIGN_IN_LINK_LIFETIME = timedelta(minutes=30)
 """How long a sign-in link is valid."""
 
 

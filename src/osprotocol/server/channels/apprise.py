@@ -11,7 +11,7 @@ from urllib.parse import quote
 from osprotocol._extras import require_extra
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.channels.markup import break_markup, escape_markdown
-from osprotocol.server.channels.messages import Letter
+from osprotocol.server.channels.messages import NotificationMessage
 from osprotocol.server.settings import ChannelSettings
 
 if TYPE_CHECKING:
@@ -60,7 +60,7 @@ class AppriseSender:
         client = apprise.Apprise(asset=self._asset)
         return client if client.add(url) else None
 
-    def send(self, to: str, message: Letter) -> str | None:
+    def send(self, to: str, message: NotificationMessage) -> str | None:
         """Send a message, blocking; return why that failed, or None."""
         from apprise import NotifyFormat
 
@@ -76,7 +76,7 @@ class AppriseSender:
         return f"the service answered {codes[-1]}" if codes else "the service did not answer, or rejected the message"
 
 
-def _literal(message: Letter, client: Apprise) -> tuple[str, str]:
+def _literal(message: NotificationMessage, client: Apprise) -> tuple[str, str]:
     """Return title and body, escaped so that the service shows them literally."""
     from apprise import NotifyFormat
 

@@ -8,16 +8,16 @@ from typing import TYPE_CHECKING, Final
 
 from osprotocol._extras import has_extra
 from osprotocol._services.accounts.slack import SLACK
-from osprotocol._services.notifications.outbox import LISTED, News
+from osprotocol._services.notifications.outbox import MAX_LISTED, Digest
 from osprotocol._services.notifications.recipients import PUSH, Kind
 from osprotocol._store.callback_urls import SECRET
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.reach import Address, ReachTest
 from osprotocol.server.channels.apprise import AppriseSender
 from osprotocol.server.channels.mail import Mail
-from osprotocol.server.channels.messages import Letter, compose_message, compose_test_message
+from osprotocol.server.channels.messages import NotificationMessage, compose_message, compose_test_message
 from osprotocol.server.channels.slack.api import Slack
-from osprotocol.server.channels.slack.message_sync import Board
+from osprotocol.server.channels.slack.message_sync import MessageSync
 from osprotocol.server.channels.threads import in_thread
 from osprotocol.server.settings import ChannelSettings, SlackSettings
 
@@ -40,7 +40,7 @@ class Channels:
         address: the server's URL, for links.
         kinds: the kind of address that people enter for each channel.
         names: of the channels, including Web Push, for which nobody enters an address.
-        board: keeps the Slack messages about requests up to date; None without Slack.
+        message_sync: keeps the Slack messages about requests up to date; None without Slack.
 
     Raises:
         MissingExtraError, InvalidOptionError: a channel cannot work.
@@ -55,35 +55,37 @@ class Channels:
         self._services, self._count = services, count
         self.address = ""
         self.kinds: dict[str, Kind] = {}
-        self.board: Board | None = None
+        self.message_sync: MessageSync | None = None
         self._senders: dict[str, Mail | AppriseSender | Slack] = {}
         for one in settings:
             self.kinds[one.name] = one.kind
             if isinstance(one, SlackSettings):
                 slack = self._senders[one.name] = Slack(one, services.clock.now)
-                self.board = Board(slack, services, self._link)
+                self.message_sync = MessageSync(slack, services, self._link)
             else:
                 self._senders[one.name] = Mail(one) if one.kind == "mail" else AppriseSender(one)
         self.names = (*self.kinds, PUSH) if has_extra("push") else tuple(self.kinds)
 
-    async def tell(self, news: News) -> str | None:
+    async def notify(self, digest: Digest) -> str | None:
         """Send a destination's pending notifications as one message; return why that failed, or None."""
-        is_single_request = len(news.questions) == 1 and not news.outcomes
-        if is_single_request and self.board is not None and news.destination.channel == SLACK:
-            problem = await self.board.post(news)
+        is_single_request = len(digest.requests) == 1 and not digest.results
+        if is_single_request and self.message_sync is not None and digest.destination.channel == SLACK:
+            problem = await self.message_sync.post(digest)
             self._count(SLACK, problem is None)
             return problem
         # On a device and in Slack, a digest only lists the requests and links to the inbox.
-        linked = news.questions[:LISTED] if is_single_request or news.destination.channel not in (PUSH, SLACK) else ()
+        linked = (
+            digest.requests[:MAX_LISTED] if is_single_request or digest.destination.channel not in (PUSH, SLACK) else ()
+        )
         # A channel without addresses is read by others too, so its links require a sign-in.
-        person = None if self.kinds.get(news.destination.channel) == "fixed" else news.person
+        person = None if self.kinds.get(digest.destination.channel) == "fixed" else digest.person
         links = [await self._link(person, one.request.id) for one in linked]
-        message = compose_message(news, self.address, links)
-        if news.destination.channel == PUSH:
-            return await self._push(news.destination.owner, news.destination.to, message)
-        return await self._send(news.destination.channel, news.destination.to, message)
+        message = compose_message(digest, self.address, links)
+        if digest.destination.channel == PUSH:
+            return await self._push(digest.destination.owner, digest.destination.to, message)
+        return await self._send(digest.destination.channel, digest.destination.to, message)
 
-    async def _push(self, owner: str, id: str, message: Letter) -> str | None:
+    async def _push(self, owner: str, id: str, message: NotificationMessage) -> str | None:
         """Show the subject on a device, and remove the device if its browser has unsubscribed."""
         from osprotocol.server.outbound.push import push
 
@@ -115,7 +117,7 @@ class Channels:
             results.append(ReachTest(channel=one.channel, to=one.to, ok=problem is None, problem=problem))
         return results
 
-    async def _send(self, channel: str, to: str, message: Letter) -> str | None:
+    async def _send(self, channel: str, to: str, message: NotificationMessage) -> str | None:
         sender = self._senders[channel]
         try:
             async with asyncio.timeout(_SEND_TIMEOUT_S):

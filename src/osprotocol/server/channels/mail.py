@@ -18,7 +18,7 @@ from osprotocol._clock import to_datetime
 from osprotocol._http.address import is_loopback
 from osprotocol._invisible import has_invisible
 from osprotocol.errors import InvalidOptionError
-from osprotocol.server.channels.messages import Letter
+from osprotocol.server.channels.messages import NotificationMessage
 from osprotocol.server.settings import ChannelSettings
 
 _TIMEOUT_S: Final = 15.0
@@ -57,7 +57,7 @@ class Mail:
         if "@" not in self._from or not _is_valid_sender(self._sender) or query.keys() - {"from"}:
             raise InvalidOptionError(settings.source, f"has no sender; {_EXAMPLE}")
 
-    def send(self, to: str, message: Letter) -> str | None:
+    def send(self, to: str, message: NotificationMessage) -> str | None:
         """Send a message, blocking; return why that failed, or None."""
         if not _RECIPIENT.fullmatch(to) or has_invisible(to):  # the address of an SSO account is not validated earlier
             return "this is not an e-mail address"
@@ -99,7 +99,7 @@ class Mail:
             raise
         return server
 
-    def message(self, to: str, message: Letter) -> EmailMessage:
+    def message(self, to: str, message: NotificationMessage) -> EmailMessage:
         """Return the message as mail. Mails about one request share a thread; a resent one has the same id."""
         mail = EmailMessage(_POLICY)
         mail.set_raw("Subject", _encoded(f"Re: {message.subject}" if message.is_reply else message.subject))

@@ -12,11 +12,11 @@ from markupsafe import Markup
 from osprotocol._clock import to_datetime
 from osprotocol._invisible import mark_invisible
 from osprotocol._lifecycle.edits import is_changed
-from osprotocol._lifecycle.eligibility import Seat, required_of
+from osprotocol._lifecycle.eligibility import VoterSlot, required_approvals_of
 from osprotocol._lifecycle.rules import escalates_at, parse_rules
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._services.accounts.stored_addresses import EVERYBODY
-from osprotocol._services.notifications.outbox import COUNTED, LISTED, News, Outcome
+from osprotocol._services.notifications.outbox import MAX_DIGEST_SIZE, MAX_LISTED, Digest, RunResult
 from osprotocol._text.changes import changes_between, changes_of, summary
 from osprotocol._text.format import count, listed
 from osprotocol._text.status import ending, on_expiry, tally
@@ -63,7 +63,7 @@ class Listing(NamedTuple):
         return (f"- and {self.more:,} more",) if self.more else ()
 
 
-class Letter(NamedTuple):
+class NotificationMessage(NamedTuple):
     """A message to one address.
 
     Attributes:
@@ -93,7 +93,7 @@ class Letter(NamedTuple):
             + "\n"
         )
 
-    def escaped(self, escape: Callable[[str], str]) -> Letter:
+    def escaped(self, escape: Callable[[str], str]) -> NotificationMessage:
         """Return a copy with a function applied to every text of the body, but not to the links."""
         paragraphs = (
             escape(one)
@@ -110,42 +110,42 @@ class Letter(NamedTuple):
         return str(_PAGE.format(paragraphs, self.link, self.button, Markup("<br>").join(self.notes)))
 
 
-def compose_message(news: News, address: str, links: Sequence[str]) -> Letter:
+def compose_message(digest: Digest, address: str, links: Sequence[str]) -> NotificationMessage:
     """Return the message for a destination's pending notifications.
 
     Args:
-        news: at least one request or result.
+        digest: at least one request or result.
         address: the server's URL.
         links: for answering the first requests, in their order.
     """
-    if len(news.questions) + len(news.outcomes) > 1:
-        return _digest_message(news, address, links)
-    return _request_message(news, links[0]) if news.questions else _result_message(news, address)
+    if len(digest.requests) + len(digest.results) > 1:
+        return _digest_message(digest, address, links)
+    return _request_message(digest, links[0]) if digest.requests else _result_message(digest, address)
 
 
-def compose_test_message(address: str, at: int) -> Letter:
+def compose_test_message(address: str, at: int) -> NotificationMessage:
     """Return the message that tests a channel."""
     text = "This is a test. Notifications of requests arrive here."
-    return Letter("Test notification", (text,), f"{address}/settings", "Change your settings", (), at)
+    return NotificationMessage("Test notification", (text,), f"{address}/settings", "Change your settings", (), at)
 
 
 # ------------------------------------------------------------------------ one request
 
 
-def _request_message(news: News, link: str) -> Letter:
-    [(request, workflow, slot, is_reminder)] = news.questions
+def _request_message(digest: Digest, link: str) -> NotificationMessage:
+    [(request, workflow, slot, is_reminder)] = digest.requests
     paragraphs = [prompt_of(request)]
     if request.message:
         paragraphs.append(f"The last answer was rejected: {clean(request.message)}")
     if is_reminder:
         paragraphs.insert(0, "This request still needs your answer.")
-    return Letter(
-        subject_of(request, news.at),
+    return NotificationMessage(
+        subject_of(request, digest.at),
         tuple(paragraphs),
         link,
         "Look and decide" if request.kind == "approval" else "Look and answer",
-        (*notes_on(request, workflow, news.at), _reason(news, slot)),
-        news.at,
+        (*notes_on(request, workflow, digest.at), _reason(digest, slot)),
+        digest.at,
         request.id,
         is_reminder,
     )
@@ -165,12 +165,12 @@ def subject_of(request: RequestState, now: int) -> str:
 
 
 def _votes(request: RequestState) -> tuple[str, ...]:
-    if request.kind != "approval" or required_of(request) == 1:
+    if request.kind != "approval" or required_approvals_of(request) == 1:
         return ()
     approvals = [one for one in decode(request.responses) if one["approved"]]
     by = [clean(one["by"]) for one in approvals]
     changed = [f"{clean(one['by'])} changed it, so everyone votes again." for one in approvals if one.get("changed")]
-    return *changed, tally(len(by), required_of(request)) + (f", by {listed(by)}." if by else ".")
+    return *changed, tally(len(by), required_approvals_of(request)) + (f", by {listed(by)}." if by else ".")
 
 
 def _expiry(request: RequestState, now: int) -> str:
@@ -186,13 +186,13 @@ def _escalation(request: RequestState, now: int) -> tuple[str, ...]:
     return (f"From {instant(at, now)} on, {listed([clean(name) for name in others])} can answer too.",)
 
 
-def _reason(news: News, slot: Seat) -> str:
+def _reason(digest: Digest, slot: VoterSlot) -> str:
     """Return why the recipient gets the message."""
-    if news.destination.owner == EVERYBODY:
+    if digest.destination.owner == EVERYBODY:
         return "You get this because the request names no approvers."
-    if news.person is None or slot.group is not None:
+    if digest.person is None or slot.group is not None:
         return f"You get this because you are in the group {clean(slot.group or slot.name).removeprefix('@')}."
-    if not slot.is_own(news.person):
+    if not slot.is_own(digest.person):
         return f"You get this because you can answer for {clean(slot.name)}."
     return "You get this because you are an approver of this request."
 
@@ -200,18 +200,20 @@ def _reason(news: News, slot: Seat) -> str:
 # ------------------------------------------------------------------------- one result
 
 
-def _result_message(news: News, address: str) -> Letter:
-    [result] = news.outcomes
+def _result_message(digest: Digest, address: str) -> NotificationMessage:
+    [result] = digest.results
     request, text = result.request, _result_sentence(result)
     notes = ("You get this because you started the run.",)
     if request is None:
         page = f"{address}/runs/{result.run_id}"
-        return Letter(text.removesuffix("."), (text,), page, "Look at the run", notes, news.at)
-    page, subject = f"{address}/requests/{request.id}", subject_of(request, news.at)
-    return Letter(subject, (text, prompt_of(request)), page, "Look at it", notes, news.at, request.id, result.is_reply)
+        return NotificationMessage(text.removesuffix("."), (text,), page, "Look at the run", notes, digest.at)
+    page, subject = f"{address}/requests/{request.id}", subject_of(request, digest.at)
+    return NotificationMessage(
+        subject, (text, prompt_of(request)), page, "Look at it", notes, digest.at, request.id, result.is_reply
+    )
 
 
-def _result_sentence(result: Outcome) -> str:
+def _result_sentence(result: RunResult) -> str:
     request = result.request
     if request is None:
         run = f"of {clean(result.workflow)}" if result.title is None else f"“{_one_line(result.title)}”"
@@ -224,27 +226,29 @@ def _result_sentence(result: Outcome) -> str:
 # ----------------------------------------------------------------------------- digest
 
 
-def _digest_message(news: News, address: str, links: Sequence[str]) -> Letter:
-    requests, results = news.questions, news.outcomes
-    more = "more than " if len(requests) >= COUNTED else ""
+def _digest_message(digest: Digest, address: str, links: Sequence[str]) -> NotificationMessage:
+    requests, results = digest.requests, digest.results
+    more = "more than " if len(requests) >= MAX_DIGEST_SIZE else ""
     verb = "needs" if len(requests) == 1 else "need"
     waiting = f"{more}{count(len(requests), 'request')} {verb} your answer"
     ended = f"{count(len(results), 'result')} of your runs"
     paragraphs = list[Listing]()
     if requests:
-        subjects = [subject_of(one.request, news.at) for one in requests[:LISTED]]
+        subjects = [subject_of(one.request, digest.at) for one in requests[:MAX_LISTED]]
         paragraphs.append(_listing(waiting, subjects, len(requests), links))
     if results:
-        paragraphs.append(_listing(ended, [_result_item(one) for one in results[:LISTED]], len(results)))
+        paragraphs.append(_listing(ended, [_result_item(one) for one in results[:MAX_LISTED]], len(results)))
     subject, page, button = waiting, "inbox", "Open your inbox"
     if not requests:
         subject, page, button = ended, "runs", "Look at the runs"
         if len({one.run_id for one in results}) == 1:
             subject, page, button = _result_sentence(results[-1])[:-1], f"runs/{results[-1].run_id}", "Look at the run"
-    return Letter(subject[0].upper() + subject[1:], tuple(paragraphs), f"{address}/{page}", button, (), news.at)
+    return NotificationMessage(
+        subject[0].upper() + subject[1:], tuple(paragraphs), f"{address}/{page}", button, (), digest.at
+    )
 
 
-def _result_item(result: Outcome) -> str:
+def _result_item(result: RunResult) -> str:
     about = "" if result.request is None else f" {_heading(result.request)}"
     return _result_sentence(result) + about
 

@@ -13,7 +13,7 @@ Action = Literal["pause", "resume", "retry", "cancel"]
 ACTIONS: tuple[Action, ...] = ("pause", "resume", "retry", "cancel")
 
 
-def offered(run: RunSnapshot) -> tuple[Action, ...]:
+def available_actions(run: RunSnapshot) -> tuple[Action, ...]:
     """Return the actions that apply to a run in its current state."""
     if run.status in (RunStatus.FAILED, RunStatus.CANCELLED):
         return ("retry",)
@@ -34,7 +34,7 @@ def is_paused(run: RunSnapshot) -> bool:
     return any(wait.kind == "paused" and wait.run_id is None for wait in run.waiting_on)
 
 
-def done(action: Action, run: RunSnapshot) -> str:
+def result_word(action: Action, run: RunSnapshot) -> str:
     """Return the word for an action's result, such as ``pausing`` while it is under way and ``paused`` afterwards."""
     match action:
         case "cancel":
@@ -48,7 +48,7 @@ def done(action: Action, run: RunSnapshot) -> str:
             return "retried"
 
 
-def refusal(code: str | None, message: str, run_id: str) -> str:
+def rejection_text(code: str | None, message: str, run_id: str) -> str:
     """Return why an action was rejected, worded for a page that already names the run and its successor."""
     if code == AlreadyRetriedError.code:
         return "another person already retried it"

@@ -40,7 +40,7 @@ _WORDINGS: tuple[tuple[type[e.OSProtocolError], str, str], ...] = (
 """The error type, a title with a placeholder for a name, and a text; an empty text means the error's own message."""
 
 
-def trouble_of(error: e.OSProtocolError, path: str) -> dict[str, Any]:
+def error_page_of(error: e.OSProtocolError, path: str) -> dict[str, Any]:
     """Return the content of an error page: title, text, code, and links (``ways``), the most useful first.
 
     Args:

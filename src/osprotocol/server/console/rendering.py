@@ -26,16 +26,16 @@ from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server import eligibility
-from osprotocol.server.auth.authenticator import csrf_token, gate_of
+from osprotocol.server.auth.authenticator import authenticator_of, csrf_token
 from osprotocol.server.auth.permissions import Permission, Principal, sees_redacted
-from osprotocol.server.console.actions import offered
-from osprotocol.server.console.error_pages import trouble_of
+from osprotocol.server.console.actions import available_actions
+from osprotocol.server.console.error_pages import error_page_of
 from osprotocol.server.console.routing import linker
 from osprotocol.server.console.static_files import static_url
 from osprotocol.server.console.summaries.audit import sentence_of
-from osprotocol.server.console.summaries.rows import matter_of
+from osprotocol.server.console.summaries.rows import row_detail_of
 from osprotocol.server.console.visible import SCRIPT_PATTERN, folded, visible
-from osprotocol.server.state import ServingFor
+from osprotocol.server.state import ScopedState
 
 NAVIGATION = (
     ("/today", "Today", "t"),
@@ -73,7 +73,7 @@ class Given(dict[str, Any]):
 
 def now(request: Request) -> datetime:
     """The time of rendering, by the clock of the runs."""
-    return to_datetime(gate_of(request).clock.now())
+    return to_datetime(authenticator_of(request).clock.now())
 
 
 def json_text(value: Any) -> str:
@@ -130,8 +130,8 @@ environment.globals.update(
     status_words=status_words,
     approvals_of=approvals_of,
     on_expiry=on_expiry,
-    matter_of=matter_of,
-    offered=offered,
+    row_detail_of=row_detail_of,
+    available_actions=available_actions,
     sentence_of=sentence_of,
     nav=NAVIGATION,
     version=osprotocol.__version__,
@@ -182,10 +182,10 @@ async def render(
         **values,
     }
     if who is not None:
-        here = ServingFor(request)
+        here = ScopedState(request)
         page["inbox_count"], page["inbox_text"] = await eligibility.count(here)
         # Where the live stream has to begin so that a page that is rendered now misses nothing.
-        page["cursor"] = await here.hub.newest()
+        page["cursor"] = await here.hub.newest_cursor()
     return HTMLResponse(environment.get_template(template).render(page), status, headers)
 
 
@@ -198,5 +198,5 @@ def notice_of(done: str, run: RunSnapshot | None = None) -> str | None:
 async def error_page(request: Request, error: OSProtocolError) -> HTMLResponse:
     """What a browser shows for an error that a page could not handle; with the navigation of whoever is signed in."""
     if getattr(request.state, "principal", None) is None:
-        request.state.principal = await gate_of(request).still(request)
-    return await render(request, "error.html", status=error.http_status, trouble=trouble_of(error, request.url.path))
+        request.state.principal = await authenticator_of(request).current_principal(request)
+    return await render(request, "error.html", status=error.http_status, trouble=error_page_of(error, request.url.path))

@@ -11,6 +11,7 @@ import unicodedata
 
 from markupsafe import Markup, escape
 
+from osprotocol import _compat
 from osprotocol._invisible import PATTERN, replace_invisible
 
 FOLD_CHARACTERS = 800
@@ -79,3 +80,6 @@ def folded(text: object, *, characters: int = FOLD_CHARACTERS, lines: int = FOLD
         '<span class="more">… Show all ({})</span><span class="less">Show less</span></summary>'
         '<span class="text whole">{}</span></details>'
     ).format(len(plain) - len(beginning), visible(beginning), size, visible(plain))
+
+
+_compat.forward_moved_names(__name__)

@@ -49,7 +49,7 @@ class ConnectionTable(Generic[C]):
     """
 
     def __init__(self, capacity: int, timeout_s: float = CLIENT_TIMEOUT_S) -> None:
-        self.places = capacity
+        self.capacity = capacity
         self._timeout_s = timeout_s
         self._address_by_connection: dict[C, str] = {}
         self._waiting_by_address: dict[str, dict[C, float]] = {}  # per address, the longest wait first
@@ -64,7 +64,7 @@ class ConnectionTable(Generic[C]):
         new connection.
         """
         evicted: C | None = None
-        if len(self) >= self.places:
+        if len(self) >= self.capacity:
             busiest = max(self._waiting_by_address.values(), key=len, default=None)
             if busiest is None:
                 return connection
@@ -149,30 +149,30 @@ class Connections:
 
     def __init__(self, capacity: int, now: Callable[[], float] = monotonic_s) -> None:
         self.now = now
-        self.room: ConnectionTable[Connection] = ConnectionTable(capacity)
-        self.tally = ConnectionLog(now)
+        self.table: ConnectionTable[Connection] = ConnectionTable(capacity)
+        self.log = ConnectionLog(now)
 
     def protocol(self, **options: Any) -> Connection:
         """Create the protocol object for a new connection. uvicorn calls this."""
         return Connection(self, **options)
 
-    def end_late(self) -> None:
+    def abort_timed_out(self) -> None:
         """Abort the connections that have waited too long for their client. Call it about once per second."""
-        for connection in self.room.timed_out(self.now()):
+        for connection in self.table.timed_out(self.now()):
             self._abort(connection)
-        self.tally.flush()
+        self.log.flush()
 
     def admit(self, new: Connection) -> None:
         """Admit a connection, evicting another if needed. Abort it if the server is full and none is waiting."""
-        evicted = self.room.admit(new, address_of({"client": new.client}, False), self.now())
+        evicted = self.table.admit(new, address_of({"client": new.client}, False), self.now())
         if evicted is not None:
             self._abort(evicted)
-            self.tally.count(
+            self.log.count(
                 "closed to make room for others" if evicted is not new else "rejected because the limit is reached"
             )
 
     def _abort(self, connection: Connection) -> None:
-        self.room.remove(connection)
+        self.table.remove(connection)
         connection.transport.abort()
 
 
@@ -194,7 +194,7 @@ class Connection(H11Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Free the connection's capacity, and cancel a read-only request that is still in progress."""
-        self._connections.room.remove(self)
+        self._connections.table.remove(self)
         super().connection_lost(exc)
         scope = cast("dict[str, Any] | None", self.scope)  # None before the first request
         if scope is not None and ON_DISCONNECT in scope:
@@ -204,37 +204,37 @@ class Connection(H11Protocol):
         """Parse received bytes. The timeout of a request starts with its first byte."""
         if self._is_idle:
             self._is_idle = False
-            self._connections.room.mark_waiting(self, self._connections.now())
+            self._connections.table.mark_waiting(self, self._connections.now())
         super().data_received(data)
         if self._has_whole_request():
-            self._connections.room.mark_serving(self)
+            self._connections.table.mark_serving(self)
 
     def on_response_complete(self) -> None:
         """Wait for the next request, unless it has already arrived."""
         super().on_response_complete()
         if not self._has_whole_request():
             self._is_idle = self.conn.their_state is h11.IDLE
-            self._connections.room.mark_waiting(self, self._connections.now())
+            self._connections.table.mark_waiting(self, self._connections.now())
 
     def pause_writing(self) -> None:
         """Start waiting for the client, which reads more slowly than the server writes."""
         super().pause_writing()
-        self._connections.room.mark_waiting(self, self._connections.now())
+        self._connections.table.mark_waiting(self, self._connections.now())
 
     def resume_writing(self) -> None:
         """Stop waiting for the client, which has caught up."""
         super().resume_writing()
         if self._has_whole_request():
-            self._connections.room.mark_serving(self)
+            self._connections.table.mark_serving(self)
 
     def _unsupported_upgrade_warning(self) -> None:
-        self._connections.tally.count("asked for another protocol than HTTP/1.1")
+        self._connections.log.count("asked for another protocol than HTTP/1.1")
 
     def _has_whole_request(self) -> bool:
         return self.conn.their_state not in (h11.IDLE, h11.SEND_BODY, h11.ERROR) and not self.transport.is_closing()
 
 
-def places() -> int:
+def max_connections() -> int:
     """Return how many connections the process can hold while leaving descriptors for its files."""
     descriptors, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     return CONNECTIONS if descriptors < 0 else min(CONNECTIONS, descriptors // 2)

@@ -28,7 +28,7 @@ from osprotocol._values.redaction import redact_text
 from osprotocol.errors import EngineClosedError, LimitExceededError, NotPermittedError, OSProtocolError
 from osprotocol.server.auth import csrf
 from osprotocol.server.auth.permissions import Permission
-from osprotocol.server.http.problems import answer_of, http_problem
+from osprotocol.server.http.problems import error_response, http_problem
 from osprotocol.server.settings import ServerSettings
 
 JSON_PATHS = ("/api/", "/mcp", "/a2a")
@@ -121,7 +121,7 @@ class SecurityMiddleware:
                 await response(scope, receive, outgoing)
         except asyncio.CancelledError:  # the server is stopping, and its grace period is over
             if outgoing.status is None:
-                await answer_of(EngineClosedError())(scope, receive, outgoing)
+                await error_response(EngineClosedError())(scope, receive, outgoing)
         finally:
             scope.pop(ON_DISCONNECT, None)
             if scope.get(_HOLDS_LARGE_LOCK):
@@ -137,7 +137,9 @@ class SecurityMiddleware:
             return http_problem(400, "Content-Length is not a number")
         max_bytes = BODY_BYTES if int(declared[:20]) <= BODY_BYTES else await self._max_body_bytes(scope)
         if int(declared[:20]) > max_bytes:
-            return answer_of(LimitExceededError("body of the request", int(declared[:20]), "BODY_BYTES", max_bytes))
+            return error_response(
+                LimitExceededError("body of the request", int(declared[:20]), "BODY_BYTES", max_bytes)
+            )
         parts: list[bytes] = []
         size = counted = 0
         try:
@@ -150,7 +152,7 @@ class SecurityMiddleware:
                 if size > max_bytes and max_bytes == BODY_BYTES:
                     max_bytes = await self._max_body_bytes(scope)
                 if size > max_bytes:
-                    return answer_of(LimitExceededError("body of the request", size, "BODY_BYTES", max_bytes))
+                    return error_response(LimitExceededError("body of the request", size, "BODY_BYTES", max_bytes))
                 if max_bytes == BODY_BYTES:
                     counted += len(part)
                     self._arriving_bytes += len(part)
@@ -168,7 +170,7 @@ class SecurityMiddleware:
         if not scope["path"].startswith("/api/") or "authorization" not in request.headers:
             return BODY_BYTES
         try:
-            who = request.state.principal = await request.app.state.gate.identify(request)
+            who = request.state.principal = await request.app.state.authenticator.identify(request)
         except OSProtocolError:
             return BODY_BYTES
         if who is None or not any(who.may(permission) for permission in _LARGE_BODY_PERMISSIONS):
@@ -194,7 +196,7 @@ class SecurityMiddleware:
                 scope["method"], headers.getlist("origin"), headers.get("sec-fetch-site"), self._origins(host)
             )
         except OSProtocolError as error:
-            return answer_of(error)
+            return error_response(error)
         if _MALFORMED_PATH.search(scope.get("raw_path") or scope["path"].encode()) or not scope["path"].startswith("/"):
             return http_problem(404, "no such path; write paths without encoded characters")
         if not scope.get("query_string", b"").isascii():

@@ -39,9 +39,9 @@ from osprotocol.protocol.events import Event, Page, StepRecord
 from osprotocol.protocol.http import RunDetail, StartBody
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.server.http.problems import MEDIA_TYPE, answer_of
+from osprotocol.server.http.problems import MEDIA_TYPE, error_response
 from osprotocol.server.http.responses import API, JSON
-from osprotocol.server.state import ServingFor
+from osprotocol.server.state import ScopedState
 from osprotocol.workflow import known_workflows
 
 FIRST: Final = "376b92e"
@@ -181,7 +181,7 @@ class _Exchange:
         self._own = self._release = self._revealed or self._cookie or (_UNKNOWN if _is_typical(self._request) else None)
         if self._revealed is None and self._own in (FIRST, SECOND):
             return
-        here = ServingFor(self._request)
+        here = ScopedState(self._request)
         name = f"client of {here.who.via}"
         try:
             remembered = await here.services.settings.get(name)
@@ -196,7 +196,7 @@ class _Exchange:
         try:
             body = await self._rewritten(from_json(body))
         except OSProtocolError as error:
-            await answer_of(error)(self._request.scope, self._receive, self._send)
+            await error_response(error)(self._request.scope, self._receive, self._send)
             return
         MutableHeaders(scope=start)["content-length"] = str(len(body))
         await self._send(start)
@@ -220,7 +220,7 @@ class _Exchange:
             InvalidTransitionError: the run has ended.
         """
         run_id = self._request.path_params.get("run_id")
-        if run_id is not None and (run := await ServingFor(self._request).engine.get(run_id)).status.is_final:
+        if run_id is not None and (run := await ScopedState(self._request).engine.get(run_id)).status.is_final:
             kind = "input" if self._request.url.path.endswith("/respond") else "approval"
             raise InvalidTransitionError(run.run_id, f"answer its {kind}", run.status.value)
 
@@ -237,7 +237,7 @@ class _Exchange:
         if large is None or large["size"] <= WHOLE_BYTES:
             return to_json(detail)
         try:
-            parts = [part async for part in ServingFor(self._request).engine.read_value(detail["id"], large["digest"])]
+            parts = [part async for part in ScopedState(self._request).engine.read_value(detail["id"], large["digest"])]
         except (NotPermittedError, CorruptDatabaseError):
             if self._release == FIRST:
                 raise

@@ -22,19 +22,29 @@ from osprotocol.server.http.problems import MEDIA_TYPE
 ErrorType = type[e.OSProtocolError]
 _PROBLEM = {"content": {MEDIA_TYPE: {"schema": {"$ref": "#/components/schemas/Problem"}}}}
 
-READING: tuple[ErrorType, ...] = (
+READ_ERRORS: tuple[ErrorType, ...] = (
     e.NotSignedInError,
     e.NotPermittedError,
     e.InvalidValueError,
     e.TooManyRequestsError,
     e.StoreError,
 )
-FINDING: tuple[ErrorType, ...] = (*READING, e.InvalidNameError, e.RunNotFoundError, e.AmbiguousRunIdError)
-FINDING_REQUEST: tuple[ErrorType, ...] = (*READING, e.InvalidNameError, e.RequestNotFoundError, e.AmbiguousRunIdError)
-POSTING: tuple[ErrorType, ...] = (*READING, e.InvalidOptionError, e.LimitExceededError, e.DuplicateRequestError)
+RUN_LOOKUP_ERRORS: tuple[ErrorType, ...] = (*READ_ERRORS, e.InvalidNameError, e.RunNotFoundError, e.AmbiguousRunIdError)
+REQUEST_LOOKUP_ERRORS: tuple[ErrorType, ...] = (
+    *READ_ERRORS,
+    e.InvalidNameError,
+    e.RequestNotFoundError,
+    e.AmbiguousRunIdError,
+)
+WRITE_ERRORS: tuple[ErrorType, ...] = (
+    *READ_ERRORS,
+    e.InvalidOptionError,
+    e.LimitExceededError,
+    e.DuplicateRequestError,
+)
 
 
-def answers(
+def responses_of(
     model: Any, *errors: ErrorType, status: int = 200, also: int | None = None, kind: str | None = None
 ) -> dict[int | str, dict[str, Any]]:
     """Build the ``responses`` argument of a route.
@@ -89,7 +99,7 @@ _IDEMPOTENCY_KEY_PARAMETER = {
     "schema": {"type": "string", "minLength": 1, "maxLength": _limits.IDEMPOTENCY_KEY_CHARACTERS},
 }
 # Errors that any route can return: rejections before the route is reached, and server failures.
-ANYWHERE = {
+COMMON_ERRORS = {
     400: "the request is malformed",
     403: "`not-permitted`",
     404: "the path does not exist",
@@ -158,7 +168,7 @@ def _complete_operation(
     responses = operation["responses"]
     if "HTTPValidationError" in str(responses.get("422")):
         del responses["422"]
-    added = dict(ANYWHERE)
+    added = dict(COMMON_ERRORS)
     body = body_of(route)
     if body is not None:
         added |= _BODY_ERRORS

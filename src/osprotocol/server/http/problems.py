@@ -28,14 +28,14 @@ def problem_of(error: OSProtocolError) -> Problem:
     )
 
 
-def answer_of(error: OSProtocolError) -> Response:
+def error_response(error: OSProtocolError) -> Response:
     """Return the HTTP response for an error."""
     headers: dict[str, str] = {}
     if isinstance(error, TooManyRequestsError):
         headers["Retry-After"] = str(error.retry_after_s)
     if isinstance(error, NotSignedInError):
         headers["WWW-Authenticate"] = "Bearer"
-    return answer_with(problem_of(error), headers)
+    return problem_response(problem_of(error), headers)
 
 
 def http_problem(status: int, detail: str, headers: Mapping[str, str] | None = None) -> Response:
@@ -43,10 +43,10 @@ def http_problem(status: int, detail: str, headers: Mapping[str, str] | None = N
     title = HTTPStatus(status).phrase
     code = title.lower().replace(" ", "-").replace("'", "")
     problem = Problem(type=f"urn:osprotocol:error:{code}", title=title, status=status, detail=detail, code=code)
-    return answer_with(problem, dict(headers or {}))
+    return problem_response(problem, dict(headers or {}))
 
 
-def answer_with(problem: Problem, headers: Mapping[str, str]) -> Response:
+def problem_response(problem: Problem, headers: Mapping[str, str]) -> Response:
     """Return the HTTP response for a problem, redacted because an error message may quote a run's input."""
     body = redact_json(to_json(problem.model_dump(mode="python", by_alias=True), serialize_unknown=True), fully=False)
     return Response(body, problem.status, {**headers, "Cache-Control": "no-store"}, MEDIA_TYPE)

@@ -34,7 +34,7 @@ from osprotocol.protocol._wire import json_of
 from osprotocol.protocol.large import preview
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.http.middleware import LARGE_BODY_BYTES
-from osprotocol.server.state import ServingFor
+from osprotocol.server.state import ScopedState
 
 B = TypeVar("B", bound=BaseModel)
 
@@ -123,7 +123,7 @@ class Call(Generic[B]):
     key: str | None
 
 
-def takes(model: type[B], *, optional: bool = False) -> Any:
+def json_body(model: type[B], *, optional: bool = False) -> Any:
     """Return the dependency that parses a route's body into a `Call`. An optional body may be omitted."""
 
     async def read(request: Request) -> Call[B]:
@@ -174,8 +174,8 @@ _lock_by_key: WeakValueDictionary[tuple[int, str], asyncio.Lock] = WeakValueDict
 """Serializes the requests with the same key: the second waits for the response of the first."""
 
 
-async def once(
-    here: ServingFor,
+async def execute_once(
+    here: ScopedState,
     call: Call[Any],
     execute: Callable[[], Awaitable[Response]],
     rebuild: Callable[[str | None], Awaitable[Response]],
@@ -225,7 +225,7 @@ async def once(
         return response
 
 
-async def _store_response(here: ServingFor, scope: str, digest: str, response: Response) -> None:
+async def _store_response(here: ScopedState, scope: str, digest: str, response: Response) -> None:
     try:
         body = bytes(response.body).decode() if len(response.body) <= MAX_STORED_BYTES else None
         await here.services.idempotency.store_response(scope, digest, response.status_code, body)

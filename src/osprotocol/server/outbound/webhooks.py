@@ -1,4 +1,4 @@
-"""`Sending`: signs webhook payloads and posts them."""
+"""`WebhookSender`: signs webhook payloads and posts them."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from osprotocol.server.outbound.http import Poster
 
 
-class Sending:
+class WebhookSender:
     """Sends to webhook endpoints and owns the connections; use it with ``async with``.
 
     Args:

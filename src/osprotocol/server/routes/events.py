@@ -13,13 +13,13 @@ from osprotocol import errors as e
 from osprotocol.engine import Update
 from osprotocol.protocol._previews import whole_bytes
 from osprotocol.protocol.events import Event, Page
-from osprotocol.server.auth.authenticator import gate_of
+from osprotocol.server.auth.authenticator import authenticator_of
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.http.openapi import FINDING, READING, answers
+from osprotocol.server.http.openapi import READ_ERRORS, RUN_LOOKUP_ERRORS, responses_of
 from osprotocol.server.http.responses import reply_items, reply_whole_items
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here, ServingFor
-from osprotocol.server.streaming.frames import MEDIA_TYPE, note_frame
+from osprotocol.server.state import Here, ScopedState
+from osprotocol.server.streaming.frames import MEDIA_TYPE, control_frame
 from osprotocol.server.streaming.stream import EventStream
 
 router = api_router("events")
@@ -75,18 +75,18 @@ def _position(last_event_id: str | None, after: int) -> int:
 
 
 async def _stream(
-    here: ServingFor, request: Request, run: Update | None, newest: int, after: int, logs: int = 0
+    here: ScopedState, request: Request, run: Update | None, newest: int, after: int, logs: int = 0
 ) -> Response:
     if after > newest:
-        return Response(note_frame("reset", reason="history-gone"), media_type=MEDIA_TYPE)
-    gate, hub = gate_of(request), here.hub
+        return Response(control_frame("reset", reason="history-gone"), media_type=MEDIA_TYPE)
+    authenticator, hub = authenticator_of(request), here.hub
     subscription = await hub.subscribe(here.who, None if run is None else run.run_id)
     return EventStream(
         hub,
         here.engine,
         subscription,
-        lambda: gate.rights_change(request, here.who, hub.pace.recheck_s),
-        gate.watch(request, here.who),
+        lambda: authenticator.wait_for_rights_change(request, here.who, hub.pace.recheck_s),
+        authenticator.watch(request, here.who),
         after,
         None if run is None else run.status,
         logs,
@@ -94,7 +94,7 @@ async def _stream(
     )
 
 
-@router.get("/runs/{run_id}/events", responses=answers(Page[Event], *FINDING, kind=MEDIA_TYPE))
+@router.get("/runs/{run_id}/events", responses=responses_of(Page[Event], *RUN_LOOKUP_ERRORS, kind=MEDIA_TYPE))
 async def list_run_events(
     run_id: str,
     request: Request,
@@ -119,7 +119,7 @@ async def list_run_events(
     return reply_whole_items(engine, events, str(events[-1].number if events else after) if more else None)
 
 
-@router.get("/events", responses=answers(Page[Event], *READING, kind=MEDIA_TYPE))
+@router.get("/events", responses=responses_of(Page[Event], *READ_ERRORS, kind=MEDIA_TYPE))
 async def list_events(
     request: Request,
     here: Here,
@@ -131,15 +131,17 @@ async def list_events(
 ) -> Response:
     """List events of all runs, oldest first. ``Accept: text/event-stream`` adds live events."""
     if _wants_stream(request):
-        return await _stream(here, request, None, await here.hub.newest(), _position(last_event_id, after))
+        return await _stream(here, request, None, await here.hub.newest_cursor(), _position(last_event_id, after))
     engine = here.engine
     if newest:
         found = await engine.read_events(None, 0, -limit)
-        return reply_whole_items(engine, await here.hub.seen(who, found), str(found[-1].cursor if found else 0))
+        return reply_whole_items(
+            engine, await here.hub.visible_events(who, found), str(found[-1].cursor if found else 0)
+        )
     for _ in range(_PAGES_AT_ONCE):
         found = await engine.read_events(None, after, limit)
         fitting = _fitting(found)
-        events = await here.hub.seen(who, fitting)
+        events = await here.hub.visible_events(who, fitting)
         after = fitting[-1].cursor if fitting else after
         if len(fitting) == len(found) < limit:
             return reply_whole_items(engine, events)

@@ -14,11 +14,11 @@ from osprotocol import errors as e
 from osprotocol._clock import monotonic_s
 from osprotocol.protocol._wire import Wire
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.http.openapi import READING, answers
+from osprotocol.server.http.openapi import READ_ERRORS, responses_of
 from osprotocol.server.http.responses import API, JSON, reply
 from osprotocol.server.metrics import CONTENT_TYPE
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here, Serving
+from osprotocol.server.state import AppState, Here
 
 router = api_router("health", prefix="")
 
@@ -46,7 +46,7 @@ class Readiness:
         self._problems: list[str] = []
         self._asked_at: float | None = None
 
-    async def problems(self, serving: Serving) -> list[str]:
+    async def problems(self, app_state: AppState) -> list[str]:
         """Why nothing can be accepted at the moment."""
         now = monotonic_s()
         if self._asked_at is not None and now - self._asked_at < _KEPT_S:
@@ -54,7 +54,7 @@ class Readiness:
         self._asked_at = now
         try:
             async with asyncio.timeout(PATIENCE_S):
-                found = await serving.engine.problems()
+                found = await app_state.engine.problems()
         except TimeoutError:
             found = [f"the database did not store a change within {PATIENCE_S:g} s"]
         except e.OSProtocolError as error:
@@ -65,30 +65,32 @@ class Readiness:
         return found
 
 
-@router.get("/healthz", dependencies=[allow(Permission.PUBLIC)], responses=answers(Health))
+@router.get("/healthz", dependencies=[allow(Permission.PUBLIC)], responses=responses_of(Health))
 async def is_alive() -> Response:
     """Check that the server is running."""
     return reply(Health(status="ok"))
 
 
-@router.get("/readyz", dependencies=[allow(Permission.PUBLIC)], responses={**answers(Health), 503: {"model": Health}})
+@router.get(
+    "/readyz", dependencies=[allow(Permission.PUBLIC)], responses={**responses_of(Health), 503: {"model": Health}}
+)
 async def is_ready(request: Request, here: Here) -> Response:
     """Check that the server can start runs: 200, or 503 with the reason in the server's log."""
     readiness: Readiness = request.app.state.readiness
-    if await readiness.problems(here.whole):
+    if await readiness.problems(here.unscoped):
         return reply(Health(status="unavailable"), 503)
     return reply(Health(status="ok"))
 
 
 @router.get(
     "/metrics",
-    responses={**answers(None, *READING), 200: {"content": {"text/plain": {"schema": {"type": "string"}}}}},
+    responses={**responses_of(None, *READ_ERRORS), 200: {"content": {"text/plain": {"schema": {"type": "string"}}}}},
 )
 async def get_metrics(request: Request, here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
     """Get metrics in the Prometheus text format."""
     who.check_unlimited("see metrics")
     readiness: Readiness = request.app.state.readiness
-    problems = await readiness.problems(here.whole)
+    problems = await readiness.problems(here.unscoped)
     statistics, webhooks = await here.engine.statistics(), await here.services.webhooks.all()
     decisions, schedules = await here.services.diagnostics.decision_statistics(), await here.engine.schedules()
     workers = await here.engine.workers()
@@ -96,7 +98,7 @@ async def get_metrics(request: Request, here: Here, who: Annotated[Principal, al
     return Response(text, headers={"Content-Type": CONTENT_TYPE})
 
 
-@router.get(f"{API}/openapi.json", responses=answers(dict[str, Any], *READING))
+@router.get(f"{API}/openapi.json", responses=responses_of(dict[str, Any], *READ_ERRORS))
 async def get_openapi(request: Request, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
     """Get the OpenAPI 3.1 description of this API."""
     return Response(to_json(request.app.state.description()), media_type=JSON)

@@ -11,15 +11,15 @@ from osprotocol._client.responder import message_of
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.http import MessageBody
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.http.openapi import FINDING, POSTING, answers
-from osprotocol.server.http.responses import Call, once, reply, takes
+from osprotocol.server.http.openapi import RUN_LOOKUP_ERRORS, WRITE_ERRORS, responses_of
+from osprotocol.server.http.responses import Call, execute_once, json_body, reply
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = api_router("messages")
 
 Sender = Annotated[Principal, allow(Permission.START)]
-Sent = Annotated[Call[MessageBody], takes(MessageBody)]
+Sent = Annotated[Call[MessageBody], json_body(MessageBody)]
 
 
 class Taken(Wire):
@@ -28,7 +28,7 @@ class Taken(Wire):
     runs: int
 
 
-async def _send(here: ServingFor, call: Call[MessageBody], run_id: str | None) -> Response:
+async def _send(here: ScopedState, call: Call[MessageBody], run_id: str | None) -> Response:
     body = call.body
     message = message_of(body.name, body.value, body.key, body.id, here.who.name)
 
@@ -38,10 +38,10 @@ async def _send(here: ServingFor, call: Call[MessageBody], run_id: str | None) -
     async def again(_: str | None) -> Response:
         return reply(Taken(runs=0))
 
-    return await once(here, call, act, again)
+    return await execute_once(here, call, act, again)
 
 
-@router.post("/messages", responses=answers(Taken, *POSTING))
+@router.post("/messages", responses=responses_of(Taken, *WRITE_ERRORS))
 async def send_message(here: Here, who: Sender, call: Sent) -> Response:
     """Send a message to all runs that wait for its name and key, now or later."""
     who.check_unlimited("send messages to any run")
@@ -50,7 +50,7 @@ async def send_message(here: Here, who: Sender, call: Sent) -> Response:
 
 @router.post(
     "/runs/{run_id}/messages",
-    responses=answers(Taken, *POSTING, *FINDING, e.InvalidTransitionError, e.InvalidAnswerError),
+    responses=responses_of(Taken, *WRITE_ERRORS, *RUN_LOOKUP_ERRORS, e.InvalidTransitionError, e.InvalidAnswerError),
 )
 async def send_message_to_run(run_id: str, here: Here, who: Sender, call: Sent) -> Response:
     """Send a message to one run."""

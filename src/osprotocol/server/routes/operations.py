@@ -29,12 +29,12 @@ from osprotocol.protocol.http import (
 )
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.http.openapi import POSTING, READING, answers
-from osprotocol.server.http.responses import Call, once, reply, reply_items, takes
+from osprotocol.server.http.openapi import READ_ERRORS, WRITE_ERRORS, responses_of
+from osprotocol.server.http.responses import Call, execute_once, json_body, reply, reply_items
 from osprotocol.server.routes import api_router
 from osprotocol.server.routes.requests import vote
 from osprotocol.server.routes.runs import check_steered, steer_run
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = api_router("operations")
 
@@ -64,9 +64,9 @@ async def each(
     return list(await asyncio.gather(*(one(name) for name in dict.fromkeys(names))))
 
 
-@router.post("/runs/bulk", responses=answers(BulkResults, *POSTING))
+@router.post("/runs/bulk", responses=responses_of(BulkResults, *WRITE_ERRORS))
 async def steer_many(
-    here: Here, who: Annotated[Principal, allow(Permission.STEER)], call: Annotated[Call[BulkBody], takes(BulkBody)]
+    here: Here, who: Annotated[Principal, allow(Permission.STEER)], call: Annotated[Call[BulkBody], json_body(BulkBody)]
 ) -> Response:
     """Cancel, pause, resume or retry many runs. Returns a result for each."""
     body = call.body
@@ -80,10 +80,10 @@ async def steer_many(
     async def act() -> Response:
         return reply(await steer_some(here, body, who))
 
-    return await once(here, call, act, _not_again(call))
+    return await execute_once(here, call, act, _not_again(call))
 
 
-async def steer_some(here: ServingFor, body: BulkBody, who: Principal) -> BulkResults:
+async def steer_some(here: ScopedState, body: BulkBody, who: Principal) -> BulkResults:
     """Do to many runs what a body says: to all of them, or to a page of those that its filter finds."""
     ids, following = (body.run_ids, None) if body.run_ids is not None else await _found(here, body)
     act = partial(steer, here, body)
@@ -95,7 +95,7 @@ async def steer_some(here: ServingFor, body: BulkBody, who: Principal) -> BulkRe
 
 
 async def each_named(
-    here: ServingFor, action: str, run_ids: Sequence[str], who: Principal, act: Callable[[str], Awaitable[T]]
+    here: ScopedState, action: str, run_ids: Sequence[str], who: Principal, act: Callable[[str], Awaitable[T]]
 ) -> list[T]:
     """As `each`, for runs that somebody named. A retry or resume goes oldest first; results are in the given order."""
     if action not in ORDERED:
@@ -115,7 +115,7 @@ def _not_again(call: Call[Any]) -> Callable[[str | None], Awaitable[Response]]:
     return refuse
 
 
-async def _found(here: ServingFor, body: BulkBody) -> tuple[Sequence[str], str | None]:
+async def _found(here: ScopedState, body: BulkBody) -> tuple[Sequence[str], str | None]:
     given = dict(body.filter or FilterBody())
     chosen = Filter(parent_id=given.pop("parent"), **given)
     if body.action == "retry":
@@ -129,7 +129,7 @@ async def _found(here: ServingFor, body: BulkBody) -> tuple[Sequence[str], str |
     return ids, page.next_cursor
 
 
-async def _check_same(here: ServingFor) -> None:
+async def _check_same(here: ScopedState) -> None:
     """A member was done before the answer to an earlier request of this key was lost: make sure it was this request.
 
     Raises:
@@ -144,7 +144,7 @@ async def _check_same(here: ServingFor) -> None:
         raise e.DuplicateRequestError(key, "was already used for another request")
 
 
-async def steer(here: ServingFor, body: BulkBody, run_id: str) -> BulkResult:
+async def steer(here: ScopedState, body: BulkBody, run_id: str) -> BulkResult:
     """Do to one run what a body says. A refusal is a result too."""
     message: str | None = None
     try:
@@ -159,11 +159,11 @@ async def steer(here: ServingFor, body: BulkBody, run_id: str) -> BulkResult:
     return BulkResult(run_id=run_id, ok=True, status=execution.status, message=message)
 
 
-@router.post("/requests/bulk", responses=answers(BulkVoteResults, *POSTING))
+@router.post("/requests/bulk", responses=responses_of(BulkVoteResults, *WRITE_ERRORS))
 async def vote_many(
     here: Here,
     who: Annotated[Principal, allow(Permission.ANSWER)],
-    call: Annotated[Call[BulkVoteBody], takes(BulkVoteBody)],
+    call: Annotated[Call[BulkVoteBody], json_body(BulkVoteBody)],
 ) -> Response:
     """Approve or reject many requests. Returns a result for each."""
     body = call.body
@@ -175,10 +175,10 @@ async def vote_many(
         results = await each(votes, who, lambda request_id: decide(here, body, votes[request_id]))
         return reply(BulkVoteResults(items=tuple(results)))
 
-    return await once(here, call, act, _not_again(call))
+    return await execute_once(here, call, act, _not_again(call))
 
 
-async def decide(here: ServingFor, body: BulkVoteBody, one: BulkVote) -> BulkVoteResult:
+async def decide(here: ScopedState, body: BulkVoteBody, one: BulkVote) -> BulkVoteResult:
     """Vote on one request as a body says. A refusal is a result too."""
     try:
         request = await here.engine.find_request(one.id)
@@ -193,11 +193,11 @@ async def decide(here: ServingFor, body: BulkVoteBody, one: BulkVote) -> BulkVot
     return BulkVoteResult(id=one.id, ok=True, status=request.status)
 
 
-@router.post("/runs/prune", responses=answers(Removed, *POSTING))
+@router.post("/runs/prune", responses=responses_of(Removed, *WRITE_ERRORS))
 async def prune_runs(
     here: Here,
     who: Annotated[Principal, allow(Permission.DELETE)],
-    call: Annotated[Call[PruneBody], takes(PruneBody)],
+    call: Annotated[Call[PruneBody], json_body(PruneBody)],
 ) -> Response:
     """Delete the final runs that ended before a time."""
     who.check_unlimited("prune runs")
@@ -205,10 +205,10 @@ async def prune_runs(
     async def act() -> Response:
         return reply(Removed(runs=await here.client.prune(older_than=call.body.older_than)))
 
-    return await once(here, call, act, lambda _: act())
+    return await execute_once(here, call, act, lambda _: act())
 
 
-@router.get("/workers", responses=answers(Page[WorkerInfo], *READING))
+@router.get("/workers", responses=responses_of(Page[WorkerInfo], *READ_ERRORS))
 async def list_workers(here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
     """List running and stopped workers, newest first."""
     return reply_items(await here.client.workers())
@@ -216,13 +216,13 @@ async def list_workers(here: Here, who: Annotated[Principal, allow(Permission.RE
 
 @router.post(
     "/workers/{worker_id}/evict",
-    responses=answers(Removed, *POSTING, e.WorkerNotFoundError, e.AmbiguousRunIdError),
+    responses=responses_of(Removed, *WRITE_ERRORS, e.WorkerNotFoundError, e.AmbiguousRunIdError),
 )
 async def evict_worker(
     worker_id: str,
     here: Here,
     who: Annotated[Principal, allow(Permission.WORKERS)],
-    call: Annotated[Call[ReasonBody], takes(ReasonBody, optional=True)],
+    call: Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)],
 ) -> Response:
     """Take all runs away from a worker that hangs."""
 
@@ -232,4 +232,4 @@ async def evict_worker(
     async def again(_: str | None) -> Response:
         return reply(Removed(runs=0))
 
-    return await once(here, call, act, again)
+    return await execute_once(here, call, act, again)

@@ -19,12 +19,12 @@ from osprotocol.protocol._wire import GivenInstant, Wire, json_of
 from osprotocol.protocol.audit import Decision
 from osprotocol.protocol.events import Page
 from osprotocol.protocol.http import AuditEntry, Me, TokenInfo, UserInfo
-from osprotocol.server.auth.authenticator import acting_as, gate_of
+from osprotocol.server.auth.authenticator import acting_as, authenticator_of
 from osprotocol.server.auth.permissions import Permission, Principal, Role, allow
-from osprotocol.server.http.openapi import POSTING, READING, answers
-from osprotocol.server.http.responses import JSON, Call, once, reply, reply_items, takes
+from osprotocol.server.http.openapi import READ_ERRORS, WRITE_ERRORS, responses_of
+from osprotocol.server.http.responses import JSON, Call, execute_once, json_body, reply, reply_items
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = api_router("people")
 
@@ -129,13 +129,13 @@ class AuditCheck(Wire):
 B = TypeVar("B", NewUserBody, ChangeUserBody)
 
 
-@router.get("/me", responses=answers(Me, *READING))
+@router.get("/me", responses=responses_of(Me, *READ_ERRORS))
 async def show_me(here: Here, who: Anybody) -> Response:
     """Get the signed-in person."""
     return reply(await _me(here))
 
 
-async def _me(here: ServingFor) -> Me:
+async def _me(here: ScopedState) -> Me:
     who, user = here.who, await here.services.users.find(here.who.name)
     return Me(
         name=who.name,
@@ -147,8 +147,8 @@ async def _me(here: ServingFor) -> Me:
     )
 
 
-@router.put("/me/away", responses=answers(Me, *POSTING, e.UserNotFoundError))
-async def go_away(here: Here, who: Anybody, call: Annotated[Call[AwayBody], takes(AwayBody)]) -> Response:
+@router.put("/me/away", responses=responses_of(Me, *WRITE_ERRORS, e.UserNotFoundError))
+async def go_away(here: Here, who: Anybody, call: Annotated[Call[AwayBody], json_body(AwayBody)]) -> Response:
     """Let another user answer requests that name you until you are back.
 
     This needs a browser session or the token of an admin.
@@ -162,10 +162,10 @@ async def go_away(here: Here, who: Anybody, call: Annotated[Call[AwayBody], take
     async def again(_: str | None) -> Response:
         return reply(await _me(here))
 
-    return await once(here, call, act, again)
+    return await execute_once(here, call, act, again)
 
 
-@router.delete("/me/away", status_code=204, responses=answers(None, *READING, e.UserNotFoundError, status=204))
+@router.delete("/me/away", status_code=204, responses=responses_of(None, *READ_ERRORS, e.UserNotFoundError, status=204))
 async def come_back(here: Here, who: Anybody) -> Response:
     """End your absence."""
     with acting_as(who):
@@ -186,17 +186,19 @@ def check_away(who: Principal) -> None:
 # -------------------------------------------------------------------------- users
 
 
-@router.get("/users", responses=answers(Page[UserInfo], *READING))
+@router.get("/users", responses=responses_of(Page[UserInfo], *READ_ERRORS))
 async def list_users(here: Here, who: Keeper) -> Response:
     """List all users by name."""
     return reply_items(await here.services.users.all())
 
 
 @router.post(
-    "/users", status_code=201, responses=answers(UserInfo, *POSTING, e.InvalidNameError, e.UserExistsError, status=201)
+    "/users",
+    status_code=201,
+    responses=responses_of(UserInfo, *WRITE_ERRORS, e.InvalidNameError, e.UserExistsError, status=201),
 )
 async def add_user(
-    request: Request, here: Here, who: Keeper, call: Annotated[Call[NewUserBody], takes(NewUserBody)]
+    request: Request, here: Here, who: Keeper, call: Annotated[Call[NewUserBody], json_body(NewUserBody)]
 ) -> Response:
     """Add a user."""
     body = call.body
@@ -204,7 +206,7 @@ async def add_user(
         raise e.InvalidNameError("user name", body.name[:40], "it contains a slash")
 
     async def act() -> Response:
-        hashed = None if body.password is None else await gate_of(request).passwords.hash(body.password)
+        hashed = None if body.password is None else await authenticator_of(request).passwords.hash(body.password)
         user = await here.services.users.add(
             body.name,
             body.roles,
@@ -219,22 +221,22 @@ async def add_user(
     async def again(_: str | None) -> Response:
         return reply(await _user(here, body.name), 201)
 
-    return await once(here, _without_password(call), act, again)
+    return await execute_once(here, _without_password(call), act, again)
 
 
-@router.patch("/users/{name}", responses=answers(UserInfo, *POSTING, e.UserNotFoundError))
+@router.patch("/users/{name}", responses=responses_of(UserInfo, *WRITE_ERRORS, e.UserNotFoundError))
 async def change_user(
     name: str,
     request: Request,
     here: Here,
     who: Keeper,
-    call: Annotated[Call[ChangeUserBody], takes(ChangeUserBody)],
+    call: Annotated[Call[ChangeUserBody], json_body(ChangeUserBody)],
 ) -> Response:
     """Change the roles, groups, workflows or password of a user, or disable or enable the user, effective at once."""
     body = call.body
 
     async def act() -> Response:
-        hashed = None if body.password is None else await gate_of(request).passwords.hash(body.password)
+        hashed = None if body.password is None else await authenticator_of(request).passwords.hash(body.password)
         user = await here.services.users.change(
             name,
             roles=body.roles,
@@ -247,16 +249,16 @@ async def change_user(
             by=who.name,
             keep_an_admin=True,
         )
-        gate_of(request).changed()
+        authenticator_of(request).notify_rights_changed()
         return reply(await here.services.open_requests.with_stranded(user))
 
     async def again(_: str | None) -> Response:
         return reply(await here.services.open_requests.with_stranded(await _user(here, name)))
 
-    return await once(here, _without_password(call), act, again)
+    return await execute_once(here, _without_password(call), act, again)
 
 
-async def _user(here: ServingFor, name: str) -> UserInfo:
+async def _user(here: ScopedState, name: str) -> UserInfo:
     user = await here.services.users.find(name)
     if user is None:
         raise e.UserNotFoundError(name[:40])
@@ -271,7 +273,7 @@ def _without_password(call: Call[B]) -> Call[B]:
 # ------------------------------------------------------------------------- tokens
 
 
-@router.get("/tokens", responses=answers(Page[TokenInfo], *READING))
+@router.get("/tokens", responses=responses_of(Page[TokenInfo], *READ_ERRORS))
 async def list_tokens(
     here: Here,
     who: Anybody,
@@ -287,7 +289,7 @@ async def list_tokens(
     return reply_items(found)
 
 
-async def own_tokens(here: ServingFor) -> list[TokenInfo]:
+async def own_tokens(here: ScopedState) -> list[TokenInfo]:
     """The tokens of a principal's person; of a token that is limited to some workflows, that token alone."""
     who, found = here.who, await here.services.tokens.all(here.who.name)
     if who.workflows is None or who.session is not None:
@@ -298,9 +300,9 @@ async def own_tokens(here: ServingFor) -> list[TokenInfo]:
 @router.post(
     "/tokens",
     status_code=201,
-    responses=answers(NewToken, *POSTING, e.InvalidNameError, e.UserNotFoundError, status=201),
+    responses=responses_of(NewToken, *WRITE_ERRORS, e.InvalidNameError, e.UserNotFoundError, status=201),
 )
-async def add_token(here: Here, who: Anybody, call: Annotated[Call[NewTokenBody], takes(NewTokenBody)]) -> Response:
+async def add_token(here: Here, who: Anybody, call: Annotated[Call[NewTokenBody], json_body(NewTokenBody)]) -> Response:
     """Create a token for yourself, with your roles or fewer. Admins can create tokens for other users.
 
     This needs a browser session or the token of an admin. Only this response contains the secret; a repeated request
@@ -327,7 +329,7 @@ async def add_token(here: Here, who: Anybody, call: Annotated[Call[NewTokenBody]
             call.key or "", "already created a token, but the response was lost; revoke that token"
         )
 
-    answered = await once(here, call, act, again)
+    answered = await execute_once(here, call, act, again)
     if secrets:
         made = NewToken.model_validate_json(bytes(answered.body))
         return reply(made.model_copy(update={"secret": secrets[0]}), 201)
@@ -361,7 +363,7 @@ def check_new_token(who: Principal, body: NewTokenBody) -> None:
 
 
 @router.delete(
-    "/tokens/{token_id}", status_code=204, responses=answers(None, *READING, e.TokenNotFoundError, status=204)
+    "/tokens/{token_id}", status_code=204, responses=responses_of(None, *READ_ERRORS, e.TokenNotFoundError, status=204)
 )
 async def revoke_token(token_id: str, request: Request, here: Here, who: Anybody) -> Response:
     """Revoke one of your tokens. Admins can revoke the tokens of all users."""
@@ -370,14 +372,14 @@ async def revoke_token(token_id: str, request: Request, here: Here, who: Anybody
         raise e.TokenNotFoundError(token_id[:40])
     with acting_as(who):
         await here.services.tokens.revoke(token_id, by=who.name)
-    gate_of(request).changed()
+    authenticator_of(request).notify_rights_changed()
     return Response(status_code=204)
 
 
 # -------------------------------------------------------------------------- audit
 
 
-@router.get("/audit", responses=answers(Page[AuditEntry], *READING))
+@router.get("/audit", responses=responses_of(Page[AuditEntry], *READ_ERRORS))
 async def list_audit(
     here: Here,
     who: Auditor,
@@ -395,7 +397,7 @@ async def list_audit(
 
 
 async def read_audit(
-    here: ServingFor,
+    here: ScopedState,
     *,
     by: str | None = None,
     run: str | None = None,
@@ -424,7 +426,7 @@ def _clean(entry: AuditEntry) -> AuditEntry:
     return entry if detail is entry.detail else entry.model_copy(update={"detail": detail})
 
 
-@router.get("/audit/decisions", responses=answers(Page[Decision], *READING, e.InvalidOptionError))
+@router.get("/audit/decisions", responses=responses_of(Page[Decision], *READ_ERRORS, e.InvalidOptionError))
 async def list_decisions(
     here: Here,
     who: Auditor,
@@ -446,7 +448,7 @@ async def list_decisions(
     return StreamingResponse(chunks(), headers=headers, media_type=JSON)
 
 
-@router.get("/audit/verify", responses=answers(AuditCheck, *READING, e.InvalidOptionError))
+@router.get("/audit/verify", responses=responses_of(AuditCheck, *READ_ERRORS, e.InvalidOptionError))
 async def verify_audit(
     here: Here,
     who: Auditor,

@@ -11,29 +11,29 @@ from osprotocol import errors as e
 from osprotocol.protocol.events import Page
 from osprotocol.protocol.http import ReasonBody
 from osprotocol.protocol.reach import Reach, ReachBody, ReachTest
-from osprotocol.server.auth.authenticator import gate_of
+from osprotocol.server.auth.authenticator import authenticator_of
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.http.openapi import POSTING, READING, answers
-from osprotocol.server.http.responses import Call, once, reply, reply_items, takes
+from osprotocol.server.http.openapi import READ_ERRORS, WRITE_ERRORS, responses_of
+from osprotocol.server.http.responses import Call, execute_once, json_body, reply, reply_items
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = api_router("notifications")
 
 Anybody = Annotated[Principal, allow(Permission.OWN)]
 Keeper = Annotated[Principal, allow(Permission.PEOPLE)]
-Chosen = Annotated[Call[ReachBody], takes(ReachBody)]
-Nothing = Annotated[Call[ReasonBody], takes(ReasonBody, optional=True)]
-_CHANGING = (*POSTING, e.UserNotFoundError, e.InvalidNameError)
+Chosen = Annotated[Call[ReachBody], json_body(ReachBody)]
+Nothing = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
+_CHANGING = (*WRITE_ERRORS, e.UserNotFoundError, e.InvalidNameError)
 
 
-@router.get("/me/reach", responses=answers(Reach, *READING, e.UserNotFoundError))
+@router.get("/me/reach", responses=responses_of(Reach, *READ_ERRORS, e.UserNotFoundError))
 async def show_my_reach(here: Here, who: Anybody) -> Response:
     """Get the addresses where you get notifications."""
     return reply(await here.services.addresses.get(who.name))
 
 
-@router.put("/me/reach", responses=answers(Reach, *_CHANGING))
+@router.put("/me/reach", responses=responses_of(Reach, *_CHANGING))
 async def set_my_reach(here: Here, who: Anybody, call: Chosen) -> Response:
     """Choose the addresses where you get notifications. They replace your old ones.
 
@@ -43,19 +43,19 @@ async def set_my_reach(here: Here, who: Anybody, call: Chosen) -> Response:
     return await _set(here, who.name, call)
 
 
-@router.post("/me/reach/test", responses=answers(Page[ReachTest], *_CHANGING))
+@router.post("/me/reach/test", responses=responses_of(Page[ReachTest], *_CHANGING))
 async def test_my_reach(request: Request, here: Here, who: Anybody, call: Nothing) -> Response:
     """Send a test notification to each of your addresses, and return the results."""
     return await _test(request, here, who.name, call)
 
 
-@router.get("/reach", responses=answers(Page[Reach], *READING))
+@router.get("/reach", responses=responses_of(Page[Reach], *READ_ERRORS))
 async def list_reach(here: Here, who: Keeper) -> Response:
     """List the addresses of all users and groups."""
     return reply_items(await here.services.addresses.all())
 
 
-@router.put("/reach/{owner}", responses=answers(Reach, *_CHANGING))
+@router.put("/reach/{owner}", responses=responses_of(Reach, *_CHANGING))
 async def set_reach(owner: str, here: Here, who: Keeper, call: Chosen) -> Response:
     """Choose the addresses of a user, of a group such as ``@finance``, or of ``*``.
 
@@ -64,7 +64,7 @@ async def set_reach(owner: str, here: Here, who: Keeper, call: Chosen) -> Respon
     return await _set(here, owner, call)
 
 
-@router.post("/reach/{owner}/test", responses=answers(Page[ReachTest], *_CHANGING))
+@router.post("/reach/{owner}/test", responses=responses_of(Page[ReachTest], *_CHANGING))
 async def test_reach(owner: str, request: Request, here: Here, who: Keeper, call: Nothing) -> Response:
     """Send a test notification to each address of a user or group, and return the results."""
     return await _test(request, here, owner, call)
@@ -81,24 +81,24 @@ def check_reach(who: Principal) -> None:
         raise e.NotPermittedError(who.name, "change addresses for notifications with a token", advice)
 
 
-async def _set(here: ServingFor, owner: str, call: Call[ReachBody]) -> Response:
+async def _set(here: ScopedState, owner: str, call: Call[ReachBody]) -> Response:
     async def act() -> Response:
         return reply(await here.services.addresses.set(owner, call.body.addresses, by=here.who.name))
 
     async def again(_: str | None) -> Response:
         return reply(await here.services.addresses.get(owner))
 
-    return await once(here, call, act, again)
+    return await execute_once(here, call, act, again)
 
 
-async def _test(request: Request, here: ServingFor, owner: str, call: Call[ReasonBody]) -> Response:
+async def _test(request: Request, here: ScopedState, owner: str, call: Call[ReasonBody]) -> Response:
     async def act() -> Response:
         return reply_items(await try_reach(request, here, owner))
 
-    return await once(here, call, act, lambda _: act())
+    return await execute_once(here, call, act, lambda _: act())
 
 
-async def try_reach(request: Request, here: ServingFor, owner: str) -> list[ReachTest]:
+async def try_reach(request: Request, here: ScopedState, owner: str) -> list[ReachTest]:
     """Send a test notification to each address of somebody.
 
     Raises:
@@ -106,7 +106,7 @@ async def try_reach(request: Request, here: ServingFor, owner: str) -> list[Reac
         TooManyRequestsError: somebody tries too often: it sends mail to wherever they want.
         InvalidOptionError: a channel is not configured on this server.
     """
-    gate_of(request).throttle.spend("test notifications", here.who.name)
+    authenticator_of(request).rate_limiter.spend("test notifications", here.who.name)
     reach = await here.services.addresses.get(owner)
     found: list[ReachTest] = await request.app.state.channels.test(reach.addresses)
     return found

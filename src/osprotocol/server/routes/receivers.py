@@ -21,11 +21,11 @@ from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.run import RunOptions
 from osprotocol.server.auth.permissions import Permission, allow
 from osprotocol.server.http.middleware import BODY_BYTES
-from osprotocol.server.http.openapi import answers
+from osprotocol.server.http.openapi import responses_of
 from osprotocol.server.http.responses import reply
 from osprotocol.server.routes import api_router
 from osprotocol.server.signatures import check_signature
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 from osprotocol.workflow import find_workflow
 
 _log = logging.getLogger("osprotocol.server")
@@ -42,7 +42,7 @@ class Received(Wire):
 @router.post(
     "/webhooks/{name}",
     dependencies=[allow(Permission.PUBLIC)],
-    responses=answers(Received, e.ReceiverNotFoundError, e.InvalidSignatureError, e.InvalidValueError),
+    responses=responses_of(Received, e.ReceiverNotFoundError, e.InvalidSignatureError, e.InvalidValueError),
 )
 async def receive_webhook(name: str, here: Here, request: Request) -> Response:
     """Receive a webhook from another service, signed with the receiver's secret. Repeated deliveries count once."""
@@ -56,7 +56,7 @@ async def receive_webhook(name: str, here: Here, request: Request) -> Response:
 @router.post(
     "/webhooks/runs/{key}/{name}",
     dependencies=[allow(Permission.PUBLIC)],
-    responses=answers(Received, e.InvalidSignatureError, e.InvalidValueError),
+    responses=responses_of(Received, e.InvalidSignatureError, e.InvalidValueError),
 )
 async def receive_callback(
     key: str,
@@ -72,11 +72,11 @@ async def receive_callback(
     parse(body or b"null", "body", limit=BODY_BYTES, name="BODY_BYTES")
     delivery = f"{key}/{hashlib.sha256(body).hexdigest()}"
     message = message_of(name, decode(body or b"null"), key, delivery, "callback-url")
-    return reply(Received(runs=await here.whole.engine.send(message)))
+    return reply(Received(runs=await here.unscoped.engine.send(message)))
 
 
-async def _take(here: ServingFor, receiver: Receiver, delivery: str, value: Any) -> int:
-    engine, by = here.whole.engine, f"webhook:{receiver.name}"
+async def _take(here: ScopedState, receiver: Receiver, delivery: str, value: Any) -> int:
+    engine, by = here.unscoped.engine, f"webhook:{receiver.name}"
     if receiver.workflow is not None:
         workflow = find_workflow(receiver.workflow)
         options = RunOptions(idempotency_key=f"{receiver.name}/{delivery}"[:256], labels={"webhook": receiver.name})

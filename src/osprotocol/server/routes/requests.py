@@ -16,7 +16,7 @@ from osprotocol._lifecycle.edits import Editable, shown_digest
 from osprotocol._lifecycle.eligibility import identity
 from osprotocol._lifecycle.request_checks import approval_request, approval_text, check_config, check_prompt
 from osprotocol._lifecycle.schema import as_shown, problems_of
-from osprotocol._lifecycle.votes import check_winner
+from osprotocol._lifecycle.votes import check_not_decided
 from osprotocol._values.annex import Annexed
 from osprotocol._values.attachments import detach, with_files
 from osprotocol._values.json import encode
@@ -36,38 +36,44 @@ from osprotocol.protocol.http import (
     VoteBody,
 )
 from osprotocol.protocol.request import Request
-from osprotocol.server.auth.permissions import Permission, Principal, allow, right_to_answer
+from osprotocol.server.auth.permissions import Permission, Principal, allow, permission_to_answer
 from osprotocol.server.http.files import file_response
-from osprotocol.server.http.openapi import FINDING, FINDING_REQUEST, POSTING, READING, answers
-from osprotocol.server.http.responses import Call, once, reply, reply_items, reply_whole_items, takes
+from osprotocol.server.http.openapi import (
+    READ_ERRORS,
+    REQUEST_LOOKUP_ERRORS,
+    RUN_LOOKUP_ERRORS,
+    WRITE_ERRORS,
+    responses_of,
+)
+from osprotocol.server.http.responses import Call, execute_once, json_body, reply, reply_items, reply_whole_items
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = api_router("requests")
 
 Reader = Annotated[Principal, allow(Permission.READ)]
 Answerer = Annotated[Principal, allow(Permission.ANSWER)]
 Responder = Annotated[Principal, allow(Permission.RESPOND)]
-Approving = Annotated[Call[ApproveBody], takes(ApproveBody, optional=True)]
-Rejecting = Annotated[Call[VoteBody], takes(VoteBody, optional=True)]
-Answered = Annotated[Call[RespondBody], takes(RespondBody)]
-Delegating = Annotated[Call[DelegateBody], takes(DelegateBody)]
+Approving = Annotated[Call[ApproveBody], json_body(ApproveBody, optional=True)]
+Rejecting = Annotated[Call[VoteBody], json_body(VoteBody, optional=True)]
+Answered = Annotated[Call[RespondBody], json_body(RespondBody)]
+Delegating = Annotated[Call[DelegateBody], json_body(DelegateBody)]
 Kind = Literal["approval", "input", "attention"]
 
 _NOT_COUNTED = (
     e.RequestNotFoundError, e.RequestClosedError, e.StaleRequestError, e.NotAnApproverError, e.ChannelNotAllowedError,
     e.VoteConflictError, e.InvalidAnswerError, e.InvalidTransitionError,
 )  # fmt: skip
-_VOTING = (*POSTING, *FINDING_REQUEST, *_NOT_COUNTED)
-_VOTING_ON_RUN = (*POSTING, *FINDING, *_NOT_COUNTED, e.AmbiguousRequestError)
+_VOTING = (*WRITE_ERRORS, *REQUEST_LOOKUP_ERRORS, *_NOT_COUNTED)
+_VOTING_ON_RUN = (*WRITE_ERRORS, *RUN_LOOKUP_ERRORS, *_NOT_COUNTED, e.AmbiguousRequestError)
 _DELEGATING = (
-    *POSTING, e.UserNotFoundError, e.RequestNotFoundError, e.RequestClosedError, e.NotAnApproverError,
+    *WRITE_ERRORS, e.UserNotFoundError, e.RequestNotFoundError, e.RequestClosedError, e.NotAnApproverError,
     e.InvalidTransitionError,
 )  # fmt: skip
 _OPEN: dict[str, bool | None] = {"true": True, "false": False, "all": None}
 
 
-@router.get("/requests", responses=answers(Page[Request], *READING, e.InvalidOptionError))
+@router.get("/requests", responses=responses_of(Page[Request], *READ_ERRORS, e.InvalidOptionError))
 async def list_inbox(
     here: Here,
     who: Reader,
@@ -93,7 +99,7 @@ async def list_inbox(
     return reply_whole_items(here.engine, page.items, page.next_cursor)
 
 
-@router.get("/requests/{request_id}", responses=answers(Request, *FINDING_REQUEST))
+@router.get("/requests/{request_id}", responses=responses_of(Request, *REQUEST_LOOKUP_ERRORS))
 async def get_request(request_id: str, here: Here, who: Reader) -> Response:
     """Get a request. The first characters of its id are enough if they are unique."""
     request = await here.engine.whole(await here.engine.find_request(request_id))
@@ -103,7 +109,7 @@ async def get_request(request_id: str, here: Here, who: Reader) -> Response:
 @router.get(
     "/requests/{request_id}/files/{sha256}",
     response_class=Response,
-    responses=answers(None, *FINDING_REQUEST, e.AttachmentNotFoundError, kind=UNKNOWN_TYPE),
+    responses=responses_of(None, *REQUEST_LOOKUP_ERRORS, e.AttachmentNotFoundError, kind=UNKNOWN_TYPE),
 )
 async def get_file(request_id: str, sha256: str, here: Here, who: Reader) -> Response:
     """Download a file in the payload of a request, by its ``sha256``. Viewers may not."""
@@ -113,12 +119,12 @@ async def get_file(request_id: str, sha256: str, here: Here, who: Reader) -> Res
 # --------------------------------------------------------------------- answering
 
 
-def _answering(here: ServingFor, request: Request) -> _responder.Responder:
+def _answering(here: ScopedState, request: Request) -> _responder.Responder:
     """What takes the answers to a request that this person has found, without reading its run again."""
     return _responder.Responder(here.engine, request.run_id)
 
 
-async def vote(here: ServingFor, request: Request, approved: bool, body: VoteBody) -> Request:
+async def vote(here: ScopedState, request: Request, approved: bool, body: VoteBody) -> Request:
     """One person's yes or no, with everything that is checked before it counts.
 
     Raises:
@@ -132,7 +138,7 @@ async def vote(here: ServingFor, request: Request, approved: bool, body: VoteBod
 Act = Callable[[Request], Awaitable[Request]]
 
 
-async def _answered(here: ServingFor, call: Call[Any], request_id: str, act: Act) -> Response:
+async def _answered(here: ScopedState, call: Call[Any], request_id: str, act: Act) -> Response:
     request = await here.engine.find_request(request_id)
 
     async def answer() -> Response:
@@ -141,11 +147,11 @@ async def _answered(here: ServingFor, call: Call[Any], request_id: str, act: Act
     async def again(_: str | None) -> Response:
         return reply(await here.engine.whole(await here.engine.find_request(request.id)))
 
-    return await once(here, call, answer, again)
+    return await execute_once(here, call, answer, again)
 
 
 async def _answered_on_run(
-    here: ServingFor, call: Call[Any], run_id: str, kinds: tuple[str, ...], act: Act
+    here: ScopedState, call: Call[Any], run_id: str, kinds: tuple[str, ...], act: Act
 ) -> Response:
     """As `_answered`, for the only open request of these kinds of a run."""
     run_id = (await here.engine.get(run_id)).run_id
@@ -163,17 +169,17 @@ async def _answered_on_run(
             raise e.RequestNotFoundError(run_id, "", kinds[0])
         return reply(await here.engine.whole(own[-1]))
 
-    return await once(here, call, answer, again)
+    return await execute_once(here, call, answer, again)
 
 
-async def _asked(here: ServingFor, run_id: str, kinds: tuple[str, ...]) -> list[Request]:
+async def _asked(here: ScopedState, run_id: str, kinds: tuple[str, ...]) -> list[Request]:
     """Every request of these kinds of a run, oldest first."""
     engine, chosen = here.engine, RequestFilter(None, run_id=run_id)
     found = every(lambda cursor: engine.requests(chosen, _limits.PAGE_SIZE, cursor))
     return [request async for request in found if request.kind in kinds]
 
 
-async def _only_open(here: ServingFor, run_id: str, kinds: tuple[str, ...]) -> Request:
+async def _only_open(here: ScopedState, run_id: str, kinds: tuple[str, ...]) -> Request:
     """The only open request of these kinds of a run.
 
     Raises:
@@ -190,41 +196,41 @@ async def _only_open(here: ServingFor, run_id: str, kinds: tuple[str, ...]) -> R
     status = (await here.engine.get(run_id)).status
     if asked:
         last = asked[-1]
-        check_winner(run_id, status.is_final, last.id, last.status, [response.by for response in last.responses])
+        check_not_decided(run_id, status.is_final, last.id, last.status, [response.by for response in last.responses])
     if status.is_final:
         raise e.InvalidTransitionError(run_id, f"answer its {kinds[0]}", status.value)
     raise e.RequestNotFoundError(run_id, "", kinds[0])
 
 
-@router.post("/requests/{request_id}/approve", responses=answers(Request, *_VOTING))
+@router.post("/requests/{request_id}/approve", responses=responses_of(Request, *_VOTING))
 async def approve_request(request_id: str, here: Here, who: Answerer, call: Approving) -> Response:
     """Approve a request. The voter is the signed-in person."""
     return await _answered(here, call, request_id, lambda found: vote(here, found, True, call.body))
 
 
-@router.post("/requests/{request_id}/reject", responses=answers(Request, *_VOTING))
+@router.post("/requests/{request_id}/reject", responses=responses_of(Request, *_VOTING))
 async def reject_request(request_id: str, here: Here, who: Answerer, call: Rejecting) -> Response:
     """Reject a request."""
     return await _answered(here, call, request_id, lambda found: vote(here, found, False, call.body))
 
 
-async def respond(here: ServingFor, request: Request, body: RespondBody) -> Request:
+async def respond(here: ScopedState, request: Request, body: RespondBody) -> Request:
     """One person's answer.
 
     Raises:
         NotPermittedError: that is not for them to answer. RequestError: it does not count, and why.
     """
-    here.who.check(right_to_answer(request.kind))
+    here.who.check(permission_to_answer(request.kind))
     return await _answering(here, request).respond(body.value, request.id, here.who.name, body.seen)
 
 
-@router.post("/requests/{request_id}/respond", responses=answers(Request, *_VOTING))
+@router.post("/requests/{request_id}/respond", responses=responses_of(Request, *_VOTING))
 async def respond_to_request(request_id: str, here: Here, who: Responder, call: Answered) -> Response:
     """Answer an input or attention request. Attention needs the role operator."""
     return await _answered(here, call, request_id, lambda found: respond(here, found, call.body))
 
 
-@router.post("/runs/{run_id}/approve", responses=answers(Request, *_VOTING_ON_RUN))
+@router.post("/runs/{run_id}/approve", responses=responses_of(Request, *_VOTING_ON_RUN))
 async def approve_run(run_id: str, here: Here, who: Answerer, call: Approving) -> Response:
     """Approve the only open approval of a run."""
     return await _answered_on_run(
@@ -232,7 +238,7 @@ async def approve_run(run_id: str, here: Here, who: Answerer, call: Approving) -
     )
 
 
-@router.post("/runs/{run_id}/reject", responses=answers(Request, *_VOTING_ON_RUN))
+@router.post("/runs/{run_id}/reject", responses=responses_of(Request, *_VOTING_ON_RUN))
 async def reject_run(run_id: str, here: Here, who: Answerer, call: Rejecting) -> Response:
     """Reject the only open approval of a run."""
     return await _answered_on_run(
@@ -240,7 +246,7 @@ async def reject_run(run_id: str, here: Here, who: Answerer, call: Rejecting) ->
     )
 
 
-@router.post("/runs/{run_id}/respond", responses=answers(Request, *_VOTING_ON_RUN))
+@router.post("/runs/{run_id}/respond", responses=responses_of(Request, *_VOTING_ON_RUN))
 async def respond_to_run(run_id: str, here: Here, who: Responder, call: Answered) -> Response:
     """Answer the only open input or attention request of a run."""
     return await _answered_on_run(
@@ -248,7 +254,7 @@ async def respond_to_run(run_id: str, here: Here, who: Responder, call: Answered
     )
 
 
-async def hand_on(here: ServingFor, request: Request, body: DelegateBody) -> Request:
+async def hand_on(here: ScopedState, request: Request, body: DelegateBody) -> Request:
     """Let another person answer in somebody's place.
 
     Raises:
@@ -257,13 +263,16 @@ async def hand_on(here: ServingFor, request: Request, body: DelegateBody) -> Req
     return await _answering(here, request).delegate(body.to, body.reason, request.id, here.who.name)
 
 
-@router.post("/requests/{request_id}/delegate", responses=answers(Request, *_DELEGATING, *FINDING_REQUEST))
+@router.post("/requests/{request_id}/delegate", responses=responses_of(Request, *_DELEGATING, *REQUEST_LOOKUP_ERRORS))
 async def delegate_request(request_id: str, here: Here, who: Answerer, call: Delegating) -> Response:
     """Let another person answer a request in your place. You can still answer it until that person does."""
     return await _answered(here, call, request_id, lambda found: hand_on(here, found, call.body))
 
 
-@router.post("/runs/{run_id}/delegate", responses=answers(Request, *_DELEGATING, *FINDING, e.AmbiguousRequestError))
+@router.post(
+    "/runs/{run_id}/delegate",
+    responses=responses_of(Request, *_DELEGATING, *RUN_LOOKUP_ERRORS, e.AmbiguousRequestError),
+)
 async def delegate_run(run_id: str, here: Here, who: Answerer, call: Delegating) -> Response:
     """Let another person answer the only open approval or input of a run in your place."""
     return await _answered_on_run(
@@ -271,11 +280,11 @@ async def delegate_run(run_id: str, here: Here, who: Answerer, call: Delegating)
     )
 
 
-@router.post("/requests/reassign", responses=answers(Page[Reassignment], *_DELEGATING, *FINDING_REQUEST))
+@router.post("/requests/reassign", responses=responses_of(Page[Reassignment], *_DELEGATING, *REQUEST_LOOKUP_ERRORS))
 async def reassign_requests(
     here: Here,
     who: Annotated[Principal, allow(Permission.PEOPLE)],
-    call: Annotated[Call[ReassignBody], takes(ReassignBody)],
+    call: Annotated[Call[ReassignBody], json_body(ReassignBody)],
 ) -> Response:
     """Give the open requests of one person to another. With ``requestId``, a refusal is an error."""
     body = call.body
@@ -297,7 +306,7 @@ async def reassign_requests(
             ]
         )
 
-    return await once(here, call, act, again)
+    return await execute_once(here, call, act, again)
 
 
 # ------------------------------------------------------------------------- gates
@@ -306,13 +315,13 @@ async def reassign_requests(
 @router.post(
     "/runs/{run_id}/requests",
     status_code=201,
-    responses=answers(Request, *POSTING, *FINDING, e.InvalidTransitionError, status=201),
+    responses=responses_of(Request, *WRITE_ERRORS, *RUN_LOOKUP_ERRORS, e.InvalidTransitionError, status=201),
 )
 async def put_gate(
     run_id: str,
     here: Here,
     who: Annotated[Principal, allow(Permission.STEER)],
-    call: Annotated[Call[GateBody], takes(GateBody)],
+    call: Annotated[Call[GateBody], json_body(GateBody)],
 ) -> Response:
     """Put a gate on a run: it stops before its next step until people answer."""
     execution, command = await here.client.get(run_id), _gate_command(call.body)
@@ -325,7 +334,7 @@ async def put_gate(
         mine = [one for one in page.items if one.gate and one.digest == command.digest]
         return _made((mine or page.items)[-1])
 
-    return await once(here, call, act, again)
+    return await execute_once(here, call, act, again)
 
 
 def _made(request: Request) -> Response:

@@ -34,11 +34,20 @@ from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.old_clients import translate_start
-from osprotocol.server.http.openapi import FINDING, POSTING, READING, answers
-from osprotocol.server.http.responses import JSON, Call, detail_of, once, reply, reply_items, reply_whole_items, takes
+from osprotocol.server.http.openapi import READ_ERRORS, RUN_LOOKUP_ERRORS, WRITE_ERRORS, responses_of
+from osprotocol.server.http.responses import (
+    JSON,
+    Call,
+    detail_of,
+    execute_once,
+    json_body,
+    reply,
+    reply_items,
+    reply_whole_items,
+)
 from osprotocol.server.routes import api_router
 from osprotocol.server.routes.workflows import find_workflow
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 from osprotocol.workflow import Workflow, known_workflows
 
 router = api_router("runs")
@@ -52,8 +61,8 @@ _CALLBACKS_S = 1.0
 @router.post(
     "/runs",
     status_code=201,
-    responses=answers(
-        RunDetail, *POSTING, e.UnknownWorkflowError, e.IdempotencyConflictError, e.WorkflowDefinitionError,
+    responses=responses_of(
+        RunDetail, *WRITE_ERRORS, e.UnknownWorkflowError, e.IdempotencyConflictError, e.WorkflowDefinitionError,
         status=201, also=200,
     ),
 )  # fmt: skip
@@ -61,7 +70,7 @@ async def start_run(
     request: Request,
     here: Here,
     who: Annotated[Principal, allow(Permission.START)],
-    call: Annotated[Call[StartBody], takes(StartBody)],
+    call: Annotated[Call[StartBody], json_body(StartBody)],
 ) -> Response:
     """Start a run. Returns 200 if the run of ``options.idempotencyKey`` already exists."""
     body, engine = call.body, here.engine
@@ -74,14 +83,16 @@ async def start_run(
         update = await engine.start(known, data, body.options)
         return await _told(here, update, 200 if is_known or update.read().origin is not None else 201)
 
-    return await once(here, call, act, lambda run_id: _now(here, run_id or "", 201))
+    return await execute_once(here, call, act, lambda run_id: _now(here, run_id or "", 201))
 
 
-@router.post("/runs/many", responses=answers(RunIds, *POSTING, e.UnknownWorkflowError, e.IdempotencyConflictError))
+@router.post(
+    "/runs/many", responses=responses_of(RunIds, *WRITE_ERRORS, e.UnknownWorkflowError, e.IdempotencyConflictError)
+)
 async def start_many_runs(
     here: Here,
     who: Annotated[Principal, allow(Permission.START)],
-    call: Annotated[Call[StartManyBody], takes(StartManyBody)],
+    call: Annotated[Call[StartManyBody], json_body(StartManyBody)],
 ) -> Response:
     """Start one run for each input. All inputs are checked first. You can repeat an interrupted request."""
     body = call.body
@@ -91,10 +102,10 @@ async def start_many_runs(
     async def act() -> Response:
         return reply(RunIds(run_ids=tuple(await here.engine.start_many(known, data, body.options, body.first))))
 
-    return await once(here, call, act, lambda _: act())
+    return await execute_once(here, call, act, lambda _: act())
 
 
-def find_startable(here: ServingFor, name: str) -> Workflow[..., Any]:
+def find_startable(here: ScopedState, name: str) -> Workflow[..., Any]:
     """The workflow that somebody wants to start.
 
     Raises:
@@ -103,7 +114,7 @@ def find_startable(here: ServingFor, name: str) -> Workflow[..., Any]:
     return known_workflows()[find_workflow(here, name).name]
 
 
-async def _exists(here: ServingFor, body: StartBody) -> bool:
+async def _exists(here: ScopedState, body: StartBody) -> bool:
     if body.options is None or body.options.idempotency_key is None:
         return False
     try:
@@ -113,11 +124,11 @@ async def _exists(here: ServingFor, body: StartBody) -> bool:
     return True
 
 
-async def _told(here: ServingFor, update: Update, status: int = 200) -> Response:
+async def _told(here: ScopedState, update: Update, status: int = 200) -> Response:
     return reply(await detail_of(here.engine, update), status, f"/runs/{update.run_id}" if status == 201 else None)
 
 
-async def _now(here: ServingFor, run_id: str, status: int = 200) -> Response:
+async def _now(here: ScopedState, run_id: str, status: int = 200) -> Response:
     return await _told(here, await here.engine.get(run_id), status)
 
 
@@ -149,7 +160,7 @@ Chosen = Annotated[Filter, Depends(_chosen)]
 """Parameter type of a route whose query says which runs are meant."""
 
 
-@router.get("/runs", responses=answers(Page[RunSnapshot], *READING, e.InvalidOptionError))
+@router.get("/runs", responses=responses_of(Page[RunSnapshot], *READ_ERRORS, e.InvalidOptionError))
 async def list_all_runs(
     here: Here,
     who: Reader,
@@ -162,7 +173,7 @@ async def list_all_runs(
     return reply_items(page.items, page.next_cursor)
 
 
-@router.get("/runs/{run_id}", responses=answers(RunDetail, *FINDING))
+@router.get("/runs/{run_id}", responses=responses_of(RunDetail, *RUN_LOOKUP_ERRORS))
 async def get_run(run_id: str, here: Here, who: Reader) -> Response:
     """Get a run. The first characters of its id are enough if they are unique."""
     update = await here.engine.get(run_id)
@@ -174,7 +185,9 @@ async def get_run(run_id: str, here: Here, who: Reader) -> Response:
 
 
 @router.delete(
-    "/runs/{run_id}", status_code=204, responses=answers(None, *FINDING, e.InvalidTransitionError, status=204)
+    "/runs/{run_id}",
+    status_code=204,
+    responses=responses_of(None, *RUN_LOOKUP_ERRORS, e.InvalidTransitionError, status=204),
 )
 async def delete_run(run_id: str, here: Here, who: Annotated[Principal, allow(Permission.DELETE)]) -> Response:
     """Delete a final run and its children."""
@@ -184,14 +197,16 @@ async def delete_run(run_id: str, here: Here, who: Annotated[Principal, allow(Pe
     return Response(status_code=204)
 
 
-@router.get("/runs/{run_id}/steps", responses=answers(Page[StepRecord], *FINDING))
+@router.get("/runs/{run_id}/steps", responses=responses_of(Page[StepRecord], *RUN_LOOKUP_ERRORS))
 async def list_steps(run_id: str, here: Here, who: Reader) -> Response:
     """List the steps, sleeps, requests and child runs of a run in the order in which they started."""
     update = await here.engine.get(run_id)
     return reply_whole_items(here.engine, await here.engine.steps(update.run_id))
 
 
-@router.get("/runs/{run_id}/values/{digest}", responses=answers(None, *FINDING, e.ValueNotFoundError, kind=JSON))
+@router.get(
+    "/runs/{run_id}/values/{digest}", responses=responses_of(None, *RUN_LOOKUP_ERRORS, e.ValueNotFoundError, kind=JSON)
+)
 async def get_value(run_id: str, digest: str, here: Here, who: Reader) -> Response:
     """Get all of a value over 64 KiB, by the ``digest`` in ``large``. Viewers get only results up to 1 MiB."""
     parts = here.engine.read_value(run_id, digest)
@@ -206,7 +221,7 @@ async def get_value(run_id: str, digest: str, here: Here, who: Reader) -> Respon
     return StreamingResponse(body(), headers=headers, media_type=JSON)
 
 
-@router.get("/runs/{run_id}/logs", responses=answers(Page[LogLine], *FINDING))
+@router.get("/runs/{run_id}/logs", responses=responses_of(Page[LogLine], *RUN_LOOKUP_ERRORS))
 async def list_logs(
     run_id: str,
     here: Here,
@@ -224,10 +239,10 @@ async def list_logs(
 
 # --------------------------------------------------------------------- steering
 
-_STEERING = (*POSTING, *FINDING, e.InvalidTransitionError)
+_STEERING = (*WRITE_ERRORS, *RUN_LOOKUP_ERRORS, e.InvalidTransitionError)
 
 
-Reason = Annotated[Call[ReasonBody], takes(ReasonBody, optional=True)]
+Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
 
 
 async def steer_run(execution: Execution[Any], body: BulkBody, by: str) -> str | None:
@@ -256,7 +271,7 @@ async def check_steered(execution: Execution[Any], body: BulkBody) -> None:
         raise e.CancelVetoedError(execution.id)
 
 
-async def _steered(here: ServingFor, call: Call[Any], run_id: str, body: BulkBody) -> Response:
+async def _steered(here: ScopedState, call: Call[Any], run_id: str, body: BulkBody) -> Response:
     execution = await here.client.get(run_id)
 
     async def steer() -> Response:
@@ -267,55 +282,55 @@ async def _steered(here: ServingFor, call: Call[Any], run_id: str, body: BulkBod
         await check_steered(execution, body)
         return await _now(here, execution.id)
 
-    return await once(here, call, steer, again)
+    return await execute_once(here, call, steer, again)
 
 
-@router.post("/runs/{run_id}/pause", responses=answers(RunDetail, *_STEERING))
+@router.post("/runs/{run_id}/pause", responses=responses_of(RunDetail, *_STEERING))
 async def pause_run(run_id: str, here: Here, who: Steerer, call: Reason) -> Response:
     """Pause a run. Running steps finish, and nothing new starts."""
     return await _steered(here, call, run_id, BulkBody(action="pause", reason=call.body.reason))
 
 
-@router.post("/runs/{run_id}/resume", responses=answers(RunDetail, *_STEERING))
+@router.post("/runs/{run_id}/resume", responses=responses_of(RunDetail, *_STEERING))
 async def resume_run(run_id: str, here: Here, who: Steerer, call: Reason) -> Response:
     """Resume a paused run. Open requests stay open."""
     return await _steered(here, call, run_id, BulkBody(action="resume"))
 
 
-@router.post("/runs/{run_id}/cancel", responses=answers(RunDetail, *_STEERING, e.CancelVetoedError))
+@router.post("/runs/{run_id}/cancel", responses=responses_of(RunDetail, *_STEERING, e.CancelVetoedError))
 async def cancel_run(
-    run_id: str, here: Here, who: Steerer, call: Annotated[Call[CancelBody], takes(CancelBody, optional=True)]
+    run_id: str, here: Here, who: Steerer, call: Annotated[Call[CancelBody], json_body(CancelBody, optional=True)]
 ) -> Response:
     """Cancel a run. While ``cancelling`` is true in the response, its cleanup is running."""
     return await _steered(here, call, run_id, BulkBody(action="cancel", **dict(call.body)))
 
 
 async def _taken_over(
-    here: ServingFor, call: Call[Any], run_id: str, kind: str, after: str | None, again: bool = False
+    here: ScopedState, call: Call[Any], run_id: str, kind: str, after: str | None, again: bool = False
 ) -> Response:
     origin = (await here.engine.get(run_id)).run_id
 
     async def act() -> Response:
         return await _told(here, await here.engine.take_over(origin, kind, after, again=again), 201)
 
-    return await once(here, call, act, lambda made: _now(here, made or origin, 201))
+    return await execute_once(here, call, act, lambda made: _now(here, made or origin, 201))
 
 
 @router.post(
     "/runs/{run_id}/retry",
     status_code=201,
-    responses=answers(RunDetail, *_STEERING, e.AlreadyRetriedError, status=201),
+    responses=responses_of(RunDetail, *_STEERING, e.AlreadyRetriedError, status=201),
 )
 async def retry_run(
-    run_id: str, here: Here, who: Steerer, call: Annotated[Call[RetryBody], takes(RetryBody, optional=True)]
+    run_id: str, here: Here, who: Steerer, call: Annotated[Call[RetryBody], json_body(RetryBody, optional=True)]
 ) -> Response:
     """Retry a failed or cancelled run as a new run. Returns 409 if it already continues as another run."""
     return await _taken_over(here, call, run_id, "retry", None, call.body.again)
 
 
-@router.post("/runs/{run_id}/fork", status_code=201, responses=answers(RunDetail, *_STEERING, status=201))
+@router.post("/runs/{run_id}/fork", status_code=201, responses=responses_of(RunDetail, *_STEERING, status=201))
 async def fork_run(
-    run_id: str, here: Here, who: Steerer, call: Annotated[Call[ForkBody], takes(ForkBody, optional=True)]
+    run_id: str, here: Here, who: Steerer, call: Annotated[Call[ForkBody], json_body(ForkBody, optional=True)]
 ) -> Response:
     """Start a new run that keeps the journal of this run up to a completed step.
 

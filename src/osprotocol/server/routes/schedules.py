@@ -14,20 +14,20 @@ from osprotocol.protocol.http import BackfillBody, ReasonBody, RunIds, ScheduleB
 from osprotocol.protocol.run import no_options
 from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.http.openapi import POSTING, READING, answers
-from osprotocol.server.http.responses import Call, once, reply, reply_items, takes
+from osprotocol.server.http.openapi import READ_ERRORS, WRITE_ERRORS, responses_of
+from osprotocol.server.http.responses import Call, execute_once, json_body, reply, reply_items
 from osprotocol.server.routes import api_router
 from osprotocol.server.routes.runs import find_startable
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = api_router("schedules")
 
 Starter = Annotated[Principal, allow(Permission.START)]
-Reason = Annotated[Call[ReasonBody], takes(ReasonBody, optional=True)]
-_CHANGING = (*POSTING, e.ScheduleNotFoundError)
+Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
+_CHANGING = (*WRITE_ERRORS, e.ScheduleNotFoundError)
 
 
-async def find_schedule(here: ServingFor, name: str) -> ScheduleInfo:
+async def find_schedule(here: ScopedState, name: str) -> ScheduleInfo:
     """The schedule of that name.
 
     Raises:
@@ -39,64 +39,66 @@ async def find_schedule(here: ServingFor, name: str) -> ScheduleInfo:
     raise e.ScheduleNotFoundError(name)
 
 
-@router.get("/schedules", responses=answers(Page[ScheduleInfo], *READING))
+@router.get("/schedules", responses=responses_of(Page[ScheduleInfo], *READ_ERRORS))
 async def list_schedules(here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
     """List schedules by name."""
     return reply_items(await here.engine.schedules())
 
 
-@router.post("/schedules", responses=answers(ScheduleInfo, *POSTING, e.UnknownWorkflowError))
-async def set_schedule(here: Here, who: Starter, call: Annotated[Call[ScheduleBody], takes(ScheduleBody)]) -> Response:
+@router.post("/schedules", responses=responses_of(ScheduleInfo, *WRITE_ERRORS, e.UnknownWorkflowError))
+async def set_schedule(
+    here: Here, who: Starter, call: Annotated[Call[ScheduleBody], json_body(ScheduleBody)]
+) -> Response:
     """Create a schedule, or replace the schedule of that name. A paused schedule stays paused."""
     body = call.body
     workflow = find_startable(here, body.workflow)
     data = workflow.parameters.dump_given(body.input)
     name = check_name(body.name, "schedule name")
     new = NewSchedule(name, body.rule, body.zone, body.overlap, workflow.name, data, body.options or no_options())
-    known = [one for one in await here.whole.engine.schedules() if one.name == name]
+    known = [one for one in await here.unscoped.engine.schedules() if one.name == name]
     if known and not who.sees(known[0].workflow):
         who.check_unlimited(f"replace schedule {name}")
 
     async def act() -> Response:
         return reply(await here.engine.set_schedule(new, who.name))
 
-    return await once(here, call, act, lambda _: _now(here, name))
+    return await execute_once(here, call, act, lambda _: _now(here, name))
 
 
-async def _now(here: ServingFor, name: str) -> Response:
+async def _now(here: ScopedState, name: str) -> Response:
     return reply(await find_schedule(here, name))
 
 
-async def _change(here: ServingFor, call: Call[Any], name: str, action: ScheduleAction) -> Response:
+async def _change(here: ScopedState, call: Call[Any], name: str, action: ScheduleAction) -> Response:
     schedule = await find_schedule(here, name)
 
     async def act() -> Response:
         return reply(await here.engine.change_schedule(schedule.name, action, here.who.name))
 
-    return await once(here, call, act, lambda _: _now(here, name))
+    return await execute_once(here, call, act, lambda _: _now(here, name))
 
 
-@router.post("/schedules/{name}/pause", responses=answers(ScheduleInfo, *_CHANGING))
+@router.post("/schedules/{name}/pause", responses=responses_of(ScheduleInfo, *_CHANGING))
 async def pause_schedule(name: str, here: Here, who: Starter, call: Reason) -> Response:
     """Pause a schedule."""
     return await _change(here, call, name, "pause")
 
 
-@router.post("/schedules/{name}/resume", responses=answers(ScheduleInfo, *_CHANGING))
+@router.post("/schedules/{name}/resume", responses=responses_of(ScheduleInfo, *_CHANGING))
 async def resume_schedule(name: str, here: Here, who: Starter, call: Reason) -> Response:
     """Resume a schedule."""
     return await _change(here, call, name, "resume")
 
 
-@router.post("/schedules/{name}/delete", responses=answers(ScheduleInfo, *_CHANGING))
+@router.post("/schedules/{name}/delete", responses=responses_of(ScheduleInfo, *_CHANGING))
 async def delete_schedule(name: str, here: Here, who: Starter, call: Reason) -> Response:
     """Delete a schedule, and return it. Its runs stay."""
     return await _change(here, call, name, "delete")
 
 
-@router.post("/schedules/{name}/backfill", responses=answers(RunIds, *_CHANGING))
+@router.post("/schedules/{name}/backfill", responses=responses_of(RunIds, *_CHANGING))
 async def backfill_schedule(
-    name: str, here: Here, who: Starter, call: Annotated[Call[BackfillBody], takes(BackfillBody)]
+    name: str, here: Here, who: Starter, call: Annotated[Call[BackfillBody], json_body(BackfillBody)]
 ) -> Response:
     """Start the runs of a schedule that were due in a period and did not start."""
     schedule, body = await find_schedule(here, name), call.body
@@ -105,4 +107,4 @@ async def backfill_schedule(
         ids = await here.engine.backfill(schedule.name, body.start, body.end, who.name)
         return reply(RunIds(run_ids=tuple(ids)))
 
-    return await once(here, call, act, lambda _: act())
+    return await execute_once(here, call, act, lambda _: act())

@@ -12,7 +12,7 @@ from osprotocol import errors as e
 from osprotocol.protocol.failures import COLUMNS, Failures, Histogram
 from osprotocol.protocol.statistics import Statistics
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.http.openapi import READING, answers
+from osprotocol.server.http.openapi import READ_ERRORS, responses_of
 from osprotocol.server.http.responses import reply
 from osprotocol.server.routes import api_router
 from osprotocol.server.routes.runs import Chosen
@@ -26,13 +26,13 @@ Columns = Annotated[
 ]
 
 
-@router.get("/statistics", responses=answers(Statistics, *READING))
+@router.get("/statistics", responses=responses_of(Statistics, *READ_ERRORS))
 async def get_statistics(here: Here, who: Reader) -> Response:
     """Get counts of runs and requests. They can be a few seconds old."""
     return reply(await here.engine.statistics())
 
 
-@router.get("/statistics/failures", responses=answers(Failures, *READING, e.InvalidOptionError))
+@router.get("/statistics/failures", responses=responses_of(Failures, *READ_ERRORS, e.InvalidOptionError))
 async def get_failures(here: Here, who: Reader, chosen: Chosen, columns: Columns = COLUMNS) -> Response:
     """Get the reasons why runs failed, by default in the last 24 hours, with the number of runs for each.
 
@@ -41,7 +41,7 @@ async def get_failures(here: Here, who: Reader, chosen: Chosen, columns: Columns
     return reply(await here.engine.failures(chosen, columns))
 
 
-@router.get("/statistics/histogram", responses=answers(Histogram, *READING, e.InvalidOptionError))
+@router.get("/statistics/histogram", responses=responses_of(Histogram, *READ_ERRORS, e.InvalidOptionError))
 async def get_histogram(here: Here, who: Reader, chosen: Chosen, columns: Columns = COLUMNS) -> Response:
     """Get how many runs ended when, by default in the last 24 hours. ``text`` cannot be used here."""
     return reply(await here.engine.histogram(chosen, columns))

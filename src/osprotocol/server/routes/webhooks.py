@@ -19,24 +19,24 @@ from osprotocol.protocol.webhook import (
 )
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.http.openapi import POSTING, READING, answers
-from osprotocol.server.http.responses import Call, once, reply, reply_items, takes
-from osprotocol.server.outbound.webhooks import Sending
+from osprotocol.server.http.openapi import READ_ERRORS, WRITE_ERRORS, responses_of
+from osprotocol.server.http.responses import Call, execute_once, json_body, reply, reply_items
+from osprotocol.server.outbound.webhooks import WebhookSender
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = api_router("webhooks")
 
 Keeper = Annotated[Principal, allow(Permission.WEBHOOKS)]
-Reason = Annotated[Call[ReasonBody], takes(ReasonBody, optional=True)]
-_CHANGING = (*POSTING, e.WebhookNotFoundError)
+Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
+_CHANGING = (*WRITE_ERRORS, e.WebhookNotFoundError)
 
 
-async def _now(here: ServingFor, name: str) -> Response:
+async def _now(here: ScopedState, name: str) -> Response:
     return reply(await here.services.webhooks.info(name))
 
 
-async def _new(here: ServingFor, name: str) -> Response:
+async def _new(here: ScopedState, name: str) -> Response:
     """As it is kept for an Idempotency-Key: without the secret."""
     return reply(NewWebhook(**dict(await here.services.webhooks.info(name))))
 
@@ -48,14 +48,14 @@ def _with_secret(answer: Response, secrets: list[str | None]) -> Response:
     return reply(made.model_copy(update={"secret": secrets[0]}))
 
 
-@router.get("/webhooks", responses=answers(Page[WebhookInfo], *READING))
+@router.get("/webhooks", responses=responses_of(Page[WebhookInfo], *READ_ERRORS))
 async def list_webhooks(here: Here, who: Keeper) -> Response:
     """List webhooks by name, with their undelivered messages."""
     return reply_items(await here.services.webhooks.all())
 
 
-@router.post("/webhooks", responses=answers(NewWebhook, *POSTING, e.InvalidNameError))
-async def set_webhook(here: Here, who: Keeper, call: Annotated[Call[WebhookBody], takes(WebhookBody)]) -> Response:
+@router.post("/webhooks", responses=responses_of(NewWebhook, *WRITE_ERRORS, e.InvalidNameError))
+async def set_webhook(here: Here, who: Keeper, call: Annotated[Call[WebhookBody], json_body(WebhookBody)]) -> Response:
     """Add a webhook, or change the URL and events of the webhook of that name.
 
     Only the first response contains the secret.
@@ -66,32 +66,32 @@ async def set_webhook(here: Here, who: Keeper, call: Annotated[Call[WebhookBody]
         secrets.append(await here.services.webhooks.set(body.name, body.url, body.events, by=who.name))
         return await _new(here, body.name)
 
-    return _with_secret(await once(here, call, act, lambda _: _new(here, body.name)), secrets)
+    return _with_secret(await execute_once(here, call, act, lambda _: _new(here, body.name)), secrets)
 
 
-@router.post("/webhooks/{name}/test", responses=answers(WebhookTest, *_CHANGING))
+@router.post("/webhooks/{name}/test", responses=responses_of(WebhookTest, *_CHANGING))
 async def test_webhook(name: str, here: Here, who: Keeper, call: Reason) -> Response:
     """Send a test message now, and return whether the webhook accepted it."""
 
     async def act() -> Response:
         return reply(await try_webhook(here, name))
 
-    return await once(here, call, act, lambda _: act())
+    return await execute_once(here, call, act, lambda _: act())
 
 
-async def try_webhook(here: ServingFor, name: str) -> WebhookTest:
+async def try_webhook(here: ScopedState, name: str) -> WebhookTest:
     """Send a test message.
 
     Raises:
         WebhookNotFoundError: there is no such webhook.
     """
     webhook = await here.services.webhooks.find(name)
-    async with Sending(here.services.clock) as sending:
-        answer = await sending.test(webhook)
+    async with WebhookSender(here.services.clock) as sender:
+        answer = await sender.test(webhook)
     return WebhookTest(ok=answer.problem is None, problem=answer.problem)
 
 
-@router.post("/webhooks/{name}/rotate", responses=answers(NewWebhook, *_CHANGING))
+@router.post("/webhooks/{name}/rotate", responses=responses_of(NewWebhook, *_CHANGING))
 async def rotate_webhook(name: str, here: Here, who: Keeper, call: Reason) -> Response:
     """Sign with a new secret, which only this response contains. The old secret also signs for 24 hours."""
     secrets = list[str | None]()
@@ -100,12 +100,12 @@ async def rotate_webhook(name: str, here: Here, who: Keeper, call: Reason) -> Re
         secrets.append(await here.services.webhooks.rotate_secret(name, by=who.name))
         return await _new(here, name)
 
-    return _with_secret(await once(here, call, act, lambda _: _new(here, name)), secrets)
+    return _with_secret(await execute_once(here, call, act, lambda _: _new(here, name)), secrets)
 
 
-@router.post("/webhooks/{name}/replay", responses=answers(WebhookInfo, *_CHANGING))
+@router.post("/webhooks/{name}/replay", responses=responses_of(WebhookInfo, *_CHANGING))
 async def replay_webhook(
-    name: str, here: Here, who: Keeper, call: Annotated[Call[ReplayBody], takes(ReplayBody)]
+    name: str, here: Here, who: Keeper, call: Annotated[Call[ReplayBody], json_body(ReplayBody)]
 ) -> Response:
     """Send all messages since a time again, including those that were given up."""
 
@@ -113,10 +113,10 @@ async def replay_webhook(
         await here.services.webhooks.replay(name, call.body.since, by=who.name)
         return await _now(here, name)
 
-    return await once(here, call, act, lambda _: _now(here, name))
+    return await execute_once(here, call, act, lambda _: _now(here, name))
 
 
-@router.post("/webhooks/{name}/off", responses=answers(WebhookInfo, *_CHANGING))
+@router.post("/webhooks/{name}/off", responses=responses_of(WebhookInfo, *_CHANGING))
 async def switch_webhook_off(name: str, here: Here, who: Keeper, call: Reason) -> Response:
     """Switch a webhook off. Events are kept until it is on again."""
 
@@ -124,15 +124,15 @@ async def switch_webhook_off(name: str, here: Here, who: Keeper, call: Reason) -
         await here.services.webhooks.switch_off(name, by=who.name)
         return await _now(here, name)
 
-    return await once(here, call, act, lambda _: _now(here, name))
+    return await execute_once(here, call, act, lambda _: _now(here, name))
 
 
-@router.post("/webhooks/{name}/on", responses=answers(WebhookInfo, *_CHANGING))
+@router.post("/webhooks/{name}/on", responses=responses_of(WebhookInfo, *_CHANGING))
 async def switch_webhook_on(
     name: str,
     here: Here,
     who: Keeper,
-    call: Annotated[Call[ResumeWebhookBody], takes(ResumeWebhookBody, optional=True)],
+    call: Annotated[Call[ResumeWebhookBody], json_body(ResumeWebhookBody, optional=True)],
 ) -> Response:
     """Switch a webhook on, and send all undelivered messages."""
 
@@ -140,11 +140,11 @@ async def switch_webhook_on(
         await here.services.webhooks.switch_on(name, skip=call.body.skip, by=who.name)
         return await _now(here, name)
 
-    return await once(here, call, act, lambda _: _now(here, name))
+    return await execute_once(here, call, act, lambda _: _now(here, name))
 
 
 @router.delete(
-    "/webhooks/{name}", status_code=204, responses=answers(None, *READING, e.WebhookNotFoundError, status=204)
+    "/webhooks/{name}", status_code=204, responses=responses_of(None, *READ_ERRORS, e.WebhookNotFoundError, status=204)
 )
 async def delete_webhook(name: str, here: Here, who: Keeper) -> Response:
     """Remove a webhook and its undelivered messages."""

@@ -9,15 +9,15 @@ from starlette.responses import Response
 from osprotocol.errors import UnknownWorkflowError
 from osprotocol.protocol.events import Page, WorkflowInfo
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.http.openapi import READING, answers
+from osprotocol.server.http.openapi import READ_ERRORS, responses_of
 from osprotocol.server.http.responses import reply, reply_items
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = api_router("workflows")
 
 
-def find_workflow(here: ServingFor, name: str) -> WorkflowInfo:
+def find_workflow(here: ScopedState, name: str) -> WorkflowInfo:
     """A workflow that can be started here, by whoever asks.
 
     Raises:
@@ -29,13 +29,13 @@ def find_workflow(here: ServingFor, name: str) -> WorkflowInfo:
     return known[name]
 
 
-@router.get("/workflows", responses=answers(Page[WorkflowInfo], *READING))
+@router.get("/workflows", responses=responses_of(Page[WorkflowInfo], *READ_ERRORS))
 async def list_workflows(here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
     """List the workflows that can be started, with the JSON Schemas of their inputs and outputs."""
     return reply_items(here.client.workflows())
 
 
-@router.get("/workflows/{name}", responses=answers(WorkflowInfo, *READING, UnknownWorkflowError))
+@router.get("/workflows/{name}", responses=responses_of(WorkflowInfo, *READ_ERRORS, UnknownWorkflowError))
 async def get_workflow(name: str, here: Here, who: Annotated[Principal, allow(Permission.READ)]) -> Response:
     """Get one workflow."""
     return reply(find_workflow(here, name))

@@ -12,8 +12,8 @@ from osprotocol.engine import Engine
 from osprotocol.protocol._previews import whole_bytes
 from osprotocol.protocol._wire import json_of
 from osprotocol.protocol.events import Event, LogLine, Part
-from osprotocol.server.auth.redaction import clean_event
-from osprotocol.server.auth.scope import Scope, may_tell_of_others
+from osprotocol.server.auth.redaction import redact_event
+from osprotocol.server.auth.scope import Scope, may_reference_other_runs
 
 HEARTBEAT = b": still here\n\n"
 MEDIA_TYPE = "text/event-stream"
@@ -44,7 +44,7 @@ class Entry:
 
     async def scoped(self, scope: Scope) -> Entry:
         """Return the event as a principal who is limited to some workflows may see it."""
-        if not may_tell_of_others(self.type):
+        if not may_reference_other_runs(self.type):
             return self
         return Entry(await scope.event(Event.model_validate_json(self._json)))
 
@@ -53,13 +53,13 @@ class Entry:
         data = self._json
         if fully:
             if self._viewer_json is None:
-                self._viewer_json = json_of(clean_event(Event.model_validate_json(self._json), fully=True))
+                self._viewer_json = json_of(redact_event(Event.model_validate_json(self._json), fully=True))
             data = self._viewer_json
         return self._to_frame(data, of_run)
 
     async def whole_frame(self, engine: Engine, *, of_run: bool, fully: bool) -> bytes:
         """Like `frame`, but with the full value, which the engine of the stream's principal reads and redacts."""
-        event = clean_event(Event.model_validate_json(self._json), fully=fully)
+        event = redact_event(Event.model_validate_json(self._json), fully=fully)
         return self._to_frame(json_of(await engine.whole(event)), of_run)
 
     def _to_frame(self, data: bytes, of_run: bool) -> bytes:
@@ -100,6 +100,6 @@ def part_frame(part: Part) -> bytes:
     return b"event: part\ndata: %b\n\n" % json_of(part)
 
 
-def note_frame(name: str, **fields: Any) -> bytes:
+def control_frame(name: str, **fields: Any) -> bytes:
     """Return the control frame ``end`` or ``reset``."""
     return b"event: %b\ndata: %b\n\n" % (name.encode(), to_json(fields))

@@ -87,7 +87,7 @@ class Hub:
         return len(self._subscriptions)
 
     async def subscribe(self, who: Principal, run_id: str | None) -> Subscription:
-        """Subscribe to the events that are committed from now on. End the subscription with `leave`.
+        """Subscribe to the events that are committed from now on. End the subscription with `unsubscribe`.
 
         Args:
             who: the subscriber.
@@ -105,9 +105,9 @@ class Hub:
         subscription = Subscription(who, run_id)
         self._subscriptions.add(subscription)
         try:
-            head = await self.newest() if self._reader_task is None else 0
+            head = await self.newest_cursor() if self._reader_task is None else 0
         except BaseException:
-            self.leave(subscription)
+            self.unsubscribe(subscription)
             raise
         if self._is_closed:
             subscription.finish()
@@ -116,7 +116,7 @@ class Hub:
             self._reader_task = asyncio.create_task(self._read_loop())
         return subscription
 
-    def leave(self, subscription: Subscription) -> None:
+    def unsubscribe(self, subscription: Subscription) -> None:
         """Remove a subscription, and stop reading if it was the last one."""
         self._subscriptions.discard(subscription)
         if not self._subscriptions and self._reader_task is not None:
@@ -125,7 +125,7 @@ class Hub:
             self._pending.clear()
             self._workflow_by_run.clear()
 
-    async def newest(self) -> int:
+    async def newest_cursor(self) -> int:
         """Return the cursor of the newest event of any run, or 0."""
         found = await self._engine.read_events(None, 0, -1)
         return found[-1].cursor if found else 0
@@ -184,7 +184,7 @@ class Hub:
         """Return the scope that removes other workflows from the events that a principal sees."""
         return Scope(self._engine, who)
 
-    async def seen(self, who: Principal, events: Iterable[E]) -> list[E]:
+    async def visible_events(self, who: Principal, events: Iterable[E]) -> list[E]:
         """Return the events that a principal may see. Events about deleted runs are omitted."""
         found = [event for event in events if event.run_id]
         if who.workflows is None:

@@ -20,7 +20,15 @@ from osprotocol.engine import Engine
 from osprotocol.errors import OSProtocolError, RunNotFoundError
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
 from osprotocol.server.auth.permissions import sees_redacted
-from osprotocol.server.streaming.frames import HEARTBEAT, MEDIA_TYPE, Batch, Entry, log_frames, note_frame, part_frame
+from osprotocol.server.streaming.frames import (
+    HEARTBEAT,
+    MEDIA_TYPE,
+    Batch,
+    Entry,
+    control_frame,
+    log_frames,
+    part_frame,
+)
 from osprotocol.server.streaming.hub import Hub
 from osprotocol.server.streaming.subscription import Subscription
 
@@ -87,7 +95,7 @@ class EventStream(Response):
             self._send_all(send),
             _wait_for_disconnect(receive),
             self._rights_change(),
-            self._subscription.over.wait(),
+            self._subscription.finished.wait(),
         )
         tasks = sending, disconnected, rights_changed, _ = [asyncio.create_task(one) for one in coroutines]
         try:
@@ -99,7 +107,7 @@ class EventStream(Response):
                 if task.done():
                     task.result()
         finally:
-            self._hub.leave(self._subscription)
+            self._hub.unsubscribe(self._subscription)
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
@@ -145,16 +153,16 @@ class EventStream(Response):
                     sent_at = monotonic_s()
         except _TooSlowError:
             self._hub.resets += 1
-            yield note_frame("reset", reason="too-slow")
+            yield control_frame("reset", reason="too-slow")
         except RunNotFoundError:  # the run was deleted, maybe before its last events were read here
-            yield note_frame("reset", reason="history-gone")
+            yield control_frame("reset", reason="history-gone")
         except OSProtocolError as error:
             self._hub.errors.report("cannot stream events", error)
-            yield note_frame("reset", reason="unavailable")
+            yield control_frame("reset", reason="unavailable")
 
     async def _catch_up(self) -> AsyncIterator[bytes]:
         """Yield the stored events after the last one that the client has."""
-        while not self._subscription.over.is_set():
+        while not self._subscription.finished.is_set():
             started_s = monotonic_s()
             events = await self._engine.read_events(self._run_id, self._after, _PAGE)
             batch = await self._unsent(Batch([Entry(event) for event in events]))
@@ -174,7 +182,7 @@ class EventStream(Response):
 
     async def _live_of_all(self) -> AsyncIterator[bytes]:
         """Yield the events of all runs from now on. A chunk may be empty."""
-        while not self._subscription.over.is_set():
+        while not self._subscription.finished.is_set():
             async for chunk in self._frames(await self._next(self._hub.pace.heartbeat_s)):
                 yield chunk
 
@@ -182,7 +190,7 @@ class EventStream(Response):
         """Yield the run's events and new log lines from now on, until it ends. A chunk may be empty."""
         pace, polled_at, poll_s = self._hub.pace, 0.0, 0.0
         while self._status not in FINAL_STATUSES:
-            if self._subscription.over.is_set():
+            if self._subscription.finished.is_set():
                 return
             async for chunk in self._frames(await self._next(poll_s)):
                 poll_s = pace.log_s if chunk else poll_s
@@ -197,7 +205,7 @@ class EventStream(Response):
             yield lines
         if self._parts_task is not None:
             await asyncio.wait((self._parts_task,))
-        yield note_frame("end", status=self._status)
+        yield control_frame("end", status=self._status)
 
     async def _next(self, timeout_s: float) -> Batch:
         """Return the next batch of events, or an empty one after the timeout."""
@@ -214,7 +222,9 @@ class EventStream(Response):
             return Batch([])
         before, self._after = self._after, position(batch.entries[-1])
         if position(batch.entries[0]) <= before or who.workflows is not None:
-            batch = Batch(await self._hub.seen(who, [entry for entry in batch.entries if position(entry) > before]))
+            batch = Batch(
+                await self._hub.visible_events(who, [entry for entry in batch.entries if position(entry) > before])
+            )
         if who.workflows is not None:
             batch = Batch([await entry.scoped(self._scope) for entry in batch.entries])
         if of_run:

@@ -21,7 +21,7 @@ class Subscription:
         run_id: the run, if the stream is for one run.
         is_live: whether the stream has caught up with the store, and waits for new events.
         is_behind: whether the buffer overflowed, so that events are missing from it.
-        over: set when the stream has to end.
+        finished: set when the stream has to end.
     """
 
     def __init__(self, who: Principal, run_id: str | None) -> None:
@@ -29,7 +29,7 @@ class Subscription:
         self.run_id = run_id
         self.is_live = False
         self.is_behind = False
-        self.over = asyncio.Event()
+        self.finished = asyncio.Event()
         self._buffer: deque[Batch] = deque()
         self._wakeup = asyncio.Event()
 
@@ -51,7 +51,7 @@ class Subscription:
 
     def finish(self) -> None:
         """Signal the stream to end, and wake it if it waits for a batch."""
-        self.over.set()
+        self.finished.set()
         self._wakeup.set()
 
     def go_live(self) -> bool:

@@ -11,8 +11,8 @@ from osprotocol.execution import Execution
 from osprotocol.protocol.reach import Address
 from osprotocol.protocol.request import Request
 from osprotocol.server.channels.channels import Channels
-from osprotocol.server.channels.slack.interactions import Clicks
-from osprotocol.server.channels.slack.message_sync import Board
+from osprotocol.server.channels.slack.interactions import InteractionHandler
+from osprotocol.server.channels.slack.message_sync import MessageSync
 from osprotocol.server.settings import ServerSettings
 from tests.notifying import asking
 from tests.server.security.world import BASE, World, world
@@ -35,10 +35,10 @@ class Desk:
         self.it, self.slack = it, slack
         channels: Channels = it.app.state.channels
         channels.address = BASE
-        assert channels.board is not None
-        self.board: Board = channels.board
-        self.clicks = Clicks(self.board, it.app.state.serving, BASE)
-        self._notifier = NotificationDispatcher(without_jitter(it.services.database), channels.tell, channels.kinds)
+        assert channels.message_sync is not None
+        self.board: MessageSync = channels.message_sync
+        self.clicks = InteractionHandler(self.board, it.app.state.shared, BASE)
+        self._notifier = NotificationDispatcher(without_jitter(it.services.database), channels.notify, channels.kinds)
 
     async def reach(self, owner: str, *members: str) -> None:
         """Where somebody is notified in Slack."""

@@ -19,7 +19,7 @@ STORED_BY_A_RELEASE = f'[{{"channel":"slack","to":"{EVE}","afterMs":0,"outcomes"
 async def first_click(it: Desk) -> tuple[Call, dict[str, str]]:
     """The user ``approver`` has EVE as an address, which presses Approve. Gives the message and the link's fields."""
     await it.it.services.database.write(
-        lambda transaction: transaction.change("put_reach", "approver", STORED_BY_A_RELEASE)
+        lambda transaction: transaction.execute("put_reach", "approver", STORED_BY_A_RELEASE)
     )
     await it.ask("approver")
     [message] = await it.look()

@@ -16,7 +16,7 @@ from osprotocol._values.json import encode
 from osprotocol.server.console.schema_forms.entries import Entries
 from osprotocol.server.console.schema_forms.fields import Field as Shown
 from osprotocol.server.console.schema_forms.fields import Form
-from osprotocol.server.console.schema_forms.parsing import Reading
+from osprotocol.server.console.schema_forms.parsing import ParsedForm
 from osprotocol.server.console.schema_forms.parsing import read as read_form
 from osprotocol.server.console.schema_forms.shapes import ABSENT
 
@@ -57,7 +57,7 @@ def entries_of(schema: Any, value: Any = ABSENT) -> Entries:
     return Form(schema, known=value).entries
 
 
-def read(schema: Any, entries: Entries) -> Reading:
+def read(schema: Any, entries: Entries) -> ParsedForm:
     """As if all of it had been typed into an empty form."""
     return read_form(Form(schema, entries))
 
@@ -310,7 +310,7 @@ def test_each_problem_leads_to_its_field() -> None:
     form = Form(schema_of(Order), entries, problems, prefix="q")
     row = fields(schema_of(Order), entries=entries, prefix="q")["Items"].fields[0]
     count = next(field for field in row.fields if field.label == "Count")
-    assert [(field.id, field.place) for field, _ in form.problems] == [
+    assert [(field.id, field.full_label) for field, _ in form.problems] == [
         (count.id, "Item 1, Count"),
         (count.id, "Item 1, Count"),
         (form.root.id, "Order"),

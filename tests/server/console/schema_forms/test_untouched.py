@@ -21,7 +21,7 @@ from osprotocol._values.json import decode, encode
 from osprotocol.server.console.rendering import environment
 from osprotocol.server.console.schema_forms.entries import Entries
 from osprotocol.server.console.schema_forms.fields import Form
-from osprotocol.server.console.schema_forms.parsing import Reading, read
+from osprotocol.server.console.schema_forms.parsing import ParsedForm, read
 from osprotocol.server.console.schema_forms.prefill import HIDDEN
 from osprotocol.server.console.schema_forms.shapes import ABSENT
 from tests.server.console.models import exactly, generated, with_defaults
@@ -45,7 +45,7 @@ def sent_back(form: Form) -> Entries:
     return entries
 
 
-def submit(schema: Any, known: Any = ABSENT, mark: Mark = ".", **typed: str) -> Reading:
+def submit(schema: Any, known: Any = ABSENT, mark: Mark = ".", **typed: str) -> ParsedForm:
     """Type into some inputs, and send the form. Names have ``__`` for ``/``."""
     entries = sent_back(Form(schema, known=known, mark=mark))
     entries |= {f"v/{name.replace('__', '/')}": [text] for name, text in typed.items()}

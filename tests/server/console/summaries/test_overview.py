@@ -40,24 +40,24 @@ async def renew(ctx: Context, customer: str) -> None:
                 "3 runs are in progress on 2 workers.",
             ),
         ),
-        (Overview(failed=118, alike=115), ("118 runs failed in 24 hours, 115 of them for one reason.", READY)),
-        (Overview(failed=115, alike=115), ("115 runs failed in 24 hours, all for one reason.", READY)),
-        (Overview(failed=3, alike=1), ("3 runs failed in 24 hours.", READY)),
-        (Overview(failed=1, alike=1), ("1 run failed in 24 hours.", READY)),
+        (Overview(failed=118, same_cause=115), ("118 runs failed in 24 hours, 115 of them for one reason.", READY)),
+        (Overview(failed=115, same_cause=115), ("115 runs failed in 24 hours, all for one reason.", READY)),
+        (Overview(failed=3, same_cause=1), ("3 runs failed in 24 hours.", READY)),
+        (Overview(failed=1, same_cause=1), ("1 run failed in 24 hours.", READY)),
         (
-            Overview(failed=1, alike=1, stopped=2, asked=5, mine=1, oldest=NOW - timedelta(hours=4)),
+            Overview(failed=1, same_cause=1, stopped=2, open_requests=5, mine=1, oldest=NOW - timedelta(hours=4)),
             (
                 "1 run failed in 24 hours.", "2 runs stopped and need a developer.",
                 "5 requests wait for people, the oldest for 4 h.", "1 of them is for you.", READY,
             ),
         ),
-        (Overview(asked=1, mine=1, oldest=NOW), ("1 request waits for you.", READY)),
+        (Overview(open_requests=1, mine=1, oldest=NOW), ("1 request waits for you.", READY)),
         (
-            Overview(asked=200, asked_more=True, stopped=50, stopped_more=True),
+            Overview(open_requests=200, has_more_requests=True, stopped=50, has_more_stopped=True),
             ("50+ runs stopped and need a developer.", "200+ requests wait for people.", READY),
         ),
         (
-            Overview(workers=0, failed=1, alike=1),
+            Overview(workers=0, failed=1, same_cause=1),
             ("No worker is running, so no run continues. Start one with 'osp worker'.", "1 run failed in 24 hours."),
         ),
         (

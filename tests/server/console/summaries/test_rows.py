@@ -8,7 +8,7 @@ import pytest
 
 from osprotocol.errors import StepFailedError
 from osprotocol.protocol.snapshot import ErrorInfo, RunSnapshot
-from osprotocol.server.console.summaries.rows import Matter, cause_in, matter_of
+from osprotocol.server.console.summaries.rows import RowDetail, cause_in, row_detail_of
 from tests.server.console.summaries.test_headline import run, waits
 from tests.server.console.timelines.test_timeline import START
 
@@ -20,31 +20,31 @@ def failed(message: str, type: str = "StepFailedError") -> RunSnapshot:
 @pytest.mark.parametrize(
     ("snapshot", "matter"),
     [
-        (run("completed"), Matter()),
-        (failed("step 'charge' failed: CardError: declined"), Matter("CardError: declined")),
-        (failed("step 'charge' failed: TerminalError: declined"), Matter("declined")),
-        (failed("no", "ValueError"), Matter("ValueError: no")),
-        (run("cancelled", cancel_reason="ordered twice"), Matter("ordered twice")),
-        (run("in-progress"), Matter()),
+        (run("completed"), RowDetail()),
+        (failed("step 'charge' failed: CardError: declined"), RowDetail("CardError: declined")),
+        (failed("step 'charge' failed: TerminalError: declined"), RowDetail("declined")),
+        (failed("no", "ValueError"), RowDetail("ValueError: no")),
+        (run("cancelled", cancel_reason="ordered twice"), RowDetail("ordered twice")),
+        (run("in-progress"), RowDetail()),
         (run("pending", stuck="no running worker has workflow 'w'; start one"),
-         Matter("no running worker has workflow 'w'", is_bad=True)),
-        (run("pending", start_at=START + timedelta(hours=2)), Matter("starts", since=START + timedelta(hours=2))),
+         RowDetail("no running worker has workflow 'w'", is_bad=True)),
+        (run("pending", start_at=START + timedelta(hours=2)), RowDetail("starts", since=START + timedelta(hours=2))),
         (run("awaiting", waiting_on=(waits("approval", prompt="Refund?"),)),
-         Matter("Refund?", since=START, needs_person=True)),
+         RowDetail("Refund?", since=START, needs_person=True)),
         (run("awaiting", waiting_on=(waits("approval", prompt="Refund?"), waits("input"))),
-         Matter("Refund? and 1 other request", since=START, needs_person=True)),
+         RowDetail("Refund? and 1 other request", since=START, needs_person=True)),
         (run("awaiting", waiting_on=(waits("attention"),)),
-         Matter("a developer must look at it", since=START, needs_person=True)),
+         RowDetail("a developer must look at it", since=START, needs_person=True)),
         (run("awaiting", waiting_on=(waits("paused", prompt="until Monday"), waits("approval"))),
-         Matter("paused: until Monday", since=START)),
-        (run("in-progress", waiting_on=(waits("paused", settled=False),)), Matter("pausing", since=START)),
-        (run("awaiting", waiting_on=(waits("message", prompt="paid"),)), Matter("message paid", since=START)),
-        (run("pending", damaged="bad bytes"), Matter("Damaged: bad bytes", is_bad=True)),
+         RowDetail("paused: until Monday", since=START)),
+        (run("in-progress", waiting_on=(waits("paused", settled=False),)), RowDetail("pausing", since=START)),
+        (run("awaiting", waiting_on=(waits("message", prompt="paid"),)), RowDetail("message paid", since=START)),
+        (run("pending", damaged="bad bytes"), RowDetail("Damaged: bad bytes", is_bad=True)),
     ],
 )  # fmt: skip
-def test_a_line_says_what_matters_now(snapshot: RunSnapshot, matter: Matter) -> None:
+def test_a_line_says_what_matters_now(snapshot: RunSnapshot, matter: RowDetail) -> None:
     """Why it failed, what it asks, or why it does not continue."""
-    assert matter_of(snapshot) == matter
+    assert row_detail_of(snapshot) == matter
 
 
 @pytest.mark.parametrize("step", ["charge", "it's", 'a "name"'])

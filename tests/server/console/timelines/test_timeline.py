@@ -10,7 +10,7 @@ from osprotocol._clock import to_datetime
 from osprotocol.protocol.events import Event, EventType
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.console.summaries.headline import headline
-from osprotocol.server.console.timelines.cache import Histories
+from osprotocol.server.console.timelines.cache import TimelineCache
 from osprotocol.server.console.timelines.timeline import Timeline, clocks
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
@@ -65,7 +65,7 @@ async def again(ctx: Context) -> None:
 
 async def read(client: testing.VirtualClient, run_id: str) -> Timeline:
     created = (await client.get(run_id)).snapshot.created_at
-    return await Histories().read(client._engine, run_id, created)
+    return await TimelineCache().read(client._engine, run_id, created)
 
 
 async def test_steps_sleeps_and_questions_are_bars() -> None:
@@ -97,7 +97,7 @@ async def test_a_new_attempt_begins_a_band_and_marks_what_it_does_again() -> Non
         await client.clock.advance(timedelta(seconds=60))
         found = await read(client, execution.id)
         assert [span.name for span in found.attempts] == ["1", "2"]
-        assert [(bar.name, bar.attempt, bar.is_forgotten) for bar in found.rows()] == [
+        assert [(bar.name, bar.attempt, bar.is_superseded) for bar in found.rows()] == [
             ("flaky", 1, False), ("fails", 1, True), ("fails", 2, False),
         ]  # fmt: skip
 
@@ -107,7 +107,7 @@ async def test_reading_again_reads_only_what_is_new() -> None:
     async with testing.connect(autojump=False) as client:
         execution = await client.create_run(mixed).start()
         await client.clock.settle()
-        histories, created = Histories(), execution.snapshot.created_at
+        histories, created = TimelineCache(), execution.snapshot.created_at
         first = await histories.read(client._engine, execution.id, created)
         before = first.event
         await client.clock.advance(timedelta(seconds=60))
@@ -119,7 +119,7 @@ async def test_another_run_of_the_same_id_is_not_mixed_in() -> None:
     """A run that was deleted and started anew has another begin."""
     async with testing.connect(autojump=False) as client:
         execution = await client.create_run(mixed).start()
-        histories, created = Histories(), execution.snapshot.created_at
+        histories, created = TimelineCache(), execution.snapshot.created_at
         first = await histories.read(client._engine, execution.id, created)
         assert await histories.read(client._engine, execution.id, created + timedelta(seconds=1)) is not first
 
@@ -160,7 +160,7 @@ def test_what_is_given_to_a_new_attempt_is_not_drawn_again() -> None:
         event(6, "step.completed", 7, key="1", name="load", startedAt=at(6)),
     ]
     given = timeline(*BEGUN, *first, event(7, "step.completed", 8, key="2", name="tell"))
-    assert [(bar.name, bar.is_forgotten) for bar in given.rows()] == [("load", True), ("tell", False), ("load", False)]
+    assert [(bar.name, bar.is_superseded) for bar in given.rows()] == [("load", True), ("tell", False), ("load", False)]
     other = timeline(*BEGUN, *first, event(7, "step.completed", 9, key="2", name="end", startedAt=at(8)))
     assert [bar.name for bar in other.rows()] == ["load", "tell", "load", "end"]
 

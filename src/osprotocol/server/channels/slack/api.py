@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from osprotocol._clock import US_PER_S
 from osprotocol._extras import require_extra
-from osprotocol.server.channels.messages import Letter
+from osprotocol.server.channels.messages import NotificationMessage
 from osprotocol.server.channels.slack.messages import NO_PREVIEWS, message_of
 from osprotocol.server.channels.threads import in_thread
 from osprotocol.server.settings import SlackSettings
@@ -78,7 +78,7 @@ class Slack:
         """
         return await in_thread(lambda: self._call(method, fields), "osprotocol-slack")
 
-    def send(self, to: str, message: Letter) -> str | None:
+    def send(self, to: str, message: NotificationMessage) -> str | None:
         """Send a message, blocking; return why that failed, or None."""
         try:
             self._call("chat.postMessage", {"channel": to, **message_of(message).fields, **NO_PREVIEWS})

@@ -1,4 +1,4 @@
-"""`Clicks`: handles button presses and modal submissions from Slack.
+"""`InteractionHandler`: handles button presses and modal submissions from Slack.
 
 Membership of a channel grants no vote. The Slack account must be an address of a user who has proved to own it; the
 vote is then checked like any other.
@@ -19,12 +19,12 @@ from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal
 from osprotocol.server.channels.messages import prompt_of
 from osprotocol.server.channels.slack.api import CallError
-from osprotocol.server.channels.slack.message_sync import Board
+from osprotocol.server.channels.slack.message_sync import MessageSync
 from osprotocol.server.channels.slack.messages import Message, Version, notice, reason_view, version_in
 from osprotocol.server.console.pages.slack import PATH as CONFIRM_PATH
-from osprotocol.server.eligibility import blocked
+from osprotocol.server.eligibility import denial_text
 from osprotocol.server.routes.requests import vote
-from osprotocol.server.state import Serving, ServingFor
+from osprotocol.server.state import AppState, ScopedState
 
 _CHANGED: Final = "This request has changed. Read the new version, then answer again."
 _NO_USER: Final = (
@@ -93,29 +93,29 @@ def parse_click(payload: dict[str, Any]) -> Click | None:
             return None
 
 
-class _SlackCaller(ServingFor):
+class _SlackCaller(ScopedState):
     """The server, scoped to a principal that has no HTTP request."""
 
-    def __init__(self, serving: Serving, who: Principal) -> None:
-        self.whole, self._who = serving, who
-        self.services, self.settings, self.hub = serving.services, serving.settings, serving.hub
+    def __init__(self, app_state: AppState, who: Principal) -> None:
+        self.unscoped, self._who = app_state, who
+        self.services, self.settings, self.hub = app_state.services, app_state.settings, app_state.hub
 
     @property
     def who(self) -> Principal:
         return self._who
 
 
-class Clicks:
+class InteractionHandler:
     """Records votes from Slack.
 
     Args:
         sync: tracks the messages that the votes come from.
-        serving: the server.
+        app_state: the server.
         address: the server's URL, for links.
     """
 
-    def __init__(self, sync: Board, serving: Serving, address: str) -> None:
-        self._sync, self._serving, self._address = sync, serving, address
+    def __init__(self, sync: MessageSync, app_state: AppState, address: str) -> None:
+        self._sync, self._app_state, self._address = sync, app_state, address
         self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
 
     async def handle(self, payload: dict[str, Any]) -> None:
@@ -141,13 +141,13 @@ class Clicks:
     async def _act(self, click: Click) -> str:
         """Vote, or ask for the reason; return why that is not possible, or ""."""
         who = await self._principal_of(click.member)
-        here = _SlackCaller(self._serving, who)
+        here = _SlackCaller(self._app_state, who)
         request = await here.engine.find_request(click.version.request)
         if click.message:
             await self._sync.ensure_tracked(request.id, click.channel, click.message)
         if request.status != "open":
             return f"{receipt(request, who.name)}. Your answer was not recorded."
-        problem = await blocked(here, request)
+        problem = await denial_text(here, request)
         if problem or click.version.seen != request.seen:
             return problem or _CHANGED
         if click.approved is None:
@@ -165,7 +165,7 @@ class Clicks:
         Raises:
             _NoVoteError: no user has the account, or the user has not yet proved to own it.
         """
-        services, address = self._serving.services, self._address
+        services, address = self._app_state.services, self._address
         user = await services.slack_accounts.find_user(member)
         if user is None:
             raise _NoVoteError(notice(_NO_USER.format(member), "Open settings", f"{address}/settings#reach"))
@@ -173,7 +173,7 @@ class Clicks:
             query = urlencode({"member": member, "proof": await services.slack_accounts.create_code(user.name, member)})
             link = f"{address}{CONFIRM_PATH}?{query}"
             raise _NoVoteError(notice(_UNCONFIRMED.format(user.name), "Confirm account", link))
-        return Principal.of(user, f"slack {member}", self._serving.settings)
+        return Principal.of(user, f"slack {member}", self._app_state.settings)
 
     async def _send_ephemeral(self, click: Click, message: Message) -> None:
         try:

@@ -1,4 +1,4 @@
-"""`Board`: posts Slack messages about requests, and updates each for all its readers when its request changes."""
+"""`MessageSync`: posts Slack messages about requests, and updates each for all its readers when its request changes."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ from osprotocol._services.notifications.chat_messages import (
     track_if_missing,
     untrack,
 )
-from osprotocol._services.notifications.outbox import News
-from osprotocol._store.interface import Reading
+from osprotocol._services.notifications.outbox import Digest
+from osprotocol._store.interface import Reader
 from osprotocol.errors import UsageError
 from osprotocol.protocol.request import Request
 from osprotocol.server.channels.slack.api import RATE_LIMITED, CallError, Slack
@@ -35,7 +35,7 @@ _DELETED: Final = Message("This request was deleted.", [])
 _OUT_OF_SCOPE: Final = Message("You can no longer see this request.", [])
 
 
-class Board(BackgroundService):
+class MessageSync(BackgroundService):
     """Posts messages and keeps them up to date. Several servers may do so at the same time.
 
     Args:
@@ -49,21 +49,21 @@ class Board(BackgroundService):
         self.slack = slack
         self._services, self._link = services, link
 
-    async def post(self, news: News) -> str | None:
+    async def post(self, digest: Digest) -> str | None:
         """Post the message for a single request; return why that failed, or None."""
-        [pending] = news.questions
+        [pending] = digest.requests
         request_id = pending.request.id
         if self.slack.limited_until("chat.postMessage") is not None:  # before a link is created in vain
             return RATE_LIMITED
         # A link that answers without a sign-in is as good as a vote, so only a confirmed account gets one.
-        is_own = news.person is not None and news.destination.to in await self._services.slack_accounts.confirmed(
-            news.person
+        is_own = digest.person is not None and digest.destination.to in await self._services.slack_accounts.confirmed(
+            digest.person
         )
-        person = news.person if is_own else None
+        person = digest.person if is_own else None
         message, state = await self._render(request_id, person, is_reminder=pending.is_reminder)
         try:
             sent = await self.slack.call(
-                "chat.postMessage", channel=news.destination.to, **message.fields, **NO_PREVIEWS
+                "chat.postMessage", channel=digest.destination.to, **message.fields, **NO_PREVIEWS
             )
         except CallError as error:
             return error.problem
@@ -107,8 +107,8 @@ class Board(BackgroundService):
     async def _render(self, request_id: str, person: str | None, *, is_reminder: bool = False) -> tuple[Message, str]:
         """Return the message about a request's current state, and that state."""
 
-        def read(reading: Reading) -> tuple[Request, RequestState] | None:
-            rows = reading.ask("request_by_id", request_id)
+        def read(reading: Reader) -> tuple[Request, RequestState] | None:
+            rows = reading.query("request_by_id", request_id)
             return (find_request(reading, request_id), RequestState._make(rows[0])) if rows else None
 
         found = await self._database.read(read)

@@ -16,7 +16,7 @@ from osprotocol._values.attachments import attachments_in, described
 from osprotocol._values.json import decode, encode
 from osprotocol._values.redaction import redact
 from osprotocol.protocol.request import Request
-from osprotocol.server.channels.messages import Letter, clean, instant, notes_on, prompt_of, subject_of
+from osprotocol.server.channels.messages import NotificationMessage, clean, instant, notes_on, prompt_of, subject_of
 
 DATA_CHARACTERS: Final = 2_500
 """A section of a message takes 3,000."""
@@ -52,11 +52,11 @@ class Version(NamedTuple):
     seen: str
 
 
-def message_of(letter: Letter) -> Message:
+def message_of(notification: NotificationMessage) -> Message:
     """A letter as a message."""
-    told = [_section(str(one)) for one in letter.paragraphs]
-    blocks = [*told, *_notes(letter.notes), _buttons(_link(letter.button, letter.link))]
-    return Message(letter.subject, blocks)
+    told = [_section(str(one)) for one in notification.paragraphs]
+    blocks = [*told, *_notes(notification.notes), _buttons(_link(notification.button, notification.link))]
+    return Message(notification.subject, blocks)
 
 
 def request_message(request: Request, state: RequestState, *, at: int, link: str, is_reminder: bool = False) -> Message:

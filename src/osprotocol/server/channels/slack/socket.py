@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any, Final
 from osprotocol._error_log import ErrorLog
 from osprotocol._tasks import cancel_all
 from osprotocol.server.channels.slack.api import Slack
-from osprotocol.server.channels.slack.interactions import Clicks
-from osprotocol.server.channels.slack.message_sync import Board
+from osprotocol.server.channels.slack.interactions import InteractionHandler
+from osprotocol.server.channels.slack.message_sync import MessageSync
 from osprotocol.server.channels.threads import in_thread
-from osprotocol.server.state import Serving
+from osprotocol.server.state import AppState
 
 if TYPE_CHECKING:
     from slack_sdk.socket_mode.client import BaseSocketModeClient
@@ -96,12 +96,12 @@ class Socket:
 
 
 @asynccontextmanager
-async def voting_in_slack(serving: Serving, sync: Board | None, address: str) -> AsyncIterator[None]:
+async def voting_in_slack(app_state: AppState, sync: MessageSync | None, address: str) -> AsyncIterator[None]:
     """Record votes from Slack and keep its messages up to date while the block runs; without Slack, do nothing."""
     if sync is None:
         yield
         return
-    connection = Socket(sync.slack, Clicks(sync, serving, address).handle)
+    connection = Socket(sync.slack, InteractionHandler(sync, app_state, address).handle)
     connecting = asyncio.create_task(connection.keep_open())
     try:
         async with sync:

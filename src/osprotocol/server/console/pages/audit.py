@@ -19,7 +19,7 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.routing import check_filters, number_in, page_router
 from osprotocol.server.routes.people import read_audit
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
@@ -59,7 +59,7 @@ async def audit_page(request: Request, here: Here, who: Auditor) -> HTMLResponse
     )
 
 
-async def _titles(here: ServingFor, entries: Sequence[AuditEntry]) -> dict[str, str]:
+async def _titles(here: ScopedState, entries: Sequence[AuditEntry]) -> dict[str, str]:
     """What the runs are about, by their ids, as far as they still exist."""
     titles: dict[str, str] = {}
     for run_id in {entry.run_id for entry in entries if entry.run_id is not None}:

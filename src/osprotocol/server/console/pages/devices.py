@@ -11,11 +11,11 @@ from osprotocol import _limits
 from osprotocol._extras import has_extra
 from osprotocol._store.callback_urls import SECRET
 from osprotocol.errors import InvalidOptionError, NotPermittedError, OSProtocolError
-from osprotocol.server.auth.authenticator import acting_as, gate_of
+from osprotocol.server.auth.authenticator import acting_as, authenticator_of
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
@@ -27,7 +27,7 @@ _BROWSERS = (("Edg", "Edge"), ("Firefox", "Firefox"), ("FxiOS", "Firefox"), ("Ch
 _SYSTEMS = ("iPhone", "iPad", "Android", "Windows", "Mac", "Linux")
 
 
-async def device_values(here: ServingFor) -> dict[str, Any]:
+async def device_values(here: ScopedState) -> dict[str, Any]:
     """What the template `_devices.html` shows."""
     secret = await here.services.settings.get(SECRET)
     if not CAN_PUSH or secret is None or not here.who.may(Permission.ANSWER):
@@ -45,7 +45,7 @@ async def devices_page(request: Request, here: Here, who: Answerer) -> HTMLRespo
 
 async def _page(
     request: Request,
-    here: ServingFor,
+    here: ScopedState,
     problem: OSProtocolError | None = None,
     tried: list[tuple[str, str]] | None = None,
 ) -> HTMLResponse:
@@ -80,7 +80,7 @@ async def change_devices(request: Request, here: Here, who: Answerer) -> Respons
     return see("/settings?done=saved#devices")
 
 
-async def _add(request: Request, here: ServingFor, given: Given) -> None:
+async def _add(request: Request, here: ScopedState, given: Given) -> None:
     from osprotocol.server.outbound.push import check_keys
 
     check_keys(given["key"], given["auth"])
@@ -88,13 +88,13 @@ async def _add(request: Request, here: ServingFor, given: Given) -> None:
     await here.services.devices.add(here.who.name, name, given["endpoint"], given["key"], given["auth"])
 
 
-async def _try(request: Request, here: ServingFor) -> list[tuple[str, str]]:
+async def _try(request: Request, here: ScopedState) -> list[tuple[str, str]]:
     """Send a line to each device; gives their names, and why it did not arrive."""
     from osprotocol.server.outbound.push import push
 
     secret, now, tried = (
         await here.services.settings.get(SECRET) or "",
-        gate_of(request).clock.now(),
+        authenticator_of(request).clock.now(),
         list[tuple[str, str]](),
     )
     for device in await here.services.devices.of_user(here.who.name):

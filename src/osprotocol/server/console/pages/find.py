@@ -17,7 +17,7 @@ from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import render
 from osprotocol.server.console.routing import page_router
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
@@ -72,7 +72,7 @@ async def find_page(
     return await render(request, "find.html", text=text, runs=await _runs(here, text), groups=groups)
 
 
-async def _runs(here: ServingFor, text: str) -> list[RunSnapshot] | None:
+async def _runs(here: ScopedState, text: str) -> list[RunSnapshot] | None:
     """The newest runs that fit, found as in the list of runs; None if that takes too long."""
     if len(text) < _LEAST_CHARACTERS:
         return []
@@ -87,7 +87,7 @@ async def _runs(here: ServingFor, text: str) -> list[RunSnapshot] | None:
         return None
 
 
-async def _ways(here: ServingFor, text: str) -> dict[str, list[Way]]:
+async def _ways(here: ScopedState, text: str) -> dict[str, list[Way]]:
     """What fits besides runs, by its kind."""
     who = here.who
     ways = [way for needed, way in _WAYS if who.may(needed)]

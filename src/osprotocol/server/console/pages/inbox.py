@@ -22,7 +22,7 @@ from osprotocol.server.console.requests import answering
 from osprotocol.server.console.requests.answering import Question, question_of
 from osprotocol.server.console.routing import check_filters, number_in, page_router
 from osprotocol.server.routes.operations import decide, each
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
@@ -61,7 +61,7 @@ async def inbox(
 
 async def show(
     http: HttpRequest,
-    here: ServingFor,
+    here: ScopedState,
     view: str,
     question: Question | None,
     *,
@@ -92,7 +92,7 @@ async def show(
         start=start,
         earlier=max(0, start - _SHOWN) if start else None,
         later=start + _SHOWN if len(items) > start + _SHOWN else None,
-        is_full=len(everything) >= eligibility.MOST,
+        is_full=len(everything) >= eligibility.MAX_INBOX_REQUESTS,
         question=question,
         is_chosen=is_chosen,
         answered=was,
@@ -113,7 +113,7 @@ def _group(request: Request, moment: datetime) -> str:
     return "today" if request.expires_at.date() <= moment.date() else "later"
 
 
-async def _done(here: ServingFor) -> list[Request]:
+async def _done(here: ScopedState) -> list[Request]:
     """What people decided last, newest first."""
     found: dict[str, Request] = {}
     before: int | None = None
@@ -124,7 +124,7 @@ async def _done(here: ServingFor) -> list[Request]:
         for entry in entries:
             if entry.request_id is not None and entry.action in ("request.vote", "request.respond"):
                 request = found.get(entry.request_id) or await _known(here, entry.request_id)
-                if request is not None and request.kind in eligibility.QUESTIONS:
+                if request is not None and request.kind in eligibility.INBOX_KINDS:
                     found[entry.request_id] = request
         if len(entries) < _limits.PAGE_SIZE or len(found) >= _SHOWN:
             break
@@ -132,7 +132,7 @@ async def _done(here: ServingFor) -> list[Request]:
     return list(found.values())[:_SHOWN]
 
 
-async def _known(here: ServingFor, request_id: str) -> Request | None:
+async def _known(here: ScopedState, request_id: str) -> Request | None:
     try:
         return await here.engine.find_request(request_id)
     except OSProtocolError:

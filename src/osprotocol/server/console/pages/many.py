@@ -23,12 +23,12 @@ from osprotocol.protocol.http import BulkBody
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.auth.permissions import Permission, Principal, allow
-from osprotocol.server.console.actions import ACTIONS, Action, done, offered, refusal
+from osprotocol.server.console.actions import ACTIONS, Action, available_actions, rejection_text, result_word
 from osprotocol.server.console.rendering import now, render
 from osprotocol.server.console.routing import page_router
 from osprotocol.server.console.selection import FIELDS, selected, settled, written
 from osprotocol.server.routes.operations import each, each_named, steer
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
@@ -109,7 +109,7 @@ async def steer_many(request: Request, here: Here, who: Annotated[Principal, all
         marked = families_in_order((run.id, run.parent_id) for run in runs)
     elif not form.get("confirmed"):
         named = [await _found(here, run_id) for run_id in marked]
-        able = [run for run in named if run is not None and order.action in offered(run)]
+        able = [run for run in named if run is not None and order.action in available_actions(run)]
         known = [run for run in able if order.action == "retry" and run.successor is not None]
         if able and (order.action == "cancel" or known or (order.action == "retry" and len(able) > 1)):
             fresh = [run for run in able if run not in known]
@@ -126,10 +126,16 @@ async def steer_many(request: Request, here: Here, who: Annotated[Principal, all
         told = await each_named(here, order.action, [*marked, *repeated], who, act)
     results = [(one, await _found(here, one.run_id)) for one in sorted(told, key=lambda one: one.ok)]
     words = order.so_far + Counter(
-        done(order.action, run) if one.ok and run else "refused" for one, run in reversed(results)
+        result_word(order.action, run) if one.ok and run else "refused" for one, run in reversed(results)
     )
     return await render(
-        request, "runs_done.html", order=order, results=results, words=words, refusal=refusal, following=following
+        request,
+        "runs_done.html",
+        order=order,
+        results=results,
+        words=words,
+        refusal=rejection_text,
+        following=following,
     )
 
 
@@ -142,13 +148,13 @@ def _applicable(chosen: Filter, action: Action) -> Filter:
 
 
 async def _portion(
-    here: ServingFor, chosen: Filter, action: Action, cursor: str | None
+    here: ScopedState, chosen: Filter, action: Action, cursor: str | None
 ) -> tuple[list[RunSnapshot], str | None]:
     page = await here.engine.list_runs(chosen, PORTION, cursor)
-    return [run for run in page.items if action in offered(run)], page.next_cursor
+    return [run for run in page.items if action in available_actions(run)], page.next_cursor
 
 
-async def _count(here: ServingFor, chosen: Filter, action: Action) -> Found:
+async def _count(here: ScopedState, chosen: Filter, action: Action) -> Found:
     named, number, cursor = list[RunSnapshot](), 0, None
     for _ in range(_PAGES_COUNTED):
         runs, cursor = await _portion(here, chosen, action, cursor)
@@ -163,7 +169,7 @@ def _ids(form: FormData, name: str) -> list[str]:
     return list(dict.fromkeys(str(run_id) for run_id in form.getlist(name)))[: _limits.PAGE_SIZE]
 
 
-async def _found(here: ServingFor, run_id: str) -> RunSnapshot | None:
+async def _found(here: ScopedState, run_id: str) -> RunSnapshot | None:
     try:
         return (await here.engine.get(run_id)).read()
     except OSProtocolError:

@@ -16,7 +16,7 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.routes.reach import check_reach, try_reach
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
@@ -27,7 +27,7 @@ DELAYS = {"0": "immediately", "5": "after 5 minutes", "10": "after 10 minutes", 
 _MINUTE_MS = 60 * US_PER_S // US_PER_MS
 
 
-async def reach_values(request: Request, here: ServingFor) -> dict[str, Any]:
+async def reach_values(request: Request, here: ScopedState) -> dict[str, Any]:
     """What the template `_reach.html` shows: a person's own addresses, and for admins everybody's."""
     channels = request.app.state.channels.kinds
     is_keeper = here.who.may(Permission.PEOPLE)
@@ -48,7 +48,7 @@ async def reach_page(request: Request, here: Here, who: Anybody) -> HTMLResponse
 
 async def _page(
     request: Request,
-    here: ServingFor,
+    here: ScopedState,
     *,
     problem: OSProtocolError | None = None,
     sent: dict[str, str] | None = None,

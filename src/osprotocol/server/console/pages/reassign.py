@@ -16,7 +16,7 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.requests.answering import title_of
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
@@ -52,7 +52,7 @@ async def reassign_in_console(request: Request, here: Here, who: Keeper) -> Resp
 
 async def _page(
     request: Request,
-    here: ServingFor,
+    here: ScopedState,
     values: Given,
     *,
     problem: OSProtocolError | None = None,

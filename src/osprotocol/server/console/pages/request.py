@@ -32,12 +32,12 @@ from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.console.schema_forms.entries import Entries, entries_in, first_of
 from osprotocol.server.eligibility import has_answered, next_of
 from osprotocol.server.http.files import file_response
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
 
-async def _find(here: ServingFor, request_id: str) -> Request:
+async def _find(here: ScopedState, request_id: str) -> Request:
     """What people are asked under an id.
 
     Raises:
@@ -125,7 +125,7 @@ async def delegate_request(
     return see(f"/requests/{quote(after.id, safe='')}")
 
 
-async def _thanks(here: ServingFor, after: Request, came_from: str) -> Response:
+async def _thanks(here: ScopedState, after: Request, came_from: str) -> Response:
     """Where the answer leads: back to the run, on to the next request, or to the receipt."""
     if came_from == "run":
         return see(f"/runs/{quote(after.run_id, safe='')}?{urlencode({'was': after.id})}")
@@ -154,7 +154,7 @@ def _in_words(error: OSProtocolError, now: Request, who: Principal) -> str:
 
 async def _show(
     http: HttpRequest,
-    here: ServingFor,
+    here: ScopedState,
     request: Request,
     sent: Given,
     *,

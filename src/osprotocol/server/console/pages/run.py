@@ -14,9 +14,9 @@ from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow, sees_redacted
-from osprotocol.server.console.actions import is_paused, refusal
+from osprotocol.server.console.actions import is_paused, rejection_text
 from osprotocol.server.console.pages.run_logs import log_text, whole_log
-from osprotocol.server.console.pages.run_tabs import EVENTS_PER_PAGE, TABS, data_of, history_for, shown_in
+from osprotocol.server.console.pages.run_tabs import EVENTS_PER_PAGE, TABS, data_of, history_for, tab_variables
 from osprotocol.server.console.rendering import Given, notice_of, now, render
 from osprotocol.server.console.requests.answering import answered_last, question_of
 from osprotocol.server.console.routing import linker, page_router, see
@@ -24,7 +24,7 @@ from osprotocol.server.console.summaries.failure import Failure, cause_of, failu
 from osprotocol.server.console.summaries.headline import headline
 from osprotocol.server.console.timelines.timeline import Timeline, clocks
 from osprotocol.server.eligibility import answerable
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
@@ -40,14 +40,14 @@ async def run_page(run_id: str, request: Request, here: Here, who: Reader) -> HT
 
 async def _page(
     request: Request,
-    here: ServingFor,
+    here: ScopedState,
     update: Update,
     *,
     problem: OSProtocolError | None = None,
     values: dict[str, str] | None = None,
 ) -> HTMLResponse:
     run, open_requests, moment = update.read(), update.requests(), now(request)
-    timeline: Timeline = await request.app.state.histories.read(
+    timeline: Timeline = await request.app.state.timelines.read(
         here.engine,
         run.id,
         run.created_at,
@@ -85,20 +85,20 @@ async def _page(
         successor=await _successor(here, run),
         answered=await answered_last(here, request.query_params.get("was")),
         address=here.address,
-        problem=None if problem is None else refusal(problem.code, str(problem), run.id),
+        problem=None if problem is None else rejection_text(problem.code, str(problem), run.id),
         values=Given(values or {}),
         notice=notice_of(request.query_params.get("done", ""), run),
-        **await shown_in(tab, request, here, run, timeline),
+        **await tab_variables(tab, request, here, run, timeline),
     )
 
 
-async def _failure(here: ServingFor, run: RunSnapshot, timeline: Timeline) -> Failure | None:
+async def _failure(here: ScopedState, run: RunSnapshot, timeline: Timeline) -> Failure | None:
     bar = cause_of(run, timeline)
     events = [] if bar is None or not bar.event else await here.engine.read_events(run.id, bar.event - 1, 1)
     return failure_of(run, timeline, data_of(events))
 
 
-async def _alike(here: ServingFor, run: RunSnapshot) -> int:
+async def _alike(here: ScopedState, run: RunSnapshot) -> int:
     """How many other runs failed for the same reason in the last 24 hours and have not been retried."""
     if run.failure is None:
         return 0
@@ -107,7 +107,7 @@ async def _alike(here: ServingFor, run: RunSnapshot) -> int:
     return found.runs - (is_recent and run.successor is None and run.parent_id is None)
 
 
-async def _successor(here: ServingFor, run: RunSnapshot) -> RunSnapshot | None:
+async def _successor(here: ScopedState, run: RunSnapshot) -> RunSnapshot | None:
     try:
         return None if run.successor is None else (await here.engine.get(run.successor)).read()
     except OSProtocolError:

@@ -18,11 +18,11 @@ from osprotocol.server.console.pages.run_logs import LINES_PER_PAGE, LogPage, lo
 from osprotocol.server.console.rendering import now
 from osprotocol.server.console.routing import number_in
 from osprotocol.server.console.summaries.failure import cause_of, ended_by
-from osprotocol.server.console.timelines.groups import Wish
+from osprotocol.server.console.timelines.groups import ViewOptions
 from osprotocol.server.console.timelines.timeline import Bar, Timeline
 from osprotocol.server.console.timelines.waterfall import waterfall
 from osprotocol.server.routes.people import read_audit
-from osprotocol.server.state import ServingFor
+from osprotocol.server.state import ScopedState
 
 TABS = {"timeline": "Timeline", "logs": "Log", "values": "Input and output", "events": "History"}
 HISTORY = {"events": "All events", "requests": "Requests", "audit": "Actions of people"}
@@ -36,8 +36,8 @@ def history_for(who: Principal) -> dict[str, str]:
     return {key: label for key, label in HISTORY.items() if key != "audit" or who.may(Permission.AUDIT)}
 
 
-async def shown_in(
-    tab: str, request: Request, here: ServingFor, run: RunSnapshot, timeline: Timeline
+async def tab_variables(
+    tab: str, request: Request, here: ScopedState, run: RunSnapshot, timeline: Timeline
 ) -> dict[str, Any]:
     """Return the template variables of a tab."""
     match tab:
@@ -56,7 +56,7 @@ async def shown_in(
             return await _timeline(request, here, run, timeline)
 
 
-async def _log(request: Request, here: ServingFor, run: RunSnapshot) -> LogPage:
+async def _log(request: Request, here: ScopedState, run: RunSnapshot) -> LogPage:
     query, after = request.query_params, number_in(request, "after")
     if after is not None:  # the page's script is following the log: only new lines
         return LogPage(await here.engine.logs(run.id, after, LINES_PER_PAGE))
@@ -70,7 +70,7 @@ async def _log(request: Request, here: ServingFor, run: RunSnapshot) -> LogPage:
     )
 
 
-async def _values(here: ServingFor, run: RunSnapshot) -> dict[str, Any]:
+async def _values(here: ScopedState, run: RunSnapshot) -> dict[str, Any]:
     first, last = await here.engine.read_events(run.id, run.chapter_event - 1, 1), list[Event]()
     if run.status is RunStatus.COMPLETED:
         last = await here.engine.read_events(run.id, 0, -1)
@@ -85,7 +85,7 @@ async def _values(here: ServingFor, run: RunSnapshot) -> dict[str, Any]:
     }
 
 
-async def _events(request: Request, here: ServingFor, run: RunSnapshot) -> dict[str, Any]:
+async def _events(request: Request, here: ScopedState, run: RunSnapshot) -> dict[str, Any]:
     pages = max(1, -(-run.event // EVENTS_PER_PAGE))
     page = min(max(number_in(request, "page") or pages, 1), pages)
     before = (page - 1) * EVENTS_PER_PAGE
@@ -95,11 +95,11 @@ async def _events(request: Request, here: ServingFor, run: RunSnapshot) -> dict[
     return {"events": events, "page": page, "pages": pages}
 
 
-async def _timeline(request: Request, here: ServingFor, run: RunSnapshot, timeline: Timeline) -> dict[str, Any]:
+async def _timeline(request: Request, here: ScopedState, run: RunSnapshot, timeline: Timeline) -> dict[str, Any]:
     query = request.query_params
     chosen, cause = timeline.find(query["step"]) if "step" in query else None, cause_of(run, timeline)
     selected = chosen or cause
-    wish = Wish(
+    view = ViewOptions(
         only=query["only"] if query.get("only") in ("failed", "all") else "",
         group=query.get("group", ""),
         rows=number_in(request, "rows") or 0,
@@ -107,16 +107,16 @@ async def _timeline(request: Request, here: ServingFor, run: RunSnapshot, timeli
     )
     return {
         "picture": waterfall(
-            timeline, now(request), wish, folded={"real": False, "cut": True}.get(query.get("scale", ""))
+            timeline, now(request), view, folded={"real": False, "cut": True}.get(query.get("scale", ""))
         ),
-        "only": wish.only,
+        "only": view.only,
         "selected": selected,
         "is_chosen": chosen is not None,
         "detail": None if selected is None else await _detail(here, run, selected, is_cause=selected is cause),
     }
 
 
-async def _detail(here: ServingFor, run: RunSnapshot, bar: Bar, *, is_cause: bool) -> dict[str, Any]:
+async def _detail(here: ScopedState, run: RunSnapshot, bar: Bar, *, is_cause: bool) -> dict[str, Any]:
     """Return the details of one bar: its result or error, its request, and the available actions.
 
     The error that ended the run is shown further up the page, with the button that retries the step.
@@ -125,7 +125,7 @@ async def _detail(here: ServingFor, run: RunSnapshot, bar: Bar, *, is_cause: boo
     events = await engine.read_events(run.id, bar.event - 1, 1) if bar.event else []
     data = data_of(events)
     detail: dict[str, Any] = {"error": None, "request": None}
-    if bar.is_human:
+    if bar.is_request:
         with suppress(OSProtocolError):  # the request may belong to the run that this one was made from
             detail["request"] = await engine.find_request(bar.key)
     elif bar.state == "failed" or (bar.kind == "child" and bar.outcome not in ("", "completed")):
@@ -134,7 +134,7 @@ async def _detail(here: ServingFor, run: RunSnapshot, bar: Bar, *, is_cause: boo
     elif bar.outcome == "completed" and "result" in data:
         detail["result"], detail["large"] = data["result"], events[-1].large
     # A fork inherits the outcomes up to its fork point, failures too; a retry repeats what ended the run.
-    is_finished = bar.outcome not in ("", "abandoned", "failed", "cancelled") and not bar.is_forgotten
+    is_finished = bar.outcome not in ("", "abandoned", "failed", "cancelled") and not bar.is_superseded
     detail["is_cause"] = is_cause
     detail["can_fork"] = is_finished and bar.position is not None and bar.kind != "attention"
     detail["can_retry"] = not is_cause and bar.outcome in ("failed", "cancelled") and ended_by(run, bar.position)

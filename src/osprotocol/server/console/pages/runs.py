@@ -21,7 +21,7 @@ from osprotocol.server.console.rendering import Given, now, render
 from osprotocol.server.console.routing import check_filters, linker, page_router
 from osprotocol.server.console.selection import FIELDS, PERIODS, TIMES, selected, without, written
 from osprotocol.server.console.summaries.chart import Chart, chart, columns_of
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
@@ -85,7 +85,7 @@ async def runs_page(request: Request, here: Here, who: Annotated[Principal, allo
     )
 
 
-async def _number(here: ServingFor, chosen: Filter, picture: Picture | None) -> int | None:
+async def _number(here: ScopedState, chosen: Filter, picture: Picture | None) -> int | None:
     """How many runs the list has; None where only looking at each could tell.
 
     What ended is counted, but not what another run continues: that is so for lists of failed and cancelled runs.
@@ -100,7 +100,7 @@ async def _number(here: ServingFor, chosen: Filter, picture: Picture | None) -> 
     return found.columns[0].failed + found.columns[0].cancelled
 
 
-async def _picture(request: Request, here: ServingFor, chosen: Filter, moment: datetime) -> Picture | None:
+async def _picture(request: Request, here: ScopedState, chosen: Filter, moment: datetime) -> Picture | None:
     """When these runs ended. None if none has, for a text, and for what this person may not count."""
     if chosen.text or (chosen.status and FINAL_STATUSES.isdisjoint(chosen.status)):
         return None

@@ -19,7 +19,7 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import render
 from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.routes.schedules import find_schedule
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
@@ -40,7 +40,7 @@ async def schedules_page(request: Request, here: Here, who: Reader) -> HTMLRespo
     return await render(request, "schedules.html", schedules=found, last=last)
 
 
-async def _last_run(here: ServingFor, schedule: ScheduleInfo) -> RunSnapshot | None:
+async def _last_run(here: ScopedState, schedule: ScheduleInfo) -> RunSnapshot | None:
     if schedule.last_run is not None:
         with suppress(OSProtocolError):  # deleted
             return (await here.engine.get(schedule.last_run)).read()

@@ -10,15 +10,15 @@ from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
 from osprotocol.errors import InvalidOptionError, NotPermittedError, OSProtocolError
-from osprotocol.server.auth.authenticator import acting_as, gate_of
+from osprotocol.server.auth.authenticator import acting_as, authenticator_of
 from osprotocol.server.auth.permissions import GRANTS, Permission, Principal, Role, allow
-from osprotocol.server.auth.sessions import LINK
+from osprotocol.server.auth.sessions import SIGN_IN_LINK_LIFETIME
 from osprotocol.server.console.pages.devices import device_values
 from osprotocol.server.console.pages.reach import reach_values
 from osprotocol.server.console.rendering import THEME_COOKIE, Given, now, render
 from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.routes.people import ChangeUserBody, NewTokenBody, check_away, check_new_token, own_tokens
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
@@ -39,7 +39,7 @@ async def settings_page(request: Request, here: Here, who: Anybody) -> HTMLRespo
 
 async def _page(
     request: Request,
-    here: ServingFor,
+    here: ScopedState,
     *,
     problem: OSProtocolError | None = None,
     area: str = "",
@@ -93,26 +93,26 @@ async def choose_theme(request: Request, who: Anybody) -> Response:
 async def choose_password(request: Request, here: Here, who: Anybody) -> Response:
     """Choose one's own password; whoever has one has to know it. It signs out everywhere else."""
     form = await request.form(max_files=0, max_fields=10)
-    gate, address = gate_of(request), gate_of(request).address(request)
+    authenticator, address = authenticator_of(request), authenticator_of(request).address(request)
     try:
         if who.session is None:
             raise NotPermittedError(who.name, "choose a password with a token", "sign in with a browser")
-        gate.throttle.begin_sign_in(address, who.name)
+        authenticator.rate_limiter.begin_sign_in(address, who.name)
         known = await here.services.users.password_hash_of(who.name)
-        if known is not None and not await gate.passwords.verify(str(form.get("current", "")), known):
+        if known is not None and not await authenticator.passwords.verify(str(form.get("current", "")), known):
             raise InvalidOptionError("current password", "is wrong")
-        gate.throttle.signed_in(address, who.name)
+        authenticator.rate_limiter.record_sign_in(address, who.name)
         chosen = str(form.get("password", ""))
         if chosen != str(form.get("again", "")):
             raise InvalidOptionError("password", "must be the same in both fields")
-        hashed = await gate.passwords.hash(chosen)
+        hashed = await authenticator.passwords.hash(chosen)
         with acting_as(who):
             await here.services.users.change(who.name, password_hash=hashed, by=who.name)
     except OSProtocolError as error:
         return await _page(request, here, problem=error, area="password")
-    gate.changed()
+    authenticator.notify_rights_changed()
     response = see("/settings?done=saved#password")
-    await gate.sessions.open(request, response, who.name)  # the password ended all sessions, this one too
+    await authenticator.sessions.open(request, response, who.name)  # the password ended all sessions, this one too
     return response
 
 
@@ -173,7 +173,7 @@ async def revoke_token(token_id: str, request: Request, here: Here, who: Anybody
         raise InvalidOptionError("token", f"you have no token {token_id[:40]!r}")
     with acting_as(who):
         await here.services.tokens.revoke(token_id, by=who.name)
-    gate_of(request).changed()
+    authenticator_of(request).notify_rights_changed()
     return see("/settings?done=revoked#tokens")
 
 
@@ -228,7 +228,7 @@ async def change_user(name: str, request: Request, here: Here, who: Keeper) -> R
             )
     except OSProtocolError as error:
         return await _page(request, here, problem=error, area="people")
-    gate_of(request).changed()
+    authenticator_of(request).notify_rights_changed()
     if (await here.services.open_requests.with_stranded(user)).stranded:
         return see(f"/settings/reassign?from={quote(user.name, safe='')}&done=saved")
     return see("/settings?done=saved#people")
@@ -244,7 +244,7 @@ def _names(text: object) -> tuple[str, ...]:
     return tuple(name.strip() for name in str(text).split(",") if name.strip())
 
 
-async def _with_link(request: Request, here: ServingFor, name: str) -> HTMLResponse:
+async def _with_link(request: Request, here: ScopedState, name: str) -> HTMLResponse:
     with acting_as(here.who):
-        code = await here.services.links.create_sign_in(name, now(request) + LINK, by=here.who.name)
+        code = await here.services.links.create_sign_in(name, now(request) + SIGN_IN_LINK_LIFETIME, by=here.who.name)
     return await _page(request, here, invited=(name, f"{here.address}/sign-in?code={quote(code)}"))

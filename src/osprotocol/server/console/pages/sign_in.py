@@ -12,11 +12,11 @@ from fastapi.responses import RedirectResponse, Response
 from osprotocol._services.accounts.sso import Account
 from osprotocol.errors import NotPermittedError, TooManyRequestsError
 from osprotocol.server.auth import csrf
-from osprotocol.server.auth.authenticator import Gate, gate_of
+from osprotocol.server.auth.authenticator import Authenticator, authenticator_of
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import render
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
@@ -42,7 +42,7 @@ async def show_sign_in(request: Request, here: Here) -> Response:
     there = local_path(request.query_params.get("next"))
     code = request.query_params.get("code", "")[:200]
     if not code:
-        if await gate_of(request).still(request) is not None:
+        if await authenticator_of(request).current_principal(request) is not None:
             return see(there)
         if "signed" in request.query_params:
             return await sign_in_page(request, there, problem=_NO_COOKIE, status=401)
@@ -51,9 +51,9 @@ async def show_sign_in(request: Request, here: Here) -> Response:
             # of ours brings it along.
             again = f"/sign-in?{urlencode({'next': there, 'again': 1})}"
             return await sign_in_page(request, there, headers={"Refresh": f"0; url={again}"})
-        account = gate_of(request).company.named_by_proxy(request)
+        account = authenticator_of(request).company.named_by_proxy(request)
         if account is not None:
-            gate_of(request).throttle.spend("sign-ins with a company account", account.subject)
+            authenticator_of(request).rate_limiter.spend("sign-ins with a company account", account.subject)
             return await enter(request, here, account, there, "proxy")
     return await sign_in_page(request, there, code=code)
 
@@ -75,7 +75,7 @@ async def sign_in(request: Request, here: Here) -> Response:
     if who is None:
         return await sign_in_page(request, there, name=name, problem=_USED if code else _WRONG, status=401)
     response = see(there)
-    await gate_of(request).sessions.open(request, response, who)
+    await authenticator_of(request).sessions.open(request, response, who)
     await here.services.audit_log.record("session.open", who, "link" if code else "password")
     return response
 
@@ -86,12 +86,12 @@ async def sign_out(request: Request, here: Here, who: Annotated[Principal, allow
     if who.session is None:
         raise NotPermittedError(who.name, "sign out", "revoke the token with 'osp token revoke' or in the settings")
     response = see("/sign-in")
-    await gate_of(request).sessions.close(request, response)
+    await authenticator_of(request).sessions.close(request, response)
     await here.services.audit_log.record("session.close", who.name, who.via)
     return response
 
 
-async def enter(request: Request, here: ServingFor, account: Account, there: str, via: str) -> Response:
+async def enter(request: Request, here: ScopedState, account: Account, there: str, via: str) -> Response:
     """Sign in the user who has an account elsewhere.
 
     The browser may come from another site, and then sends its new cookie only after a page of ours has asked for it.
@@ -99,36 +99,36 @@ async def enter(request: Request, here: ServingFor, account: Account, there: str
     Raises:
         NotPermittedError: the person may not sign in, with the reason. Also as `Company.admit`.
     """
-    gate = gate_of(request)
-    name = await gate.company.admit(account, via)
-    gate.changed()
+    authenticator = authenticator_of(request)
+    name = await authenticator.company.admit(account, via)
+    authenticator.notify_rights_changed()
     onward = f"/sign-in?{urlencode({'next': there, 'signed': 1})}"
     response = await sign_in_page(request, there, name=name, onward=onward, headers={"Refresh": f"0; url={onward}"})
-    await gate.sessions.open(request, response, name)
+    await authenticator.sessions.open(request, response, name)
     await here.services.audit_log.record("session.open", name, via)
     return response
 
 
-async def _by_link(request: Request, here: ServingFor, code: str) -> str | None:
-    gate = gate_of(request)
-    gate.throttle.spend("sign-in links", gate.address(request))
+async def _by_link(request: Request, here: ScopedState, code: str) -> str | None:
+    authenticator = authenticator_of(request)
+    authenticator.rate_limiter.spend("sign-in links", authenticator.address(request))
     user = await here.services.links.redeem_sign_in(code)
     return None if user is None else user.name
 
 
-async def _by_password(request: Request, here: ServingFor, name: str, password: str) -> str | None:
-    gate: Gate = gate_of(request)
-    address = gate.address(request)
-    gate.throttle.begin_sign_in(address, name)
+async def _by_password(request: Request, here: ScopedState, name: str, password: str) -> str | None:
+    authenticator: Authenticator = authenticator_of(request)
+    address = authenticator.address(request)
+    authenticator.rate_limiter.begin_sign_in(address, name)
     user = await here.services.users.find(name)
     usable = user is not None and not user.disabled
-    is_right = await gate.passwords.verify(
+    is_right = await authenticator.passwords.verify(
         password, await here.services.users.password_hash_of(name) if usable else None
     )
     if is_right and user is not None:
-        gate.throttle.signed_in(address, name)
+        authenticator.rate_limiter.record_sign_in(address, name)
         return user.name
-    if user is not None and gate.throttle.notes_failure():
+    if user is not None and authenticator.rate_limiter.may_audit_failure():
         # Of a name that nobody has nothing is written: people type passwords into the wrong field.
         await here.services.audit_log.record("session.fail", user.name, "password", {"address": address})
     return None
@@ -146,7 +146,7 @@ async def sign_in_page(
     headers: dict[str, str] | None = None,
 ) -> Response:
     """The page with every way to sign in; with `onward` only the way on, for a person who just did."""
-    way_in = gate_of(request).company.way_in
+    way_in = authenticator_of(request).company.way_in
     return await render(
         request,
         "sign_in.html",

@@ -9,7 +9,7 @@ from fastapi.responses import Response
 from starlette.exceptions import HTTPException
 
 from osprotocol.errors import EngineError, OSProtocolError
-from osprotocol.server.auth.authenticator import gate_of
+from osprotocol.server.auth.authenticator import authenticator_of
 from osprotocol.server.auth.permissions import Permission, allow
 from osprotocol.server.console.pages.sign_in import enter, local_path, sign_in_page
 from osprotocol.server.console.routing import page_router, see
@@ -26,7 +26,7 @@ _log = logging.getLogger("osprotocol.server")
 @router.get("/sign-in/sso", dependencies=[allow(Permission.PUBLIC)])
 async def leave(request: Request) -> Response:
     """Send the browser to the provider. Reached by a link: a form could not lead to another site."""
-    provider, visits = _provider(request), gate_of(request).company.visits
+    provider, visits = _provider(request), authenticator_of(request).company.visits
     there = local_path(request.query_params.get("next"))
     visit = visits.begin(there)
     try:
@@ -40,8 +40,8 @@ async def leave(request: Request) -> Response:
 @router.get(BACK, dependencies=[allow(Permission.PUBLIC)])
 async def come_back(request: Request, here: Here) -> Response:
     """Sign in whom the provider names."""
-    provider, gate = _provider(request), gate_of(request)
-    visit = gate.company.visits.find(request)
+    provider, authenticator = _provider(request), authenticator_of(request)
+    visit = authenticator.company.visits.find(request)
     if visit is None:
         return await sign_in_page(request, "/", problem=_NO_VISIT, status=401)
     there = local_path(visit.there)
@@ -50,17 +50,17 @@ async def come_back(request: Request, here: Here) -> Response:
         response = await enter(request, here, account, there, "sso")
     except OSProtocolError as error:
         response = await _refuse(request, there, error)
-    gate.company.visits.end(response)
+    authenticator.company.visits.end(response)
     return response
 
 
 def _provider(request: Request) -> Provider:
     """The provider, which is asked so many times by one address and no more."""
-    gate = gate_of(request)
-    if gate.company.provider is None:
+    authenticator = authenticator_of(request)
+    if authenticator.company.provider is None:
         raise HTTPException(404)
-    gate.throttle.spend("sign-ins with a company account", gate.address(request))
-    return gate.company.provider
+    authenticator.rate_limiter.spend("sign-ins with a company account", authenticator.address(request))
+    return authenticator.company.provider
 
 
 async def _refuse(request: Request, there: str, error: OSProtocolError) -> Response:

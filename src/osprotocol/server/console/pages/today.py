@@ -12,7 +12,7 @@ from fastapi import Request
 from fastapi.responses import HTMLResponse, Response
 
 from osprotocol import _limits
-from osprotocol._engine.runs.deadlocks import described
+from osprotocol._engine.runs.deadlocks import describe_cycle
 from osprotocol._text.status import error_line
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.errors import RunNotFoundError
@@ -29,7 +29,7 @@ from osprotocol.server.console.selection import PERIODS, written
 from osprotocol.server.console.summaries.chart import Chart, Column, chart, columns_of
 from osprotocol.server.console.summaries.overview import Overview, orphans_of, sentences
 from osprotocol.server.console.summaries.rows import cause_in
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
@@ -92,11 +92,11 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
         period=period.words,
         ended=ended,
         failed=failed,
-        alike=failures.items[0].runs if failures.items else 0,
+        same_cause=failures.items[0].runs if failures.items else 0,
         stopped=len(stopped.items),
-        stopped_more=stopped.next_cursor is not None,
-        asked=len(asked),
-        asked_more=asked_more,
+        has_more_stopped=stopped.next_cursor is not None,
+        open_requests=len(asked),
+        has_more_requests=asked_more,
         mine=len(mine),
         oldest=min((one.opened_at for one in asked), default=None),
         working=statistics.runs.get(RunStatus.IN_PROGRESS, 0),
@@ -113,7 +113,7 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
         choice=choice,
         choices=[(one, PERIODS[one].words) for one in _CHOICES],
         picture=chart(columns_of(histogram, _address)),
-        deadlocks=[(cycle, described(cycle)) for cycle in deadlocks[:_REASONS]],
+        deadlocks=[(cycle, describe_cycle(cycle)) for cycle in deadlocks[:_REASONS]],
         reasons=reasons,
         other_reasons=len(failures.items) - len(reasons),
         stopped=stopped.items[:_REQUESTS],
@@ -124,7 +124,7 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
     )
 
 
-async def _orphans(here: ServingFor, statistics: Statistics, living: list[WorkerInfo]) -> dict[str, int]:
+async def _orphans(here: ScopedState, statistics: Statistics, living: list[WorkerInfo]) -> dict[str, int]:
     """As `orphans_of`, without the child runs that a worker executes for their parents."""
     orphans = orphans_of(statistics, living)
     for name in orphans.keys() & {name for worker in living for name in worker.child_workflows}:
@@ -138,7 +138,7 @@ def _address(start: datetime, end: datetime) -> str:
     return f"/runs?{urlencode({'endedAfter': written(start), 'endedBefore': written(end)})}"
 
 
-async def _reason(here: ServingFor, failure: Failure, failures: Failures, may_steer: bool) -> Reason:
+async def _reason(here: ScopedState, failure: Failure, failures: Failures, may_steer: bool) -> Reason:
     columns = [Column(failures.start, "", {"failed": number}) for number in failure.columns]
     bounds = {"endedAfter": written(failures.start), "endedBefore": written(failures.end)}
     return Reason(
@@ -150,7 +150,7 @@ async def _reason(here: ServingFor, failure: Failure, failures: Failures, may_st
     )
 
 
-async def _runs(here: ServingFor, run_ids: Sequence[str]) -> list[RunSnapshot]:
+async def _runs(here: ScopedState, run_ids: Sequence[str]) -> list[RunSnapshot]:
     found = []
     for run_id in run_ids:
         try:

@@ -16,7 +16,7 @@ from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.console.rendering import Given, render
 from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.routes.webhooks import try_webhook
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
@@ -32,7 +32,7 @@ async def webhooks_page(request: Request, here: Here, who: Keeper) -> HTMLRespon
 
 async def _page(
     request: Request,
-    here: ServingFor,
+    here: ScopedState,
     *,
     problem: OSProtocolError | None = None,
     values: dict[str, Any] | None = None,

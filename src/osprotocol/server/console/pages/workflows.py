@@ -39,7 +39,7 @@ from osprotocol.server.console.schema_forms.shapes import ABSENT
 from osprotocol.server.console.schema_forms.start import ACTIONS, options_of, start
 from osprotocol.server.console.summaries.chart import Chart, chart, columns_of
 from osprotocol.server.routes.workflows import find_workflow
-from osprotocol.server.state import Here, ServingFor
+from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
 
@@ -70,7 +70,7 @@ class Line:
     failed: int = 0
 
 
-async def _counts(here: ServingFor) -> dict[str, WorkflowStatistics]:
+async def _counts(here: ScopedState) -> dict[str, WorkflowStatistics]:
     return {one.workflow: one for one in (await here.client.statistics()).workflows}
 
 
@@ -85,7 +85,7 @@ async def workflows_page(http: HttpRequest, here: Here, who: Reader) -> HTMLResp
 
 
 async def _line(
-    here: ServingFor, name: str, info: WorkflowInfo | None, counts: WorkflowStatistics | None, start: datetime
+    here: ScopedState, name: str, info: WorkflowInfo | None, counts: WorkflowStatistics | None, start: datetime
 ) -> Line:
     if counts is None or not any(counts.runs.get(status) for status in FINAL_STATUSES):
         return Line(name, info, counts)
@@ -149,7 +149,7 @@ async def start_run(name: str, http: HttpRequest, here: Here, who: Starter) -> R
     return see(f"/runs/{quote(run_id, safe='')}?done=started")
 
 
-async def _known(here: ServingFor, info: WorkflowInfo, wish: Given) -> tuple[Any, EarlierRun | None]:
+async def _known(here: ScopedState, info: WorkflowInfo, wish: Given) -> tuple[Any, EarlierRun | None]:
     """The input that the form starts with, and the run that it comes from. The form sends back where that was."""
     if wish["from"]:
         earlier = await earlier_run(here, info, wish["from"])
@@ -179,7 +179,7 @@ async def _show(
     earlier: EarlierRun | None = None,
 ) -> HTMLResponse:
     form = _form(info, known, entries, error.problems if isinstance(error, InvalidValueError) else ())
-    summary = [(field.id, f"{field.place}: {message}") for field, message in (form.problems if form else ())]
+    summary = [(field.id, f"{field.full_label}: {message}") for field, message in (form.problems if form else ())]
     summary += [(f"start-{field}", message) for field, message in wrong]
     if error is not None and not summary:
         summary.append(("", str(error)))

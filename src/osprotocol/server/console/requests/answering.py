@@ -8,7 +8,7 @@ from typing import Any
 
 from markupsafe import Markup
 
-from osprotocol._lifecycle.eligibility import free_seats
+from osprotocol._lifecycle.eligibility import max_approvals_of
 from osprotocol._services.accounts.open_requests import Obstacles
 from osprotocol._text.status import ending, excluded_from, outstanding, receipt
 from osprotocol._values.annex import notes_in
@@ -19,7 +19,7 @@ from osprotocol.protocol.request import Request
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.auth.answer_links import needs_sign_in
 from osprotocol.server.auth.authenticator import acting_as
-from osprotocol.server.auth.permissions import Principal, right_to_answer, sees_redacted
+from osprotocol.server.auth.permissions import Principal, permission_to_answer, sees_redacted
 from osprotocol.server.console.language import readers_mark
 from osprotocol.server.console.requests.documents import with_documents
 from osprotocol.server.console.requests.payload import folded_in, payload
@@ -28,9 +28,9 @@ from osprotocol.server.console.schema_forms.fields import Form
 from osprotocol.server.console.schema_forms.parsing import read
 from osprotocol.server.console.schema_forms.shapes import ABSENT
 from osprotocol.server.console.visible import folded
-from osprotocol.server.eligibility import next_of, turn_of
+from osprotocol.server.eligibility import next_of, voter_slot_or_denial
 from osprotocol.server.routes.requests import hand_on, respond, vote
-from osprotocol.server.state import ServingFor
+from osprotocol.server.state import ScopedState
 
 _SKIP_SCHEMA: dict[str, Any] = {"title": "Result of the step"}
 _BLANKS = " \t\n"
@@ -126,14 +126,14 @@ class Question:
     def is_last_rejection(self) -> bool:
         """Whether a rejection by this person would decide the request."""
         request = self.request
-        max_approvals = free_seats((*request.approvers, *request.escalate_to), self.excluded)
+        max_approvals = max_approvals_of((*request.approvers, *request.escalate_to), self.excluded)
         rejections = 1 + sum(not response.approved for response in request.responses)
         too_few = max_approvals is not None and max_approvals - rejections < request.required_approvals
         return rejections >= request.reject_threshold or too_few
 
 
 async def question_of(
-    here: ServingFor,
+    here: ScopedState,
     request: Request,
     *,
     entries: Entries | None = None,
@@ -161,7 +161,7 @@ async def question_of(
     is_editable = request.kind == "approval" and request.schema_ is not None
     has_form = request.status == "open" and (request.kind == "input" or can_skip or is_editable)
     is_typed = entries is not None
-    outcome, slot_or_reason = receipt(request, here.who.name), await turn_of(here, request)
+    outcome, slot_or_reason = receipt(request, here.who.name), await voter_slot_or_denial(here, request)
     is_own = isinstance(slot_or_reason, str) or slot_or_reason.is_own(here.who.name)
     return Question(
         request=request,
@@ -186,7 +186,7 @@ async def question_of(
     )
 
 
-async def answered_last(here: ServingFor, was: str | None) -> Question | None:
+async def answered_last(here: ScopedState, was: str | None) -> Question | None:
     """Return the request that was just answered, which the URL's ``was`` names; None without one, or if it is gone."""
     try:
         return None if was is None else await question_of(here, await here.engine.find_request(was))
@@ -247,7 +247,7 @@ def schema_of(request: Request) -> dict[str, Any]:
 # ---------------------------------------------------------------------------------------------------- answering
 
 
-async def answer(here: ServingFor, request: Request, sent: Mapping[str, str], entries: Entries) -> Request:
+async def answer(here: ScopedState, request: Request, sent: Mapping[str, str], entries: Entries) -> Request:
     """Record a person's answer, and return the updated request.
 
     Args:
@@ -260,7 +260,7 @@ async def answer(here: ServingFor, request: Request, sent: Mapping[str, str], en
         InvalidAnswerError: the entries are not a valid answer.
         NotPermittedError, RequestError: the answer does not count; the error says why.
     """
-    here.who.check(right_to_answer(request.kind))
+    here.who.check(permission_to_answer(request.kind))
     if needs_sign_in(here.who, request):
         raise NotPermittedError(here.who.name, "answer this request with a link", "sign in to answer it")
     decision, seen = sent["decision"], sent["seen"]
@@ -278,13 +278,13 @@ async def answer(here: ServingFor, request: Request, sent: Mapping[str, str], en
         return await respond(here, request, RespondBody(value=value, seen=seen))
 
 
-async def delegate(here: ServingFor, request: Request, to: str, reason: str) -> Request:
+async def delegate(here: ScopedState, request: Request, to: str, reason: str) -> Request:
     """Delegate this person's answer to another person, and return the updated request.
 
     Raises:
         NotPermittedError, UserNotFoundError, InvalidOptionError, RequestError: it is not possible; the error says why.
     """
-    here.who.check(right_to_answer(request.kind))
+    here.who.check(permission_to_answer(request.kind))
     with acting_as(here.who):
         return await hand_on(here, request, DelegateBody(to=to.strip(), reason=reason.strip() or None))
 

@@ -10,7 +10,7 @@ from osprotocol._values.json import encode
 from osprotocol._values.redaction import MASK
 from osprotocol.documents import parse_url
 from osprotocol.server.auth.answer_links import FIELD
-from osprotocol.server.http.files import PICTURES
+from osprotocol.server.http.files import INLINE_IMAGE_TYPES
 
 
 class DocumentLink(str):
@@ -32,7 +32,7 @@ class DocumentLink(str):
     @property
     def is_picture(self) -> bool:
         """Whether the page displays it as an image."""
-        return self.file is not None and self.href is not None and self.file.type.lower() in PICTURES
+        return self.file is not None and self.href is not None and self.file.type.lower() in INLINE_IMAGE_TYPES
 
 
 def with_documents(value: Any, request_id: str, *, can_open: bool, code: str = "") -> Any:

@@ -13,7 +13,7 @@ from osprotocol.protocol.events import WorkflowInfo
 from osprotocol.protocol.snapshot import RunSnapshot
 from osprotocol.server.console.schema_forms.prefill import HIDDEN, has_hidden
 from osprotocol.server.console.schema_forms.shapes import ABSENT
-from osprotocol.server.state import ServingFor
+from osprotocol.server.state import ScopedState
 
 _SCHEDULE_LABELS = (LABEL, TICK)
 
@@ -39,7 +39,7 @@ class EarlierRun:
         return has_hidden(self.input)
 
 
-async def earlier_run(here: ServingFor, workflow: WorkflowInfo, run_id: str) -> EarlierRun:
+async def earlier_run(here: ScopedState, workflow: WorkflowInfo, run_id: str) -> EarlierRun:
     """Read the input and labels to copy from a run.
 
     Raises:

@@ -29,7 +29,7 @@ class Field:
         path: the path of its value, as in validation errors.
         id: the id of its element, which the error summary links to.
         label: the visible label, numbered inside a list.
-        place: the label, prefixed with the labels of the enclosing fields.
+        full_label: the label, prefixed with the labels of the enclosing fields.
         initial_value: the value that it starts with; `ABSENT` if there is none.
         is_default: whether that value is the field's own default, rather than part of the enclosing value.
         initial_inputs: the entries that its inputs started with.
@@ -43,7 +43,7 @@ class Field:
     path: str
     id: str
     label: str
-    place: str
+    full_label: str
     initial_value: Any
     is_default: bool
     initial_inputs: Entries
@@ -175,7 +175,7 @@ class Form:
             path=path,
             id=f"{self._prefix}{len(self._fields)}",
             label=label,
-            place=f"{label_prefix}{label}",
+            full_label=f"{label_prefix}{label}",
             initial_value=initial,
             is_default=is_default,
             initial_inputs=initial_inputs,
@@ -185,7 +185,10 @@ class Form:
             },
         )
         self._fields.append(added)
-        child_prefix, parts = "" if name == ROOT else f"{added.place}, ", initial if isinstance(initial, dict) else {}
+        child_prefix, parts = (
+            "" if name == ROOT else f"{added.full_label}, ",
+            initial if isinstance(initial, dict) else {},
+        )
         for key, inner in shape.fields.items():
             part = parts.get(shape.key_in(parts, key), ABSENT)
             added.fields.append(self._add(inner, part, child(name, key), f"{path}.{key}", child_prefix))

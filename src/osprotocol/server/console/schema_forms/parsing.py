@@ -41,7 +41,7 @@ _LOSSY_KINDS = ("json", "moment", "time", "kept")
 """The kinds whose JSON may lose part of the Python value, such as its class or the name of its time zone."""
 
 
-class Reading(NamedTuple):
+class ParsedForm(NamedTuple):
     """The result of parsing a form.
 
     Attributes:
@@ -54,7 +54,7 @@ class Reading(NamedTuple):
     problems: tuple[tuple[str, str], ...]
 
 
-def read(form: Form, *, is_typed: bool = False) -> Reading:
+def read(form: Form, *, is_typed: bool = False) -> ParsedForm:
     """Return the value of a form, with all of its problems. The engine validates the value again.
 
     Args:
@@ -64,10 +64,10 @@ def read(form: Form, *, is_typed: bool = False) -> Reading:
     parser = _Parser(form.mark, is_typed)
     value, problems = parser.value_of(form.root), parser.problems
     if value is ABSENT:
-        return Reading(ABSENT, tuple(problems) or (("$", "is required"),))
+        return ParsedForm(ABSENT, tuple(problems) or (("$", "is required"),))
     reported_paths = tuple(path for path, _ in problems)
     others = (one for one in problems_in(value, form.schema, Strictness.TYPE) if not one[0].startswith(reported_paths))
-    return Reading(value, (*problems, *others))
+    return ParsedForm(value, (*problems, *others))
 
 
 def is_touched(field: Field) -> bool:

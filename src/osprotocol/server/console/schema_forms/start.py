@@ -15,9 +15,9 @@ from osprotocol.protocol.run import RunOptions
 from osprotocol.protocol.timeout import Timeout
 from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.console.schema_forms.fields import Form
-from osprotocol.server.console.schema_forms.parsing import Reading, read
+from osprotocol.server.console.schema_forms.parsing import ParsedForm, read
 from osprotocol.server.console.schema_forms.shapes import ABSENT
-from osprotocol.server.state import ServingFor
+from osprotocol.server.state import ScopedState
 from osprotocol.workflow import find_workflow
 
 _DURATION = re.compile(r"(\d+(\.\d+)?(ms|s|min|m|h|d)\s*)+")
@@ -64,7 +64,7 @@ def options_of(entries: Mapping[str, str]) -> tuple[RunOptions | None, list[tupl
         return None, [(_FIELD_BY_OPTION[error.option], error.problem)]
 
 
-async def start(here: ServingFor, name: str, form: Form | None, options: RunOptions, nonce: str) -> str:
+async def start(here: ScopedState, name: str, form: Form | None, options: RunOptions, nonce: str) -> str:
     """Start a run and return its id. Resubmitting a form returns the same run, unless its entries have changed.
 
     Raises:
@@ -88,7 +88,7 @@ async def start(here: ServingFor, name: str, form: Form | None, options: RunOpti
 def _input_json(name: str, form: Form | None) -> bytes:
     """Return the input as JSON, validated and serialized by the workflow's parameter types."""
     workflow = find_workflow(name)
-    parsed = Reading(ABSENT, ()) if form is None else read(form, is_typed=True)
+    parsed = ParsedForm(ABSENT, ()) if form is None else read(form, is_typed=True)
     if parsed.problems:
         raise InvalidValueError(f"input of workflow {name!r}", parsed.problems)
     fields = {} if form is None or parsed.value is ABSENT else named(parsed.value, form.schema)

@@ -57,7 +57,7 @@ def failure_of(run: RunSnapshot, timeline: Timeline, event_data: dict[str, Any])
     return Failure(
         error=error_line(error.type, error.message.replace(f" (run {run.id})", "")),
         bar=bar,
-        done=sum(one.outcome == "completed" and one.kind == "step" and not one.is_forgotten for one in timeline.bars),
+        done=sum(one.outcome == "completed" and one.kind == "step" and not one.is_superseded for one in timeline.bars),
         line=raised_at(traceback) if isinstance(traceback, str) else None,
     )
 

@@ -24,9 +24,9 @@ class Overview:
         period: the period that `ended` and `failed` cover, as text: ``24 hours``.
         ended: the number of runs that ended.
         failed: how many of them failed.
-        alike: how many failed for the most frequent reason.
+        same_cause: how many failed for the most frequent reason.
         stopped: the number of runs that need a developer.
-        asked: the number of open requests to people.
+        open_requests: the number of open requests to people.
         stopped_more, asked_more: whether these two counts are only lower bounds.
         mine: how many of the open requests the current user can answer.
         oldest: when the oldest request was opened.
@@ -41,11 +41,11 @@ class Overview:
     period: str = "24 hours"
     ended: int = 0
     failed: int = 0
-    alike: int = 0
+    same_cause: int = 0
     stopped: int = 0
-    stopped_more: bool = False
-    asked: int = 0
-    asked_more: bool = False
+    has_more_stopped: bool = False
+    open_requests: int = 0
+    has_more_requests: bool = False
     mine: int = 0
     oldest: datetime | None = None
     working: int = 0
@@ -113,20 +113,22 @@ def _schedule_sentences(overview: Overview) -> Iterable[str]:
 
 def _failure_sentences(overview: Overview) -> Iterable[str]:
     if overview.failed:
-        alike = f"{overview.alike:,} of them" if overview.alike < overview.failed else "all"
-        reason = f", {alike} for one reason" if overview.alike > 1 else ""
+        alike = f"{overview.same_cause:,} of them" if overview.same_cause < overview.failed else "all"
+        reason = f", {alike} for one reason" if overview.same_cause > 1 else ""
         yield f"{count(overview.failed, 'run')} failed in {overview.period}{reason}."
     if overview.stopped:
-        number = f"{overview.stopped}{'+' if overview.stopped_more else ''}"
+        number = f"{overview.stopped}{'+' if overview.has_more_stopped else ''}"
         yield f"{number} {'run stopped and needs' if number == '1' else 'runs stopped and need'} a developer."
 
 
 def _request_sentences(overview: Overview, now: datetime) -> Iterable[str]:
-    if overview.asked:
-        number = f"{overview.asked}{'+' if overview.asked_more else ''}"
+    if overview.open_requests:
+        number = f"{overview.open_requests}{'+' if overview.has_more_requests else ''}"
         waits = "request waits" if number == "1" else "requests wait"
-        whom = "you" if overview.mine == overview.asked else "people"
-        since = f", the oldest for {rough(now - overview.oldest)}" if overview.oldest and overview.asked > 1 else ""
+        whom = "you" if overview.mine == overview.open_requests else "people"
+        since = (
+            f", the oldest for {rough(now - overview.oldest)}" if overview.oldest and overview.open_requests > 1 else ""
+        )
         yield f"{number} {waits} for {whom}{since}."
-        if 0 < overview.mine < overview.asked:
+        if 0 < overview.mine < overview.open_requests:
             yield f"{overview.mine} of them {'is' if overview.mine == 1 else 'are'} for you."

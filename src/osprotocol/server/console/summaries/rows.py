@@ -17,7 +17,7 @@ _REQUEST_KINDS = ("approval", "input", "attention")
 
 
 @dataclass(frozen=True, slots=True)
-class Matter:
+class RowDetail:
     """The detail that a row shows beside the run's title.
 
     Attributes:
@@ -33,25 +33,25 @@ class Matter:
     needs_person: bool = False
 
 
-def matter_of(run: RunSnapshot) -> Matter:
+def row_detail_of(run: RunSnapshot) -> RowDetail:
     """Return why a run failed, what it requests, or why it does not continue."""
     if run.damaged:
-        return Matter(f"Damaged: {run.damaged}", is_bad=True)
+        return RowDetail(f"Damaged: {run.damaged}", is_bad=True)
     if run.status is RunStatus.FAILED:
-        return Matter(cause_in(error_text(run)))
+        return RowDetail(cause_in(error_text(run)))
     if run.status.is_final or run.cancelling:
-        return Matter(run.cancel_reason or "")
+        return RowDetail(run.cancel_reason or "")
     if run.stuck:
-        return Matter(run.stuck.partition(";")[0], is_bad=True)
+        return RowDetail(run.stuck.partition(";")[0], is_bad=True)
     if run.status is RunStatus.PENDING and run.start_at is not None:
-        return Matter("starts", since=run.start_at)
+        return RowDetail("starts", since=run.start_at)
     if not run.waiting_on:
-        return Matter()
+        return RowDetail()
     requests = [wait for wait in run.waiting_on if wait.kind in _REQUEST_KINDS]
     paused = [wait for wait in run.waiting_on if wait.kind == "paused"]
     first = min(paused or requests or run.waiting_on, key=lambda wait: wait.since)
     more = f" and {count(len(requests) - 1, 'other request')}" if len(requests) > 1 and not paused else ""
-    return Matter(_wait_text(first) + more, since=first.since, needs_person=bool(requests) and not paused)
+    return RowDetail(_wait_text(first) + more, since=first.since, needs_person=bool(requests) and not paused)
 
 
 def cause_in(text: str) -> str:

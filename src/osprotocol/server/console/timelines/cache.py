@@ -16,7 +16,7 @@ _MAX_BARS = 200_000
 _EVENTS_PER_READ = 1_000
 
 
-class Histories:
+class TimelineCache:
     """Loads timelines and caches the most recently used ones, bounded by their number and their total bars."""
 
     def __init__(self) -> None:

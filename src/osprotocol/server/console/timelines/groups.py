@@ -23,7 +23,7 @@ _URGENT = ("failed", "awaiting")
 
 
 @dataclass(frozen=True, slots=True)
-class Wish:
+class ViewOptions:
     """The user's view options for a timeline.
 
     Attributes:
@@ -67,27 +67,27 @@ class Group:
         return len(self.bars) - len(self.shown)
 
 
-def entries(bars: Sequence[Bar], wish: Wish) -> tuple[list[Bar | Group], int]:
+def entries(bars: Sequence[Bar], view: ViewOptions) -> tuple[list[Bar | Group], int]:
     """Return the rows and groups of a timeline in start order, and the number of earlier ones that are omitted.
 
     Args:
         bars: the timeline's bars, in start order.
-        wish: the view options.
+        view: the view options.
     """
-    if wish.only == "failed":
-        bars = [bar for bar in bars if bar.state == "failed" or bar is wish.selected]
+    if view.only == "failed":
+        bars = [bar for bar in bars if bar.state == "failed" or bar is view.selected]
     all_entries: list[Bar | Group] = []
-    if wish.only == "all":
+    if view.only == "all":
         all_entries += bars
     else:
         bars_by_name: dict[tuple[str, str, str], list[Bar]] = {}
         for bar in bars:
             bars_by_name.setdefault((_branch_key(bar.position), bar.kind, bar.name), []).append(bar)
         for members in bars_by_name.values():
-            all_entries += members if len(members) <= MAX_UNGROUPED else [_group(members, wish)]
+            all_entries += members if len(members) <= MAX_UNGROUPED else [_group(members, view)]
         all_entries.sort(key=_started_at)
-    default_limit = MAX_ROWS if wish.only == "all" else ENTRIES
-    return _newest(all_entries, min(max(default_limit, 0 if wish.group else wish.rows), MAX_ROWS), wish)
+    default_limit = MAX_ROWS if view.only == "all" else ENTRIES
+    return _newest(all_entries, min(max(default_limit, 0 if view.group else view.rows), MAX_ROWS), view)
 
 
 def _branch_key(position: str | None) -> str:
@@ -99,26 +99,26 @@ def _started_at(entry: Bar | Group) -> datetime:
     return entry.bars[0].started_at if isinstance(entry, Group) else entry.started_at
 
 
-def _group(bars: list[Bar], wish: Wish) -> Group:
+def _group(bars: list[Bar], view: ViewOptions) -> Group:
     states = [bar.state for bar in bars]
     urgent = [bar for bar, state in zip(bars, states, strict=True) if state in _URGENT]
-    urgent.sort(key=lambda bar: bar.is_forgotten)
-    shown, selected = urgent[:MEMBERS], wish.selected
+    urgent.sort(key=lambda bar: bar.is_superseded)
+    shown, selected = urgent[:MEMBERS], view.selected
     is_hidden = selected is not None and selected not in shown and selected in bars
-    is_open = is_hidden or wish.group == bars[0].key
+    is_open = is_hidden or view.group == bars[0].key
     if is_open:
-        limit = min(max(len(shown) + MEMBERS, wish.rows if wish.group == bars[0].key else 0), MAX_ROWS)
+        limit = min(max(len(shown) + MEMBERS, view.rows if view.group == bars[0].key else 0), MAX_ROWS)
         shown = [*urgent, *(bar for bar in bars if bar.state not in _URGENT)][:limit]
         shown += [selected] if selected is not None and is_hidden and selected not in shown else []
-    counts = Counter(state for bar, state in zip(bars, states, strict=True) if not bar.is_forgotten)
+    counts = Counter(state for bar, state in zip(bars, states, strict=True) if not bar.is_superseded)
     return Group(bars, shown, counts, is_open)
 
 
-def _newest(all_entries: list[Bar | Group], limit: int, wish: Wish) -> tuple[list[Bar | Group], int]:
+def _newest(all_entries: list[Bar | Group], limit: int, view: ViewOptions) -> tuple[list[Bar | Group], int]:
     """Return the last entries plus earlier ones that are urgent, selected or expanded, and the number omitted."""
     earlier = all_entries[:-limit]
     urgent = {id(one) for one in [one for one in earlier if _is_urgent(one)][-MEMBERS:]}
-    kept = [one for one in earlier if id(one) in urgent or one is wish.selected or _is_open(one)]
+    kept = [one for one in earlier if id(one) in urgent or one is view.selected or _is_open(one)]
     return [*kept, *all_entries[-limit:]], len(earlier) - len(kept)
 
 
@@ -129,4 +129,4 @@ def _is_open(entry: Bar | Group) -> bool:
 def _is_urgent(entry: Bar | Group) -> bool:
     if isinstance(entry, Group):
         return any(entry.counts[state] for state in _URGENT)
-    return entry.state in _URGENT and not entry.is_forgotten
+    return entry.state in _URGENT and not entry.is_superseded

@@ -44,7 +44,7 @@ class Bar:
         failures: the failed tries of a step that is retried.
         tries: the number of tries so far.
         last_try_at: when the latest try started, if known.
-        is_forgotten: whether a later attempt of the run repeats it.
+        is_superseded: whether a later attempt of the run repeats it.
         is_inherited: whether it was copied from the run that this one retries or forks.
         event: the number of the event that holds its result or its request.
         run_id: the id of the child run.
@@ -65,7 +65,7 @@ class Bar:
     failures: list[FailedTry] = field(default_factory=list)
     tries: int = 1
     last_try_at: datetime | None = None
-    is_forgotten: bool = False
+    is_superseded: bool = False
     is_inherited: bool = False
     event: int = 0
     run_id: str | None = None
@@ -75,20 +75,20 @@ class Bar:
     arguments: dict[str, Any] | None = None
 
     @property
-    def is_human(self) -> bool:
+    def is_request(self) -> bool:
         """Whether the bar is a request to a person."""
         return self.kind in ("approval", "input", "attention")
 
     @property
     def url_key(self) -> str:
         """The bar's identifier in URLs. It includes the attempt if a later attempt repeats the key."""
-        return f"{self.key}@{self.attempt}" if self.is_forgotten else self.key
+        return f"{self.key}@{self.attempt}" if self.is_superseded else self.key
 
     @property
     def state(self) -> str:
         """The bar's state, expressed as the matching run status."""
         if self.ended_at is None:
-            return "awaiting" if self.is_human else "in-progress"
+            return "awaiting" if self.is_request else "in-progress"
         return _STATE_BY_OUTCOME.get(self.outcome, "cancelled")
 
     @property
@@ -261,7 +261,7 @@ class Timeline:
             for key in (position, f"?{position}"):
                 bar = self._current_bars.pop(key, None)
                 if bar is not None:
-                    bar.is_forgotten = True
+                    bar.is_superseded = True
                     bar.ended_at, bar.outcome = bar.ended_at or at, bar.outcome or "abandoned"
 
     def _set_aside(self, data: dict[str, Any]) -> None:

@@ -13,7 +13,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from osprotocol._text.format import duration, rough
-from osprotocol.server.console.timelines.groups import Group, Wish, entries
+from osprotocol.server.console.timelines.groups import Group, ViewOptions, entries
 from osprotocol.server.console.timelines.timeline import Bar, Span, Timeline
 
 _FOLD_WIDTH = 12.0
@@ -158,20 +158,22 @@ def idle_stretches(timeline: Timeline, start: datetime, end: datetime) -> list[t
     return chosen if idle > total * _MIN_IDLE_SHARE else []
 
 
-def waterfall(timeline: Timeline, now: datetime, wish: Wish | None = None, *, folded: bool | None = None) -> Waterfall:
+def waterfall(
+    timeline: Timeline, now: datetime, view: ViewOptions | None = None, *, folded: bool | None = None
+) -> Waterfall:
     """Lay out a run's timeline.
 
     Args:
         timeline: the run's history.
         now: where unfinished bars end.
-        wish: the view options.
+        view: the view options.
         folded: whether to fold long idle intervals. None folds them only if enough time remains, because milliseconds
         that are drawn as wide as minutes look like long work.
     """
     created = timeline.created_at or now
     until = max(timeline.ended_at or now, timeline.latest_at or created, created + timedelta(milliseconds=1))
     bars = timeline.rows()
-    shown, hidden = entries(bars, wish or Wish())
+    shown, hidden = entries(bars, view or ViewOptions())
     start = created
     if hidden:  # the displayed rows get the width of the omitted ones
         first = shown[0]
@@ -203,7 +205,7 @@ def waterfall(timeline: Timeline, now: datetime, wish: Wish | None = None, *, fo
 
 
 def _style(bar: Bar) -> str:
-    return "wait" if bar.is_human else bar.kind if bar.kind in ("sleep", "child") else "work"
+    return "wait" if bar.is_request else bar.kind if bar.kind in ("sleep", "child") else "work"
 
 
 def _row(bar: Bar, scale: Scale) -> Row:

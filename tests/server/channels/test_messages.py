@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from osprotocol.protocol.reach import Address
-from osprotocol.server.channels.messages import Letter, compose_message
+from osprotocol.server.channels.messages import NotificationMessage, compose_message
 from osprotocol.server.channels.slack.messages import Message, request_message
 from tests.notifying import Office, office
 
@@ -16,7 +16,7 @@ ADDRESS = "https://runs.example.org"
 LINK = f"{ADDRESS}/requests/r1-4?code=x"
 
 
-async def letter_of(it: Office) -> Letter:
+async def letter_of(it: Office) -> NotificationMessage:
     """The next message."""
     await it.look()
     return compose_message(it.sent[-1], ADDRESS, [LINK])
@@ -80,7 +80,7 @@ async def test_a_message_names_the_change_and_no_secret() -> None:
 
 async def slack_message_of(it: Office, run: Any) -> Message:
     await it.look()
-    [question] = it.sent[-1].questions
+    [question] = it.sent[-1].requests
     return request_message(run.requests[0], question.request, at=0, link=LINK)
 
 
@@ -153,8 +153,8 @@ async def test_an_outcome_names_who_decided() -> None:
         assert (letter.subject, letter.link) == ("Your run “Pay 500?” has completed", f"{ADDRESS}/runs/{run.id}")
         assert "- Rejected by ann. Pay 500?\n- Your run “Pay 500?” has completed." in letter.text
         news = it.sent[-1]
-        one = compose_message(news._replace(outcomes=news.outcomes[:1]), ADDRESS, ())
+        one = compose_message(news._replace(results=news.results[:1]), ADDRESS, ())
         assert (one.subject, one.paragraphs[0]) == ("Pay 500?", "Rejected by ann.")
         assert one.link.startswith(f"{ADDRESS}/requests/{run.id}-")
-        other = compose_message(news._replace(outcomes=news.outcomes[1:]), ADDRESS, ())
+        other = compose_message(news._replace(results=news.results[1:]), ADDRESS, ())
         assert (other.subject, other.link) == ("Your run “Pay 500?” has completed", f"{ADDRESS}/runs/{run.id}")
