@@ -264,7 +264,7 @@ class Update(ABC):
 
     Attributes:
         event: number of the last event that this includes.
-        result: JSON of the result, when the run is completed and this update is about that; see `_large`.
+        result: JSON of the result, when the run is completed and this update is about that; see `_values.large`.
         reply: what a command answered: the request, for those about one.
     """
 

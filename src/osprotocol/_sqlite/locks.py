@@ -110,7 +110,7 @@ class FileLocks:
     # ------------------------------------------------------------------ workers
 
     def register(self, worker: int) -> None:
-        """A worker of this process lives, until `dismiss` or the end of the process.
+        """A worker of this process lives, until `unregister` or the end of the process.
 
         Two may do so with one number: the first could not be stored, and has yet to hear of it.
         """

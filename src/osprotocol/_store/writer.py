@@ -71,7 +71,7 @@ class Writer:
 
     Args:
         store: the store to commit to.
-        on_group: called on the loop after each batch, before the callbacks of its operations.
+        on_commit: called on the loop after each batch, before the callbacks of its operations.
         thread: runs the commits that would block the loop.
     """
 

@@ -1,4 +1,4 @@
-"""Inboxes: an index of the open requests by the names in them. It finds candidates, and `seat_of` checks each.
+"""Inboxes: an index of the open requests by the names in them. It finds candidates, and `voter_slot_of` checks each.
 
 Triggers maintain the table ``inboxes``, so it also covers what older workers write. A request is listed under
 its approvers, under those to whom it was delegated, and under `_ALL`; if it names nobody or is damaged, under

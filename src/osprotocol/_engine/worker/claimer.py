@@ -45,7 +45,7 @@ class Claimer:
     """Claims runs for a worker: in the transaction that makes them ready, or by one search over all its workflows.
 
     Attributes:
-        free: the worker's free concurrency slots.
+        free_slots: the worker's free concurrency slots.
         selected: the workflows that it claims, with the child runs that they start; None for all that it defines.
         unusable: runs that are too damaged to be executed or stopped.
         on_evicted: called on the event loop when a claim finds that this worker was evicted.

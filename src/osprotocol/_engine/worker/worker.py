@@ -222,7 +222,7 @@ class Worker:
 
     def start_code(self, attempt: Attempt) -> None:
         """Call the workflow's function for an attempt whose journal has been read."""
-        from osprotocol._runtime.operations.context import execute  # see `Machine.monitor`
+        from osprotocol._runtime.operations.context import execute  # see `Backend.monitor`
 
         self.variables.copy().run(attempt.start, execute(attempt))
 

@@ -8,7 +8,7 @@ UPDATE runs r SET {runs_taken} FROM {rows} WHERE r.key = d.key RETURNING 1;
 -- name: made
 INSERT INTO runs ({columns}) SELECT * FROM {rows};
 
--- The transaction has its own number before its events have theirs: `Horizon` stands on that.
+-- The transaction has its own number before its events have theirs: `Watermark` stands on that.
 -- name: events
 INSERT INTO journal (id, {columns})
 SELECT nextval('{schema}.journal_ids'), d.* FROM (SELECT pg_current_xact_id() AS began OFFSET 0) AS own, {rows}

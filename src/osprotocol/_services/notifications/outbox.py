@@ -73,7 +73,7 @@ class PendingRequest(NamedTuple):
     Attributes:
         request: without its payload, unless that may have been edited.
         workflow: of its run.
-        seat: the voter slot from which the recipient would answer.
+        slot: the voter slot from which the recipient would answer.
         is_reminder: the recipient was notified of it before.
     """
 

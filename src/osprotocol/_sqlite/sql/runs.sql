@@ -19,7 +19,7 @@
 --               `channels` are further ways to vote, where a program could do so without asking a person. `rules` say who
 --               may not decide, who decides for whom, and who may as well after a while. `at_sign` says what an
 --               approver such as "@ann" is: the first release had no groups.
--- inboxes       The open requests by the names in them; _engine/views/inbox_index.py describes the rows. Triggers keep it equal to
+-- inboxes       The open requests by the names in them; see _engine/views/inbox_index.py. Triggers keep it equal to
 --               the view inbox_entries.
 -- logs          Lines of the runs' logs, bounded per run. `position` is that of the step which `step` names.
 -- parts         What running steps send out. Rows of a step are there while it runs and a few seconds longer. `number` is

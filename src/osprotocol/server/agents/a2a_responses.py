@@ -101,7 +101,7 @@ class TaskStream(StreamingResponse):
     """The updates of one task until it has ended. It takes a place among the live streams.
 
     Args:
-        request, here, desk: who asks.
+        request, here, gateway: who asks.
         subscription: tells when something happened to the run.
         call_id: of the JSON-RPC request.
         to_question: whether it ends when the task asks something, too.

@@ -18,7 +18,7 @@ from mcp.shared.exceptions import MCPError
 from mcp.shared.inbound import MCP_NAME_HEADER, decode_header_value
 from mcp_types.version import MODERN_PROTOCOL_VERSIONS
 
-from osprotocol import __version__
+from osprotocol import __version__, _compat
 from osprotocol._client.attend import open_requests
 from osprotocol._values.json import encode
 from osprotocol._values.redaction import redact, redact_text
@@ -323,3 +323,6 @@ async def _ask_back(ctx: Context, gateway: Gateway, run_id: str, key: str, ask: 
     except MCPError:
         return {"action": "cancel"}
     return result.model_dump(by_alias=True)
+
+
+_compat.forward_moved_names(__name__)

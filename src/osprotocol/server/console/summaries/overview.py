@@ -27,7 +27,7 @@ class Overview:
         same_cause: how many failed for the most frequent reason.
         stopped: the number of runs that need a developer.
         open_requests: the number of open requests to people.
-        stopped_more, asked_more: whether these two counts are only lower bounds.
+        has_more_stopped, has_more_requests: whether these two counts are only lower bounds.
         mine: how many of the open requests the current user can answer.
         oldest: when the oldest request was opened.
         working: the number of runs in progress.
