@@ -62,6 +62,8 @@ DOORS = {
     "joserfc": ("server/sso/",),
     "slack_sdk": ("server/channels/slack/",),
     "cryptography": ("server/outbound/push.py",),
+    "sqlalchemy": ("_runtime/receipts/with_sqlalchemy.py",),
+    "watchfiles": ("cli/reload.py",),
     "numpy": ("_values/",),
     "pandas": ("_values/",),
     "polars": ("_values/",),

@@ -3,6 +3,7 @@
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+from osprotocol._definition.lifespans import lifespan
 from osprotocol._run import Run
 from osprotocol._version import __version__
 from osprotocol.codec import StepCodec
@@ -65,6 +66,7 @@ __all__ = [
     "connect",
     "current_context",
     "current_step",
+    "lifespan",
     "run",
     "start",
     "step",

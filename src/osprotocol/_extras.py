@@ -19,6 +19,7 @@ MODULES_BY_EXTRA = {
     "openai-agents": ("agents", "genai_prices"),
     "postgres": ("psycopg",),
     "pydantic-ai": ("pydantic_ai", "genai_prices"),
+    "reload": ("watchfiles",),
     "server": _SERVER,
     "mcp": (*_SERVER, "mcp"),
     "push": (*_SERVER, "cryptography"),

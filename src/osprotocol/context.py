@@ -9,7 +9,8 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Literal, NoReturn, ParamSpec, Protocol, TypeVar, overload
 from uuid import UUID
 
-from osprotocol.errors import NoClientError
+from osprotocol._definition import transactions
+from osprotocol.errors import InvalidOptionError, NoClientError
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.workflow import OwnCode, Workflow, running
 
@@ -476,6 +477,18 @@ class CurrentStep(ABC):
     @abstractmethod
     def cancelled(self) -> threading.Event:
         """Set when the run is cancelled or the step times out. You can use it in threads."""
+
+    @property
+    def transaction(self) -> Any:
+        """In a step with ``transaction=``: its SQLAlchemy session or Django connection. Do not commit it.
+
+        Raises:
+            InvalidOptionError: the step has no transaction.
+        """
+        found = transactions.current.get()
+        if found is None:
+            raise InvalidOptionError(transactions.OPTION, "is not set for this step; write @step(transaction=...)")
+        return found
 
     def callback_url(self, name: str) -> str:
         """Return a URL for a service that answers later. What it posts there becomes a message to the run.

@@ -28,6 +28,7 @@ from typing import (
 from zlib import crc32
 
 from osprotocol import _compat
+from osprotocol._definition import transactions
 from osprotocol._definition.callables import StepMethod, is_async, is_in_class, is_unique, origin_of, why_not_importable
 from osprotocol._definition.code_version import digest_of_source
 from osprotocol._definition.options import StepOptions, run_options, step_options, workflow_settings
@@ -90,6 +91,7 @@ class Step(Protocol[P, R_co]):
         at_most_once: bool | None = None,
         codec: StepCodec[Any] | None = None,
         process: bool | None = None,
+        transaction: Callable[[], Any] | str | None = None,
     ) -> Step[P, R_co]:
         """Return the same step with other options. Options that you leave out do not change."""
 
@@ -162,6 +164,7 @@ def step(
     at_most_once: bool = False,
     codec: StepCodec[Any] | None = None,
     process: bool = False,
+    transaction: Callable[[], Any] | str | None = None,
 ) -> Callable[[Callable[P, R]], Step[P, R]]: ...
 def step(function: Any = None, /, **options: Any) -> Any:
     """Decorate a function as a step. Its result is stored, so a completed step never runs again in its run.
@@ -175,8 +178,9 @@ def step(function: Any = None, /, **options: Any) -> Any:
             ``"load {path}"``), `retry` (a `Retry` or the number of retries), `timeout` of each attempt (a `Timeout`, a
             timedelta or seconds), `raises` (exception types that are raised as themselves), `at_most_once` (after a
             crash, a person decides whether the step runs again), `codec` (a `StepCodec` for results that pydantic
-            cannot restore) and `process` (run it in another process, which uses another core and is killed at a
-            timeout or a cancel).
+            cannot restore), `process` (run it in another process, which uses another core and is killed at a timeout
+            or a cancel) and `transaction` (a SQLAlchemy session factory or the alias of a Django database: the step
+            runs in one transaction there, and its rows are written exactly once).
 
     Survives a crash: the result, the number of retries and the delay before the next retry.
 
@@ -204,6 +208,9 @@ def _mark(function: Callable[..., Any], options: StepOptions) -> Any:
     if options.process and (why := why_not_importable(function)) is not None:
         problem = f"process=True needs a function that another process can import, but {why}"
         raise WorkflowDefinitionError(f"step {options.name!r}", problem)
+    if options.transaction is not None:
+        others = {"process": options.process, "at_most_once": options.at_most_once}
+        transactions.declare(options.name, options.transaction, is_async=is_async(function), other_options=others)
     marked = cast(Any, _plain(function))
     marked.__osp_step__ = replace(define_step(function, options), marked=marked)
     marked.with_options = functools.partial(_with_options, function, options)

@@ -7,6 +7,7 @@ from difflib import get_close_matches
 from functools import cache
 from typing import Any
 
+from osprotocol._definition.transactions import TransactionSource
 from osprotocol.codec import StepCodec
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._options import given_span, span_ms
@@ -35,6 +36,7 @@ class StepOptions:
         codec: stores its results and errors; None for JSON of the declared type.
         title: the template of each call's title.
         process: the step executes in its own process.
+        transaction: where the step's rows and its receipt are committed together.
     """
 
     name: str
@@ -45,6 +47,7 @@ class StepOptions:
     codec: StepCodec[Any] | None = None
     title: str | None = None
     process: bool = False
+    transaction: TransactionSource | None = None
 
 
 def step_options(given: dict[str, Any]) -> dict[str, Any]:

@@ -37,16 +37,19 @@ from osprotocol._engine.views.steps import read_steps, with_running
 from osprotocol._engine.views.workers import worker_info
 from osprotocol._engine.worker.alerts import AlertReporter
 from osprotocol._engine.worker.callbacks import reject_functions
+from osprotocol._engine.worker.lifespans import Lifespans
 from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.membership import Membership, evict, reap_dead
 from osprotocol._engine.worker.shutdown import Shutdown
 from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
+from osprotocol._exit import process_exit
 from osprotocol._ids import Ids, derived_id
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.votes import check_person
+from osprotocol._runtime.operations.transactional import check_declared_transactions
 from osprotocol._store import messages
 from osprotocol._store.database import Database
 from osprotocol._store.interface import CommitBatch, Reader
@@ -142,6 +145,7 @@ class EmbeddedEngine:
         self.ids = ids or Ids()
         self.person = operating_system_user()
         self._closed = False
+        self.lifespans = Lifespans()
         self._closing = asyncio.Lock()
         self._options_by_run: dict[str, RunOptions] = {}
         self._key_by_id: dict[str, int] = {}
@@ -193,6 +197,9 @@ class EmbeddedEngine:
         admit = self.worker.claimer.claim_newly_ready if worker else overflow.admit_queued_runs
         self.store.after = partial(self._before_commit, admit)
         if worker:
+            await self.lifespans.enter()
+            if process_exit.is_ours:  # elsewhere, the program may still configure its databases
+                check_declared_transactions()
             self._stop_monitoring = self._backend.monitor(self.worker, log_level)
             self._membership = Membership(
                 self.store, self.writer, self.worker, self.clock, self.ids, self._on_membership_check
@@ -655,7 +662,10 @@ class EmbeddedEngine:
     async def close(self) -> None:
         async with self._closing:  # a signal may come while the program closes its client
             if not self._closed:
-                await self._close()
+                try:
+                    await self._close()
+                finally:
+                    await self.lifespans.leave()  # last, so that a slow one keeps no run from the next worker
 
     async def _close(self) -> None:
         self.timers.stop()

@@ -173,6 +173,7 @@ async def drop(engine: Any) -> None:
     await engine.worker.processes.close(is_orderly=False)
     engine._closed = True
     engine.store.close()
+    await engine.lifespans.leave()
 
 
 @_compat.also_accepts(_compat.testing_url)

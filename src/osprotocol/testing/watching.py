@@ -156,10 +156,10 @@ class Watched(Placed):
 
     def _intercept(self, definition: StepDefinition) -> StepDefinition:
         stand_in = _stand_in_for(definition.function, self._notes.stand_ins)
-        if definition.options.process:
-            if stand_in is None:
-                return replace(definition, around=functools.partial(self._around_process, definition))
-            definition = replace(definition, options=replace(definition.options, process=False))
+        if stand_in is not None:
+            definition = replace(definition, options=replace(definition.options, process=False, transaction=None))
+        elif definition.options.process:
+            return replace(definition, around=functools.partial(self._around_process, definition))
         function = stand_in or definition.function
         is_async = definition.is_async if stand_in is None else inspect.iscoroutinefunction(stand_in)
 

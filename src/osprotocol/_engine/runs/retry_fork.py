@@ -203,8 +203,8 @@ def _kept_for_retry(state: RunState, events: list[Event]) -> Replay:
             replay.recorded.pop(position, None)
             replay.reusable.add(late)
     for position, one in list(replay.recorded.items()):
-        if one.completed is None and one.kind == "child":
-            replay.set_aside([position], [])
+        if one.completed is None and (one.kind == "child" or (one.key is not None and not one.is_in_doubt)):
+            replay.set_aside([position], [])  # a step keeps its own key: a try that timed out may have had its effect
         elif one.completed is None and not one.is_in_doubt:
             del replay.recorded[position]
     return replay

@@ -44,6 +44,7 @@ from osprotocol._runtime.operations.single_use import (
 )
 from osprotocol._runtime.operations.step_call import StepCall, copied
 from osprotocol._runtime.operations.step_failures import failure_of, record_of_failure
+from osprotocol._runtime.operations.transactional import has_receipt_key, with_receipt
 from osprotocol._runtime.replay import KEY, Recorded
 from osprotocol._runtime.signals import Unwind
 from osprotocol._tasks import within
@@ -165,6 +166,9 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
         data = decode(begun.value)
         await _delay(call, data["until"], data["paused"], begun.number)
         return None
+    is_transactional = call.definition.options.transaction is not None and has_receipt_key(call)
+    if is_transactional and uncertain is None and begun is not None and begun.type == "step.started":
+        return None  # its receipt tells whether it had its effect
     if uncertain is not None:
         attempt.out.record(call.entry("step.started", None if call.key is None else encode({KEY: call.key})))
         prompt, payload = uncertain_call_request(uncertain, position, call.name)
@@ -193,6 +197,10 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
 async def _execute(call: StepCall, failures: int) -> Any:
     if call.attempt.intercept is not None:
         call.definition = call.attempt.intercept(call.definition)
+    if call.definition.options.transaction is not None:
+        call.definition = with_receipt(call)
+        await call.attempt.pass_boundary(call.branch, durable=False)
+        await _record_start(call, None)
     attempt, branch, definition = call.attempt, call.branch, call.definition
     slots = None if definition.is_async else attempt.worker.threads.slots
     if definition.options.process:

@@ -29,6 +29,7 @@ from osprotocol.cli.log_output import show_warnings
 from osprotocol.cli.memory import share_memory
 from osprotocol.cli.output import say, to_json, write
 from osprotocol.cli.registry import command
+from osprotocol.cli.reload import Reload, is_supervised, supervise
 from osprotocol.cli.session import Session, embedded_engine_of, services_of
 from osprotocol.cli.target import load_selection
 from osprotocol.cli.values import duration
@@ -86,6 +87,7 @@ async def serve(
     proxy_from: ProxyFrom = None,
     concurrency: Concurrency = 100,
     grace: Grace = DEFAULT_GRACE,
+    reload: Reload = False,
     access_log: Annotated[bool, typer.Option("--access-log", help="Log each HTTP request.")] = False,
 ) -> int:
     """Serve the console and the HTTP API, and execute runs.
@@ -108,6 +110,8 @@ async def serve(
             f"{session.address!r} is a server, not a database; choose a database with --db, or unset OSP_URL"
         )
     grace_s = duration(grace, "--grace").total_seconds()
+    if reload and not is_supervised():
+        return supervise(targets)
     share_memory()
     selected = load_selection(targets or [])
     worker_options: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}

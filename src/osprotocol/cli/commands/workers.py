@@ -13,6 +13,7 @@ from osprotocol.cli.log_output import show_warnings
 from osprotocol.cli.memory import share_memory
 from osprotocol.cli.output import clean, say, short, to_json, when, write
 from osprotocol.cli.registry import command
+from osprotocol.cli.reload import Reload, is_supervised, supervise
 from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_selection, load_workflows
 from osprotocol.cli.values import duration
@@ -43,6 +44,7 @@ async def worker(
     targets: Targets = None,
     concurrency: Concurrency = 100,
     grace: Grace = DEFAULT_GRACE,
+    reload: Reload = False,
 ) -> int:
     """Start a worker, which executes runs.
 
@@ -55,6 +57,8 @@ async def worker(
     if not targets:
         raise CommandError("no TARGET; use a module or file with workflows, such as: osp worker flow.py", "input")
     grace_s = duration(grace, "--grace").total_seconds()
+    if reload and not is_supervised():
+        return supervise(targets)
     share_memory()
     selected = load_selection(targets)
     settings: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}

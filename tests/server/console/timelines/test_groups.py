@@ -52,7 +52,7 @@ def test_the_items_of_a_map_are_one_group() -> None:
 def test_what_failed_or_waits_stays_in_sight() -> None:
     """First what needs somebody, then what a later attempt has done again."""
     bars = [bar(str(number)) for number in range(1, 100)]
-    bars[10] = bar("11", outcome="failed", is_forgotten=True)
+    bars[10] = bar("11", outcome="failed", is_superseded=True)
     bars[50] = bar("51", outcome="failed")
     group = one(entries(bars, ViewOptions()))
     assert [shown.key for shown in group.shown] == ["51", "11"]
@@ -100,5 +100,5 @@ def test_somebody_can_ask_for_other_rows(only: str, keys: list[str]) -> None:
 
 def test_what_an_attempt_did_is_told_from_what_the_next_one_did() -> None:
     """Both have the same position, and addresses of their own."""
-    first, second = bar("2", outcome="failed", is_forgotten=True), bar("2")
+    first, second = bar("2", outcome="failed", is_superseded=True), bar("2")
     assert (first.url_key, second.url_key) == ("2@1", "2")

@@ -1,0 +1,90 @@
+"""Checks `@step(transaction=...)` as far as that is possible without importing SQLAlchemy or Django."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from collections.abc import Callable
+from contextvars import ContextVar
+from typing import Any, Final, TypeAlias
+
+from osprotocol.errors import InvalidOptionError
+
+TransactionSource: TypeAlias = Callable[[], Any] | str
+"""A factory of SQLAlchemy sessions, or the alias of a Django database."""
+
+DIALECTS: Final = ("postgresql", "sqlite")
+OPTION: Final = "step.transaction"
+
+current: ContextVar[Any] = ContextVar("osprotocol_transaction", default=None)
+"""The session or connection of the transactional step that executes here."""
+declared: dict[str, tuple[TransactionSource, bool]] = {}
+"""By step name: its source, and whether the step is async. `osp worker` checks them again when it starts."""
+
+
+def declare(step: str, source: TransactionSource, *, is_async: bool, other_options: dict[str, bool]) -> None:
+    """Check the transaction of a step that is being defined, and remember it.
+
+    Raises:
+        InvalidOptionError: it cannot work, or not with one of the other options.
+    """
+    for name in (name for name, is_set in other_options.items() if is_set):
+        raise InvalidOptionError(OPTION, f"of {step!r} cannot be combined with {name}=True; remove one of them")
+    check_source(step, source, is_async=is_async)
+    declared[step] = source, is_async
+
+
+def check_source(step: str, source: object, *, is_async: bool) -> None:
+    """Reject what cannot give this step a transaction.
+
+    Raises:
+        InvalidOptionError: with what to pass instead.
+    """
+    if isinstance(source, str):
+        _check_alias(step, source, is_async=is_async)
+        return
+    maker = "async_sessionmaker" if is_async else "sessionmaker"
+    if not callable(source) or inspect.iscoroutinefunction(source) or _yields(source):
+        advice = f"pass SQLAlchemy's {maker}(engine), or the alias of a Django database"
+        raise InvalidOptionError(OPTION, f"of {step!r} is {_kind_of(source)}, not a session factory; {advice}")
+    factory = getattr(source, "session_factory", source)  # of a scoped session
+    session_class = factory if isinstance(factory, type) else getattr(factory, "class_", None)
+    if isinstance(session_class, type):
+        check_session_class(step, session_class, is_async=is_async)
+    dialect = getattr(getattr(factory, "kw", {}).get("bind"), "dialect", None)
+    if dialect is not None:
+        check_dialect(step, dialect.name)
+
+
+def check_session_class(step: str, session_class: type, *, is_async: bool) -> None:
+    """Reject a class that is not the kind of SQLAlchemy session that the step needs."""
+    wanted = "AsyncSession" if is_async else "Session"
+    if not any(one.__name__ == wanted and one.__module__.startswith("sqlalchemy.") for one in session_class.__mro__):
+        need = "an 'async def' step needs async_sessionmaker" if is_async else "a 'def' step needs sessionmaker"
+        raise InvalidOptionError(OPTION, f"of {step!r} makes a {session_class.__name__}, but {need}(engine)")
+
+
+def check_dialect(step: str, dialect: str) -> None:
+    """Reject a database in which we cannot keep receipts."""
+    if dialect not in DIALECTS:
+        raise InvalidOptionError(OPTION, f"of {step!r} is a {dialect} database; use PostgreSQL or SQLite")
+
+
+def _check_alias(step: str, alias: str, *, is_async: bool) -> None:
+    if "://" in alias:  # not shown: it may have a password
+        raise InvalidOptionError(OPTION, f"of {step!r} is a URL; pass sessionmaker(create_engine(url))")
+    if is_async:
+        raise InvalidOptionError(OPTION, f"of {step!r}: Django has no transactions in async code; write 'def'")
+    settings = getattr(sys.modules.get("django.conf"), "settings", None)
+    if settings is not None and settings.configured and alias not in settings.DATABASES:
+        known = ", ".join(map(repr, settings.DATABASES)) or "nothing"
+        raise InvalidOptionError(OPTION, f"of {step!r} is {alias!r}, but Django's DATABASES has {known}")
+
+
+def _yields(function: Callable[..., Any]) -> bool:
+    inner = inspect.unwrap(function)
+    return inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner)
+
+
+def _kind_of(source: object) -> str:
+    return f"the function {source.__name__}" if inspect.isfunction(source) else f"an object of {type(source).__name__}"

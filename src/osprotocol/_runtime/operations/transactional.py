@@ -1,0 +1,89 @@
+"""Transactional steps: one transaction holds the application's rows and a receipt, so the rows are written once.
+
+The key of the receipt has a random part, which is journaled before the first try. The idempotency key alone would not
+do: a run that is deleted and started again with the same key has the same id, and so do the runs of two tests.
+"""
+
+from __future__ import annotations
+
+import functools
+from dataclasses import replace
+from typing import Any
+
+from osprotocol._definition import transactions
+from osprotocol._ids import random_uuid
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.operations.step_call import StepCall
+from osprotocol._runtime.receipts.table import Receipt
+from osprotocol._values.losses import check_losses
+from osprotocol._values.roundtrip import Loss
+from osprotocol._values.streams import is_single_use
+from osprotocol.context import current_step
+from osprotocol.workflow import StepDefinition
+
+_RANDOM_PART = "#"
+
+
+def has_receipt_key(call: StepCall) -> bool:
+    """Return whether an earlier try of this call was transactional. A fork has another root, and so writes again."""
+    key = call.key or ""
+    return key.startswith(f"{call.attempt.state.root_of_steps}:") and _RANDOM_PART in key
+
+
+def with_receipt(call: StepCall) -> StepDefinition:
+    """Give the call the key of its receipt, and return a definition whose function runs in the transaction."""
+    if not has_receipt_key(call):
+        call.key = f"{call.attempt.state.root_of_steps}:{call.position}{_RANDOM_PART}{random_uuid()[-12:]}"
+    definition, source = call.definition, call.definition.options.transaction
+    assert call.key is not None
+    assert source is not None
+    receipt = Receipt(call.key, call.name, definition.result.load, functools.partial(_dump, call.attempt, definition))
+    if isinstance(source, str):
+        from osprotocol._runtime.receipts import with_django
+
+        transact = functools.partial(with_django.call, source, receipt)
+    else:
+        from osprotocol._runtime.receipts import with_sqlalchemy
+
+        run = with_sqlalchemy.call_async if definition.is_async else with_sqlalchemy.call
+        transact = functools.partial(run, source, receipt)
+
+    @functools.wraps(definition.function)
+    def in_transaction(*args: Any, **kwargs: Any) -> Any:
+        def call_function(transaction: Any) -> Any:
+            transactions.current.set(transaction)  # in the step's own copy of the context variables
+            return definition.function(*args, **kwargs)
+
+        return transact(call_function)
+
+    return replace(definition, function=in_transaction)
+
+
+def _dump(attempt: Attempt, definition: StepDefinition, value: Any) -> tuple[str, Any]:
+    """Encode a result before the commit, so that one that cannot be stored rolls the rows back."""
+
+    def report(what: str, losses: list[Loss]) -> None:
+        for text in check_losses(what, losses, is_input=False, strict=attempt.workflow.strict):
+            attempt.worker.on_loop(attempt.worker.warn_once, attempt, text)
+
+    data, result = definition.result.dump(definition.result.drain(value) if is_single_use(value) else value, report)
+    if current_step().cancelled.is_set():
+        raise RuntimeError("the step was cancelled or timed out, so its transaction was rolled back")
+    return data.decode(), result
+
+
+def check_declared_transactions() -> None:
+    """Check the transaction of every step that was defined, without connecting.
+
+    Raises:
+        InvalidOptionError: one of them cannot work.
+    """
+    for step, (source, is_async) in transactions.declared.items():
+        if isinstance(source, str):
+            from osprotocol._runtime.receipts import with_django
+
+            with_django.connection_of(step, source)
+        else:
+            from osprotocol._runtime.receipts import with_sqlalchemy
+
+            with_sqlalchemy.new_session(step, source, is_async=is_async)

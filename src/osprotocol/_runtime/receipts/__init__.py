@@ -1,0 +1,1 @@
+"""Receipts of transactional steps, in the application's own database."""

@@ -1,0 +1,97 @@
+"""``--reload``: runs the same command line in a child process, and restarts it when Python files change."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+import threading
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from osprotocol._extras import require_extra
+from osprotocol.cli.output import say
+
+_SUPERVISOR = "_OSP_RELOAD_SUPERVISOR"
+"""Set for the child: the process id of its supervisor."""
+_CHECK_MS = 200
+
+Reload = Annotated[
+    bool,
+    typer.Option("--reload", help="Restart when a Python file below the working directory changes. For development."),
+]
+
+
+def is_supervised() -> bool:
+    """Return whether this process is the child of `supervise`."""
+    return os.environ.get(_SUPERVISOR) == str(os.getppid())
+
+
+def supervise(targets: list[str] | None) -> int:
+    """Run this process's command line until a signal stops it, and return the child's last exit code.
+
+    A child is stopped as in a deploy, by SIGTERM, so its steps may finish and no run counts it as a crash. A child that
+    ends by itself, as after a syntax error, is started again at the next change.
+    """
+    require_extra("reload", "--reload")
+    import watchfiles
+
+    stop, child = threading.Event(), _Child()
+
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) is not signal.SIG_IGN:
+            signal.signal(number, lambda *_: stop.set())
+    folders = _folders_of(targets or [])
+    changes = watchfiles.watch(
+        *folders,
+        watch_filter=watchfiles.PythonFilter(),
+        stop_event=stop,
+        rust_timeout=_CHECK_MS,
+        yield_on_timeout=True,
+        ignore_permission_denied=True,
+    )
+    for changed in changes:  # the first comes when the files are watched, so no edit after the start is missed
+        if changed:
+            say(f"{', '.join(sorted({os.path.relpath(path) for _, path in changed})[:3])} changed; restarting")
+        if changed or child.process is None:
+            child.stop()
+            if not stop.is_set():
+                child.start()
+        child.report_exit()
+    return child.stop()
+
+
+def _folders_of(targets: list[str]) -> list[Path]:
+    """Return the working directory, and the folders of target files outside it."""
+    here = Path.cwd()
+    files = [Path(name).resolve() for name in (one.partition(":")[0] for one in targets) if name.endswith(".py")]
+    return [here, *{file.parent for file in files if file.is_file() and not file.is_relative_to(here)}]
+
+
+class _Child:
+    """The process that does the work."""
+
+    def __init__(self) -> None:
+        self.process: subprocess.Popen[bytes] | None = None
+        self._is_reported = False
+
+    def start(self) -> None:
+        environment = {**os.environ, _SUPERVISOR: str(os.getpid())}
+        self._is_reported = False
+        self.process = subprocess.Popen([sys.executable, *sys.orig_argv[1:]], env=environment)
+
+    def report_exit(self) -> None:
+        if self.process is not None and not self._is_reported and self.process.poll() is not None:
+            self._is_reported = True
+            say(f"ended with exit code {self.process.returncode}; waiting for a change")
+
+    def stop(self) -> int:
+        """Stop it in order, and return its exit code."""
+        if self.process is None:
+            return 0
+        self.process.terminate()  # harmless after the Ctrl-C that it got from the terminal
+        code = self.process.wait()
+        return code if code >= 0 else 128 - code
