@@ -12,7 +12,7 @@ BUGS = (
         "somebody approves their own request for money",
         "B19",
         "_lifecycle/eligibility.py",
-        "owner in standing.restrained and owner not in self.named",
+        "owner in eligibility.no_self_approval",
         "not owner",
         Node(_SECURITY + "test_objects.py::test_nobody_approves_their_own_run"),
         r"KeyError: 'code'",

@@ -34,8 +34,8 @@ BUGS = (
         "a power cut takes back a person's approval",
         "B2",
         _STORE,
-        '"full" if human and self._durability == "normal" else',
-        '"full" if human and self._durability == "never" else',
+        '"full" if force_sync and self._durability == "normal" else',
+        '"full" if force_sync and self._durability == "never" else',
         Cases("power_loss", 40),
         r"at normal, .*lost is what was told",
     ),
@@ -106,8 +106,8 @@ BUGS = (
         "what was under way when a backup was made happens again when it is restored: letters, payments",
         "B2",
         "_engine/worker/membership.py",
-        'if await _ask(self._store, self._writer, "find_setting", restored.MARK):',
-        'if not await _ask(self._store, self._writer, "find_setting", restored.MARK):',
+        'if await _query(self._store, self._writer, "find_setting", restore.MARK):',
+        'if not await _query(self._store, self._writer, "find_setting", restore.MARK):',
         Node("tests/store/test_restore.py::test_what_may_have_gone_on_in_the_original_asks_first"),
         r"Right contains 2 more items",
     ),
@@ -198,8 +198,8 @@ BUGS = (
         "the last run of each page is on no page",
         "B37",
         "_engine/views/lists.py",
-        "following = str(found[limit - 1][0]) if len(found) > limit else None",
-        "following = str(found[limit][0]) if len(found) > limit else None",
+        "following = str(keys[limit - 1]) if len(keys) > limit else None",
+        "following = str(keys[limit]) if len(keys) > limit else None",
         Node(
             "tests/conformance/test_embedded.py"
             "::test_the_embedded_engine_keeps_the_sentence[a_new_run_does_not_shift_a_page-lingering]"

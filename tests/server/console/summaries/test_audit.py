@@ -45,7 +45,7 @@ def test_a_record_is_a_sentence(record: AuditEntry, said: Sentence) -> None:
 def test_every_action_has_a_sentence() -> None:
     """Those of commands, and those that the code notes by name."""
     sources = [path.read_text(encoding="utf-8") for path in Path(osprotocol.__file__).parent.rglob("*.py")]
-    noted = {name for text in sources for name in re.findall(r'\b(?:note|_change)\([^"\n]*"([a-z]+\.[a-z]+)"', text)}
+    noted = {name for text in sources for name in re.findall(r'\b(?:audit|_change)\([^"\n]*"([a-z]+\.[a-z]+)"', text)}
     noted |= {f"schedule.{verb}" for verb in ("pause", "resume", "delete")} | {"run.retry", "run.fork", "request.open"}
     assert len(noted) > 20
     assert not (noted | set(_ACTIONS.values())) - ACTIONS
