@@ -97,6 +97,8 @@ SHUTDOWN_GRACE_MS: Final = 5_000
 """The time that running steps have when a worker stops; `--grace` or `connect(grace=...)` changes it."""
 ABANDONED_THREADS: Final = 500
 """Threads of a worker that still execute a step which timed out or was cancelled."""
+DJANGO_STEP_THREADS: Final = 10
+"""Sync steps that a worker executes at once where Django has a database; the setting `OSP_THREADS` changes it."""
 LINGER_MS: Final = 1_000
 """The time that a worker holds a waiting run."""
 LINGERING_RUNS: Final = 200

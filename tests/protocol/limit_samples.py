@@ -56,6 +56,7 @@ BEYOND: Final[dict[str, type[e.OSProtocolError] | str]] = {
     "BEFORE_CANCEL_MS": "The run is cancelled.",
     "SHUTDOWN_GRACE_MS": "The step is interrupted, and starts again when a worker picks up the run.",
     "ABANDONED_THREADS": "The worker takes no runs and begins no sync steps until enough of them have ended.",
+    "DJANGO_STEP_THREADS": "Further steps wait, and their timeout has not begun.",
     "LINGER_MS": "The run is parked.",
     "LINGERING_RUNS": "The run that has waited longest is parked.",
     "WARM_RUNS": "The oldest copy is dropped, and its run is replayed when it wakes.",

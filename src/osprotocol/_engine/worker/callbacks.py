@@ -15,12 +15,12 @@ from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._runtime import django_connections
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, Transaction
 from osprotocol._store.writer import Writer
-from osprotocol._tasks import within
 from osprotocol._values.codec import codec
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, large_value_in, needs_loading, with_loaded_value
@@ -116,9 +116,11 @@ class Callbacks:
         state = self._attempts[key].state if key in self._attempts else run
         if state is not None:
             variables.run(callback_starters.set, parse_policy(state.policy).starters)
+        if django_connections.runs_callbacks_in_thread and not inspect.iscoroutinefunction(function):
+            function = django_connections.off_the_loop(function)
         try:
             value = variables.run(function, *args)
-            return await within(variables, value) if inspect.isawaitable(value) else value
+            return await django_connections.released_async(variables, value) if inspect.isawaitable(value) else value
         except Exception as error:  # noqa: BLE001 - the user's code may raise anything
             logging.getLogger("osprotocol").warning("callback %s failed: %s", name, summary_of(error))
             info = error_info(error)

@@ -13,6 +13,7 @@ from typing import Any, ParamSpec, TypeAlias, TypeVar
 
 from osprotocol import _limits
 from osprotocol._runtime.core.slots import Slots
+from osprotocol._runtime.django_connections import step_threads
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -29,7 +30,7 @@ class StepThreads(Executor):
     `ThreadPoolExecutor` cannot do this: a hung call would keep one of its threads, and the process, for ever.
 
     Args:
-        size: how many steps execute at once, and how many idle threads are kept.
+        concurrency: of the worker. As many steps execute at once and idle threads are kept, or fewer with Django.
         on_recovered: called when `is_exhausted` is no longer true.
 
     Attributes:
@@ -38,7 +39,8 @@ class StepThreads(Executor):
         is_exhausted: there are more of them than `ABANDONED_THREADS`.
     """
 
-    def __init__(self, size: int, on_recovered: Callable[[], None]) -> None:
+    def __init__(self, concurrency: int, on_recovered: Callable[[], None]) -> None:
+        size = step_threads(concurrency)
         self.slots = Slots(size)
         self.abandoned: dict[asyncio.Future[Any], str] = {}
         self.is_exhausted = False

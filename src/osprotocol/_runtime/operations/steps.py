@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import sys
 from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, NoReturn
@@ -20,6 +21,7 @@ from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.mismatch import check_recorded, load
 from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol._runtime.core.slots import Slots
+from osprotocol._runtime.django_connections import DJANGO, close, released, released_async
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
 from osprotocol._runtime.operations import first_release
 from osprotocol._runtime.operations.budgets import pass_budget
@@ -330,7 +332,8 @@ async def _try(call: StepCall, number: int, started_at: int) -> tuple[bytes, Any
         if timer is not None:
             timer.start()
         if definition.is_async:
-            value = await within(variables, variables.run(definition.function, *args, **kwargs))
+            awaited = released_async if DJANGO in sys.modules else within
+            value = await awaited(variables, variables.run(definition.function, *args, **kwargs))
         else:
             value = await _in_thread(call, variables, args, kwargs, started_at)
         if branch.is_withdrawn and not attempt.cancel_delivered:
@@ -390,8 +393,12 @@ async def _in_thread(
         except StopIteration as stop:
             # A future cannot carry it: it would silently end the awaiting coroutine.
             raise RuntimeError(f"the step raised StopIteration({stop.value!r})") from stop
+        finally:
+            if not has_django and DJANGO in sys.modules:
+                close()  # the step itself has set Django up
 
-    future = attempt.loop.run_in_executor(attempt.worker.threads, run)
+    has_django = DJANGO in sys.modules
+    future = attempt.loop.run_in_executor(attempt.worker.threads, released()(run) if has_django else run)
     try:
         value = await asyncio.shield(future)
     except asyncio.CancelledError:
@@ -399,7 +406,7 @@ async def _in_thread(
         attempt.worker.threads.abandon(future, attempt.id, call.name)
         future.add_done_callback(lambda done: _record_late(call, done, started_at))
         raise
-    return await within(variables, value) if isinstance(value, Coroutine) else value
+    return await released_async(variables, value) if isinstance(value, Coroutine) else value
 
 
 def _record_late(call: StepCall, done: asyncio.Future[Any], started_at: int) -> None:

@@ -16,8 +16,10 @@ from typing import Any, NoReturn
 from osprotocol._client import current
 from osprotocol._definition.options import StepOptions
 from osprotocol._exit import flush_output
+from osprotocol._runtime import django_connections
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, summary_of, traceback_of
 from osprotocol._runtime.processes.calls import Call, load_call
+from osprotocol._runtime.processes.django_setup import set_up_django
 from osprotocol._runtime.processes.exceptions import pack_error
 from osprotocol._runtime.processes.imports import GUARD_ADVICE
 from osprotocol._runtime.processes.messages import Environment, Reader, Request
@@ -36,6 +38,7 @@ def serve(requests: int, events: int) -> None:
     """Execute calls until the worker closes the socket that they come from."""
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)  # or a kill would lose what the step has printed
+    django_connections.pools.are_ours = True
     reader, executor = Reader(requests), _Executor(Events(events))
     while True:
         try:
@@ -54,7 +57,7 @@ class _Executor:
         self._path: list[str] = list(sys.path)
         self._imported: set[str] = set()
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._has_connected = False
+        self._has_connected = self._has_django = False
 
     def execute(self, request: Request) -> None:
         """Execute a call, and report how it ended."""
@@ -67,7 +70,8 @@ class _Executor:
             variables = contextvars.copy_context()
             variables.run(running.set, step)
             self._events.send("began", request.number)
-            outcome = "returned", *variables.run(self._call, definition, call)
+            with django_connections.released():
+                outcome = "returned", *variables.run(self._call, definition, call)
         except BaseException as error:  # noqa: BLE001 - the user's code may raise anything
             outcome = "raised", pack_error(_as_failure(error))
         flush_output()
@@ -78,10 +82,14 @@ class _Executor:
 
     def _load(self, request: Request) -> Call:
         self._adopt(request.environment)
-        is_new = not self._imported.issuperset(request.modules)
+        django = None if self._has_django else request.environment.django
+        is_new = django is not None or not self._imported.issuperset(request.modules)
         self._has_connected, current.before_connect = False, self._refuse_to_connect
         try:
             with self._logs.importing(request.environment) if is_new else nullcontext():
+                if django is not None:
+                    set_up_django(django)
+                    self._has_django = True
                 call = load_call(request.payload, request.modules)
             if self._has_connected:
                 raise _ProgramStarted
@@ -126,7 +134,7 @@ class _Executor:
         if isinstance(value, Coroutine):
             # One loop for all calls, as in the worker: a global client may be bound to it.
             self._loop = self._loop or asyncio.new_event_loop()
-            value = self._loop.run_until_complete(value)
+            value = self._loop.run_until_complete(django_connections.released_async(contextvars.copy_context(), value))
         elif is_single_use(value):
             value = definition.result.drain(value)
         losses: list[Loss] = []

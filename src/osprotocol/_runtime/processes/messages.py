@@ -8,6 +8,8 @@ import struct
 from collections.abc import Callable
 from typing import Any, NamedTuple, TypeAlias
 
+from osprotocol._runtime.processes.django_setup import DjangoSetup
+
 _LENGTH = struct.Struct("!Q")
 _READ_BYTES = 262_144
 
@@ -45,6 +47,7 @@ class Environment(NamedTuple):
     argv: list[str]
     log_levels: dict[str, int]
     log_disabled: int
+    django: DjangoSetup | None
 
 
 class Request(NamedTuple):

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, NamedTuple, Protocol
 
+from osprotocol._runtime.processes.django_setup import describe_django
 from osprotocol._runtime.processes.exceptions import pack_error, unpack_fields
 from osprotocol._runtime.processes.messages import Environment, Event, Module, Request, frame
 from osprotocol._runtime.processes.process import StepProcess
@@ -166,4 +167,5 @@ def _environment() -> Environment:
     except FileNotFoundError:
         directory = None
     path, argv = list(map(str, sys.path)), list(map(str, sys.argv))
-    return Environment(directory, dict(os.environ), path, argv, levels | {"": root.level}, root.manager.disable)
+    levels[""] = root.level
+    return Environment(directory, dict(os.environ), path, argv, levels, root.manager.disable, describe_django())
