@@ -13,7 +13,7 @@ import sys
 import threading
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Executor, Future
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import contextmanager
 from typing import Any, Final, ParamSpec, TypeVar
 
 from osprotocol import _limits
@@ -28,8 +28,6 @@ DJANGO: Final = "django.db"
 """Callers look for this in `sys.modules` first, so that other programs make no call."""
 _POOL_IDLE_S = 1.0
 
-lend: Callable[[], AbstractContextManager[object]] | None = None
-"""Entered in its thread around code that may use the ORM. The test fixture lends the test's connections with it."""
 runs_callbacks_in_thread = False
 """Set by the app: plain callbacks leave the event loop, where Django rejects the ORM."""
 
@@ -75,8 +73,7 @@ def released() -> Iterator[None]:
     """Close the connections of this thread after the block."""
     pools.hold()
     try:
-        with nullcontext() if lend is None else lend():
-            yield
+        yield
     finally:
         close()
         pools.release()
@@ -184,8 +181,7 @@ class _OrmThread(Executor):
                 close(is_shared=True, only_dead=True)
             pools.hold()
             try:
-                with nullcontext() if lend is None else lend():
-                    return fn(*args, **kwargs)
+                return fn(*args, **kwargs)
             except Exception:
                 close(is_shared=True, only_dead=True)
                 raise

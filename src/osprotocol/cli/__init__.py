@@ -15,12 +15,22 @@ _INTERRUPTED = 130
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
     """Run `osp` with these arguments, by default the process's own, and exit with its code."""
     if arguments is None:  # else this process is another program's, such as a test's
-        process_exit.is_ours = True
-        atexit.register(process_exit.finish)  # before any workflow is imported, so that it is called last
+        own_process(sys.argv[1:])
+    _exit_with(arguments)
+
+
+def own_process(arguments: Sequence[str]) -> NoReturn:
+    """Run `osp` as the program of this process, which it ends."""
+    process_exit.is_ours = True
+    atexit.register(process_exit.finish)  # before any target is imported, so that it is called last
+    _exit_with(arguments)
+
+
+def _exit_with(arguments: Sequence[str]) -> NoReturn:
     try:
         from osprotocol.cli.app import invoke
 
-        code = invoke(list(sys.argv[1:] if arguments is None else arguments))
+        code = invoke(list(arguments))
     except KeyboardInterrupt:
         code = _INTERRUPTED  # Ctrl-C while it still imports: there is nothing to tidy or to tell
     process_exit.code = code

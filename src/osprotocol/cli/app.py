@@ -13,7 +13,7 @@ from typer import Typer
 from typer.exceptions import Abort, TyperException
 
 from osprotocol._exit import process_exit
-from osprotocol.cli import registry
+from osprotocol.cli import django_project, registry
 from osprotocol.cli.exits import CommandError, ExitCode, PipeClosedError, exit_code_of
 from osprotocol.cli.output import clean, say, to_json
 from osprotocol.errors import OSProtocolError
@@ -54,7 +54,7 @@ def __getattr__(name: str) -> Typer:
     return load()
 
 
-def _command_in(arguments: list[str]) -> str | None:
+def command_in(arguments: list[str]) -> str | None:
     """The first argument after the options that every command has."""
     words = iter(arguments)
     for word in words:
@@ -77,8 +77,10 @@ def invoke(arguments: list[str]) -> int:
             _tell("usage", f"argument {clean(argument)!r} is not valid UTF-8", as_json)
             return ExitCode.USAGE
     try:
+        if process_exit.is_ours:
+            django_project.load_settings()
         # Another program's process may run further commands, and keep what Typer has built.
-        code = load(_command_in(arguments) if process_exit.is_ours else None)(
+        code = load(command_in(arguments) if process_exit.is_ours else None)(
             args=arguments, prog_name="osp", standalone_mode=False
         )
         if sys.stdout is not None:

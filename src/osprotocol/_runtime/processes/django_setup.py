@@ -37,4 +37,7 @@ def set_up_django(setup: DjangoSetup) -> None:
     os.environ["DJANGO_SETTINGS_MODULE"] = setup.settings_module
     for alias in setup.name_by_alias.keys() & settings.DATABASES.keys():
         settings.DATABASES[alias]["NAME"] = setup.name_by_alias[alias]
+    url = os.environ.get("OSP_URL")
     django.setup()
+    if url is not None:
+        os.environ["OSP_URL"] = url  # the worker's, which a test may have changed

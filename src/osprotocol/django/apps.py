@@ -1,0 +1,42 @@
+"""What the app does when Django starts."""
+
+from __future__ import annotations
+
+import sys
+
+from django.apps import AppConfig
+from django.core import checks
+from django.core.exceptions import ImproperlyConfigured
+from django.core.signals import setting_changed
+from django.utils.module_loading import autodiscover_modules
+
+from osprotocol._runtime import django_connections
+from osprotocol.django.settings import CHECK_TAG, apply_setting, apply_settings, check_deployment, check_settings
+
+_COMMANDS_THAT_CHECK = (["check"], ["osp"])
+
+
+class OSProtocolConfig(AppConfig):
+    """Applies the settings, and imports `workflows.py` and `tasks.py` of every app."""
+
+    name = "osprotocol.django"
+    label = verbose_name = "osprotocol"
+
+    def ready(self) -> None:
+        """Start the app.
+
+        Raises:
+            ImproperlyConfigured: a setting is wrong. A web server runs no system checks, and would store its runs where
+                no worker looks.
+        """
+        checks.register(check_settings, CHECK_TAG)
+        checks.register(check_deployment, CHECK_TAG, deploy=True)
+        errors = [error.msg for error in check_settings() if not error.is_silenced()]
+        if errors:
+            if sys.argv[1:2] in _COMMANDS_THAT_CHECK and "django.core.management" in sys.modules:
+                return  # they report it, without a traceback
+            raise ImproperlyConfigured("\n".join(errors))
+        apply_settings()
+        setting_changed.connect(apply_setting)
+        django_connections.runs_callbacks_in_thread = True
+        autodiscover_modules("workflows", "tasks")
