@@ -17,6 +17,7 @@ from osprotocol.protocol.limit import Limit
 from osprotocol.protocol.retry import Retry, RetryLater
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.protocol.timeout import Timeout
+from osprotocol.task import Task, task
 from osprotocol.workflow import Step, Workflow, step, workflow
 
 if TYPE_CHECKING:
@@ -58,6 +59,7 @@ __all__ = [
     "Step",
     "StepCodec",
     "StepRecord",
+    "Task",
     "TerminalError",
     "Timeout",
     "Waiting",
@@ -70,6 +72,7 @@ __all__ = [
     "run",
     "start",
     "step",
+    "task",
     "workflow",
 ]
 

@@ -206,6 +206,8 @@ def start_arguments(
     """
     parameters, unchanged = workflow.parameters, (workflow.run_options, args, kwargs)
     names = parameters._names
+    if not workflow._has_old_forms:
+        return unchanged
     if len(names) > 1 or len(args) > 2 or kwargs.keys() - ("input", "options")[len(args) :]:
         return unchanged
     if not args and (tuple(kwargs) == names or (not kwargs and parameters._defaults)):
@@ -250,6 +252,8 @@ def child_arguments(
 
 def pop_connect_settings(workflow: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
     """Take the settings of ``run(workflow, input, options, **settings)`` out of the keyword arguments."""
+    if not workflow._has_old_forms:
+        return {}
     names = workflow.parameters._names
     unfilled = () if args or "input" in kwargs else names
     known = ("url", "worker", "concurrency", "durability", "log_level", "clock", "ids", "linger_ms", "token")

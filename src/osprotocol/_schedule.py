@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from osprotocol._ids import check_name
+from osprotocol._lifecycle.ticks import rule_text
 from osprotocol.engine import NewSchedule
 from osprotocol.errors import InvalidOptionError
 
@@ -66,10 +67,7 @@ class Schedule:
 
 def new_schedule(name: str, rule: str | timedelta, run: Run[object], zone: str, overlap: Overlap) -> NewSchedule:
     """What makes a schedule, checked as far as this process can."""
-    if isinstance(rule, timedelta):
-        if rule < timedelta(seconds=1) or rule % timedelta(seconds=1):
-            raise InvalidOptionError("rule", f"must be a whole number of seconds, at least 1, not {rule}")
-        rule = f"every {rule // timedelta(seconds=1)}"
+    rule = rule_text(rule)
     if overlap not in ("skip", "allow", "cancel"):
         raise InvalidOptionError("overlap", f"must be 'skip', 'allow' or 'cancel', not {overlap!r}")
     options = run.workflow._keyed(run.options, run._data)

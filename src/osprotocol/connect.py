@@ -8,18 +8,19 @@ import os
 import re
 import shlex
 import sys
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterable
 from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar
 
 from osprotocol import _compat, _limits
 from osprotocol._clock import Clock, SystemClock
+from osprotocol._definition.queues import chosen_queues
 from osprotocol._extras import require_extra
 from osprotocol._ids import Ids
 from osprotocol.errors import InvalidOptionError, NoClientError
 from osprotocol.protocol._options import span_ms
-from osprotocol.workflow import Workflow
+from osprotocol.workflow import Workflow, known_queues
 
 if TYPE_CHECKING:
     from osprotocol._engine.backend import Backend
@@ -36,6 +37,7 @@ def connect(
     url: str | os.PathLike[str] | None = None,
     *,
     worker: bool = True,
+    queues: str | Iterable[str] | None = None,
     concurrency: int = 100,
     grace: float | timedelta = _limits.SHUTDOWN_GRACE_MS / 1_000,
     durability: Durability = "full",
@@ -51,6 +53,7 @@ def connect(
             URL of a server. Default: ``OSP_URL``, else the nearest ``.osp/runs.db`` in the working directory or above
             it, else a new one in the working directory.
         worker: whether this process also executes runs of the workflows that it has imported.
+        queues: it executes only the workflows of these queues. Default: ``default``, the workflows that name no queue.
         concurrency: how many runs execute at the same time. Waiting runs do not count.
         grace: seconds, or a timedelta, that running steps have to finish when the client closes.
         durability: ``full`` (committed results survive a power cut), ``normal`` (they survive a crash of the process;
@@ -68,6 +71,7 @@ def connect(
     return connect_hooked(
         url,
         worker=worker,
+        queues=queues,
         concurrency=concurrency,
         grace=grace,
         durability=durability,
@@ -83,7 +87,9 @@ def connect_hooked(
     ids: Ids | None = None,
     linger_ms: int = _limits.LINGER_MS,
     selected: frozenset[str] | None = None,
+    purpose: Literal["service", "one-off", "test"] = "service",
     worker: bool = True,
+    queues: str | Iterable[str] | None = None,
     concurrency: int = 100,
     grace: float | timedelta = _limits.SHUTDOWN_GRACE_MS / 1_000,
     durability: str = "full",
@@ -94,11 +100,14 @@ def connect_hooked(
 
     That is the source of time, that of randomness, how long a waiting run stays in memory (0 unwinds it at every
     wait), and the `selected` workflows, if the worker is to execute only those and the child runs that they start.
+    Only a worker with the `purpose` of a service stores declared schedules. One for a test serves all queues.
     """
     from osprotocol.client import Client
 
     worker = _compat.default_for_none(worker, True, "connect", "worker")
     address = os.fspath(url) if url is not None else os.environ.get("OSP_URL") or None
+    if queues is not None and (not worker or (address or "").lower().startswith(("http:", "https:"))):
+        raise InvalidOptionError("queues", "is only for a worker, but this client executes no runs")
     if address is not None:
         if "\x00" in address:
             raise InvalidOptionError("url", "contains a NUL character")
@@ -117,6 +126,8 @@ def connect_hooked(
         from osprotocol._engine.engine import EmbeddedEngine
         from osprotocol._engine.signals import stop_on_sigterm
 
+        serves_all = purpose == "test" and queues is None
+        served = None if serves_all else chosen_queues(queues, known_queues(), "queues")
         shown, path, backend, time = _backend_of(address, here)
         engine = EmbeddedEngine(
             path,
@@ -127,8 +138,11 @@ def connect_hooked(
             ids=ids,
             linger_ms=linger_ms,
             grace_ms=grace_ms,
+            queues=served,
         )
         engine.worker.claimer.selected = selected
+        engine.worker.stores_schedules = purpose == "service"
+        engine.reporter.watches_queues = purpose == "one-off"
         if url is not None:
             engine.notices.command = f"osp --db {shlex.quote(shown)}"
         try:
@@ -225,11 +239,12 @@ def _has_stopped(engine: Engine) -> None:
 def run(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
     """Run a workflow and return its result, for scripts without an event loop.
 
-    Uses the database in ``OSP_URL``, else the default of `connect`.
+    Uses the database in ``OSP_URL``, else the default of `connect`. A workflow with a queue needs a worker of that
+    queue; while there is none, this logs a warning and waits.
 
     Survives a crash: the run. It continues when a worker with this workflow connects to the database.
     """
-    client = connect(**_compat.pop_connect_settings(workflow, args, kwargs))
+    client = connect_hooked(purpose="one-off", **_compat.pop_connect_settings(workflow, args, kwargs))
     created = workflow.create_run(*args, **kwargs)
 
     async def main() -> R:

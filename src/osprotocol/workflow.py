@@ -31,7 +31,8 @@ from osprotocol import _compat
 from osprotocol._definition import transactions
 from osprotocol._definition.callables import StepMethod, is_async, is_in_class, is_unique, origin_of, why_not_importable
 from osprotocol._definition.code_version import digest_of_source
-from osprotocol._definition.options import StepOptions, run_options, step_options, workflow_settings
+from osprotocol._definition.options import StepOptions, declared_rule, run_options, step_options, workflow_settings
+from osprotocol._definition.queues import queue_name
 from osprotocol._ids import check_name
 from osprotocol._values.annotations import Annotations, deferred, parameters_of
 from osprotocol.errors import (
@@ -194,12 +195,13 @@ def step(function: Any = None, /, **options: Any) -> Any:
         if not callable(inner):
             raise WorkflowDefinitionError(repr(inner), "@step must decorate a function")
         named = {**options, "name": options.get("name") or getattr(inner, "__name__", "step")}
-        return _mark(inner, StepOptions(**named))
+        return mark_step(inner, StepOptions(**named))
 
     return decorate if function is None else decorate(function)
 
 
-def _mark(function: Callable[..., Any], options: StepOptions) -> Any:
+def mark_step(function: Callable[..., Any], options: StepOptions) -> Any:
+    """Return the function as a step with these options."""
     check_name(options.name, "step name")
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
         raise WorkflowDefinitionError(options.name, "a step cannot be a generator; return the result instead")
@@ -219,7 +221,7 @@ def _mark(function: Callable[..., Any], options: StepOptions) -> Any:
 
 def _with_options(function: Callable[..., Any], options: StepOptions, /, **changes: Any) -> Any:
     given = step_options({name: value for name, value in changes.items() if value is not None})
-    return _mark(function, replace(options, **given))
+    return mark_step(function, replace(options, **given))
 
 
 def _plain(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -260,7 +262,7 @@ def _result(annotations: Annotations, what: str) -> Codec[Any]:
     )
 
 
-def _title(option: str, text: str, function: Callable[..., Any], annotations: Annotations, *, first: int = 0) -> Title:
+def _title(option: str, text: str, function: Callable[..., Any], annotations: Annotations, first: int = 0) -> Title:
     """The template that a decorator was given; `first` is the first parameter that it may name."""
     from osprotocol._text.titles import Title
 
@@ -293,13 +295,6 @@ def _own_codec(codec: StepCodec[Any], what: str) -> Codec[Any]:
     from osprotocol._values.codec import OwnCodec
 
     return OwnCodec(codec, what)
-
-
-def _parameters(owner: str, found: list[inspect.Parameter], types: dict[str, Any]) -> Parameters:
-    from osprotocol._definition.parameters import Parameters
-
-    defaults = {one.name: one.default for one in found if one.default is not inspect.Parameter.empty}
-    return Parameters(owner, types, defaults, sum(one.kind is inspect.Parameter.POSITIONAL_ONLY for one in found))
 
 
 def step_definition(function: Callable[..., Any]) -> StepDefinition:
@@ -346,10 +341,16 @@ class Workflow(Generic[P, R]):
         code: identifies the code of the workflow: the version, else a digest of the source.
         options: default options of its runs. Functions in them work in every process that imports the workflow.
         run_options: options from `with_options`.
+        queue: only the workers of this queue execute its runs; ``default`` if it names none.
+        schedule: the rule and the time zone of its declared schedule; None without one.
     """
 
     make_run: ClassVar[Callable[..., Run[Any]]]
     """Set by the module of `Run`, which stands above this one."""
+    _has_old_forms: ClassVar[bool] = True
+    """Whether it may be started in the forms of the first release."""
+    _first_argument: ClassVar[int] = 1
+    """How many parameters of its function come before those of the input."""
 
     def __init__(
         self,
@@ -360,6 +361,9 @@ class Workflow(Generic[P, R]):
         title: str | None = None,
         options: RunOptions | None = None,
         strict: bool = False,
+        queue: str | None = None,
+        schedule: str | timedelta | None = None,
+        zone: str | None = None,
     ) -> None:
         self.function = function
         self.name = check_name(name or str(getattr(function, "__name__", "workflow")), "workflow name")
@@ -372,7 +376,10 @@ class Workflow(Generic[P, R]):
         self.strict = strict
         functools.update_wrapper(self, function)
         self._check(function)
-        self._title = None if title is None else _title("workflow.title", title, function, self._annotations, first=1)
+        first = self._first_argument
+        self._title = None if title is None else _title("workflow.title", title, function, self._annotations, first)
+        self.queue = queue_name(queue)
+        self.schedule = declared_rule(self.name, schedule, zone, parameters_of(function)[first:])
 
     def _check(self, function: Callable[..., Any]) -> None:
         if not inspect.iscoroutinefunction(function):
@@ -395,16 +402,25 @@ class Workflow(Generic[P, R]):
     @functools.cached_property
     def parameters(self) -> Parameters:
         """Stores and restores the arguments. Annotations are resolved at first use, when all that they name exists."""
-        found, resolve = parameters_of(self.function)[1:], self._annotations.resolve
+        found, resolve = parameters_of(self.function)[self._first_argument :], self._annotations.resolve
         types = {one.name: resolve(one.name, f"parameter {one.name!r} of workflow {self.name!r}") for one in found}
         self.output  # noqa: B018 - a result that cannot be stored is known before the first effect
-        parameters = _parameters(self.name, found, types)
+        parameters = self._make_parameters(found, types)
         parameters.strict = self.strict
         return parameters
+
+    def _make_parameters(self, found: list[inspect.Parameter], types: dict[str, Any]) -> Parameters:
+        from osprotocol._definition.parameters import Parameters
+
+        defaults = {one.name: one.default for one in found if one.default is not one.empty}
+        return Parameters(self.name, types, defaults, sum(one.kind is one.POSITIONAL_ONLY for one in found))
 
     @functools.cached_property
     def output(self) -> Codec[Any]:
         """Stores and restores the result."""
+        return self._make_output()
+
+    def _make_output(self) -> Codec[Any]:
         what = f"result of workflow {self.name!r}"
         return _codec(self._annotations.resolve("return", what), what)
 
@@ -425,6 +441,7 @@ class Workflow(Generic[P, R]):
         return WorkflowInfo(
             name=self.name,
             version=self.version,
+            queue=self.queue,
             description=inspect.getdoc(self.function),
             input_schema=self.parameters.schema,
             output_schema=self.output.schema(),
@@ -533,6 +550,9 @@ def workflow(
     version: str | None = None,
     title: str | None = None,
     strict: bool = False,
+    queue: str | None = None,
+    schedule: str | timedelta | None = None,
+    zone: str | None = None,
     options: RunOptions | None = None,
     timeout: Timeout | timedelta | float | None = None,
     retry: Retry | int | None = None,
@@ -554,8 +574,10 @@ def workflow(function: Any = None, /, **settings: Any) -> Any:
         function: the function, if the decorator has no parentheses.
         **settings: `name` (default: the function's name), `version` (stored with each run), `title` (what people read
             of a run, such as ``"Refund {order.amount} EUR"``), `strict` (awaiting anything other than a context
-            operation, or losing a part of a stored value, is an error instead of a warning), and default options for
-            its runs. These are the options of `Workflow.with_options`, except `key`, `start_at` and `connection`.
+            operation, or losing a part of a stored value, is an error instead of a warning), `queue` (only workers of
+            that queue execute its runs), `schedule` (five cron fields, a name such as ``@daily``, or a timedelta) with
+            its time `zone` (default: UTC), and default options for its runs. These are the options of
+            `Workflow.with_options`, except `key`, `start_at` and `connection`.
 
     Raises:
         InvalidOptionError: an option is unknown or not valid.
@@ -587,7 +609,7 @@ def register(defined: Workflow[P, R]) -> Workflow[P, R]:
     if known is not None and _origin(known) != _origin(defined):
         raise DuplicateWorkflowError(defined.name, _origin(known), _origin(defined))
     # Now, not when somebody asks: by then the file may be that of the next deployment.
-    defined.code = defined.version or digest_of_source(defined.function, Workflow)
+    defined.code = defined.version or digest_of_source(defined.function, Workflow, *Workflow.__subclasses__())
     defined._key_code = _key_code_of(defined)
     _workflows[defined.name] = defined
     if defined.options.has_functions:
@@ -626,6 +648,11 @@ def known_workflows() -> dict[str, Workflow[..., Any]]:
     return _workflows
 
 
+def known_queues() -> set[str]:
+    """The queues of this process's workflows."""
+    return {one.queue for one in tuple(_workflows.values())}
+
+
 def any_has_functions() -> bool:
     """Whether a workflow of this process has functions in its options, such as callbacks."""
     for name in tuple(_with_functions):
@@ -640,6 +667,6 @@ def served_workflow(info: WorkflowInfo) -> Workflow[..., Any]:
     async def elsewhere(ctx: Any) -> Any:
         raise NotImplementedError
 
-    served: Workflow[..., Any] = Workflow(elsewhere, name=info.name)
+    served: Workflow[..., Any] = Workflow(elsewhere, name=info.name, queue=info.queue)
     served.parameters = served.parameters.of_schema(info.name, info.input_schema)
     return served

@@ -1,22 +1,26 @@
-"""Convert the arguments of `@step(...)` and `@workflow(...)` to options, and reject invalid ones at definition."""
+"""Convert the arguments of `@step`, `@workflow` and `@task` to options, and reject invalid ones at definition."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
+from datetime import timedelta
 from difflib import get_close_matches
 from functools import cache
+from inspect import Parameter
 from typing import Any
 
+from osprotocol._clock import SystemClock
 from osprotocol._definition.transactions import TransactionSource
 from osprotocol.codec import StepCodec
-from osprotocol.errors import InvalidOptionError
+from osprotocol.errors import InvalidOptionError, WorkflowDefinitionError
 from osprotocol.protocol._options import given_span, span_ms
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.retry import Retry
 from osprotocol.protocol.run import RunOptions, no_options
 from osprotocol.protocol.timeout import Timeout
 
-_SETTINGS = ("name", "version", "title", "options", "strict")
+_SETTINGS = ("name", "version", "title", "options", "strict", "queue", "schedule", "zone")
 _RUN_OPTIONS = (
     "timeout", "retry", "cancel", "labels", "limit", "head_start", "budget",
     "on_status_change", "on_complete", "on_failed"
@@ -83,6 +87,48 @@ def workflow_settings(given: dict[str, Any]) -> dict[str, Any]:
     options = {name: value for name, value in given.items() if name in _RUN_OPTIONS}
     settings = {name: value for name, value in given.items() if name not in _RUN_OPTIONS}
     return {**settings, "options": run_options("workflow", given.get("options"), options)}
+
+
+def task_settings(given: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Validate the arguments of `@task`, and return the options of its step and the settings of its workflow.
+
+    Raises:
+        InvalidOptionError: an option is unknown or invalid.
+    """
+    of_step = [one.name for one in fields(StepOptions) if one.name not in _SETTINGS]
+    _reject_unknown("task", given, tuple(dict.fromkeys((*of_step, *_SETTINGS, *_RUN_OPTIONS))))
+    settings = workflow_settings({name: value for name, value in given.items() if name not in of_step})
+    return step_options({name: value for name, value in given.items() if name in of_step}), settings
+
+
+def declared_rule(workflow: str, rule: Any, zone: Any, parameters: Sequence[Parameter]) -> tuple[str, str] | None:
+    """Validate the options `schedule` and `zone`, and return them as they are stored; None without a schedule.
+
+    Raises:
+        InvalidOptionError: one is invalid.
+        WorkflowDefinitionError: the workflow needs arguments.
+    """
+    if rule is None:
+        if zone is not None:
+            raise InvalidOptionError(f"{workflow}.zone", "is the time zone of a schedule; add schedule=, or remove it")
+        return None
+    from osprotocol._lifecycle.ticks import check_rule, rule_text
+
+    if not isinstance(rule, str | timedelta):
+        problem = f"must be a cron rule such as '0 2 * * *', or a timedelta, not {rule!r:.60}"
+        raise InvalidOptionError(f"{workflow}.schedule", problem)
+    try:
+        checked = check_rule(rule_text(rule), "UTC" if zone is None else str(zone), SystemClock().now())
+    except InvalidOptionError as error:
+        option = "zone" if error.option == "zone" else "schedule"
+        raise InvalidOptionError(f"{workflow}.{option}", error.problem) from None
+    variadic = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+    if needed := [one.name for one in parameters if one.default is one.empty and one.kind not in variadic]:
+        advice = "give each a default, or use client.schedule(...)"
+        raise WorkflowDefinitionError(
+            workflow, f"schedule= passes no arguments, but it needs {', '.join(needed)}; {advice}"
+        )
+    return checked.text, checked.zone
 
 
 def run_options(owner: str, options: RunOptions | None, given: dict[str, Any]) -> RunOptions:

@@ -98,8 +98,11 @@ class Parameters:
 
     def ignored_fields(self, data: str | bytes, arguments: Arguments) -> dict[str, Any]:
         """Return, by path, the values of a stored input that are missing from the `arguments` loaded from it."""
-        values = dict(zip(self._positional, arguments[0], strict=True)) | arguments[1]
-        return ignored_fields(self._codec, data.encode() if isinstance(data, str) else data, values)
+        return ignored_fields(self._codec, data.encode() if isinstance(data, str) else data, self._values(arguments))
+
+    def _values(self, arguments: Arguments) -> dict[str, Any]:
+        """The inverse of `_arguments`."""
+        return dict(zip(self._positional, arguments[0], strict=True)) | arguments[1]
 
     def without_removed(self, data: str | bytes, error: InvalidValueError) -> tuple[str, dict[str, Any]] | None:
         """Return a stored input without the arguments of removed parameters, and those arguments by path.

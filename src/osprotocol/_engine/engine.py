@@ -138,6 +138,7 @@ class EmbeddedEngine:
         linger_ms: int = _limits.LINGER_MS,
         grace_ms: int = _limits.SHUTDOWN_GRACE_MS,
         vfs: str | None = None,
+        queues: frozenset[str] | None = None,
     ) -> None:
         if concurrency < 1:
             raise InvalidOptionError("concurrency", f"must be at least 1, not {concurrency}")
@@ -164,12 +165,13 @@ class EmbeddedEngine:
             concurrency=concurrency,
             linger_s=linger_ms / 1_000,
             options_by_run=self._options_by_run,
+            queues=queues,
         )
         self.shutdown = Shutdown(self.worker, grace_ms / 1_000)
         self.callbacks = self.worker.callbacks
         self.timers = DueTimers(self.worker, self.writer, self.clock)
         self.notices = Alerts()
-        self._reporter = AlertReporter(self.store, self.readers, self.clock, self.notices)
+        self.reporter = AlertReporter(self.store, self.readers, self.clock, self.notices, queues)
         self._membership: Membership | None = None
         self._stop_monitoring: Callable[[], None] = lambda: None
         self.router: ChangeRouter = ChangeRouter(
@@ -225,7 +227,7 @@ class EmbeddedEngine:
         self.worker.claimer.on_commit(group)
         self.router.distribute(group.external_changes)
         self.router.distribute(group.changes)
-        self._reporter.on_changes(group.changes)
+        self.reporter.on_changes(group.changes)
         if group.claimed:
             self.worker.begin(group.claimed)
 
@@ -271,6 +273,8 @@ class EmbeddedEngine:
             reject_functions(options)
         else:
             self._membership.before_start(defined.name)
+            if self.worker.queues is not None and defined.queue not in self.worker.queues:
+                reject_functions(options, defined.queue)
         who = acting.get()
         start = self.worker.starts.build(defined, data, options, None if who is None else who.person, self.person)
         if start.idempotency_key is not None:
@@ -452,8 +456,7 @@ class EmbeddedEngine:
         )
 
     async def _on_membership_check(self, is_oldest: bool) -> None:
-        if is_oldest:
-            await self._reporter.check()
+        await self.reporter.check(is_oldest=is_oldest)
         if self.store.path is not None:  # SQLite does not signal the schedules that other processes create
             self.timers.note(schedules.next_due(self.store.here.rows, self.clock.now()))
 

@@ -11,7 +11,7 @@ from osprotocol._lifecycle.eligibility import required_approvals_of
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.schema import as_shown
 from osprotocol._lifecycle.spending import account_of, is_for_budget
-from osprotocol._lifecycle.state import TITLE, RequestState, RunState
+from osprotocol._lifecycle.state import QUEUE, TITLE, RequestState, RunState
 from osprotocol._lifecycle.transition import timeout_at, timeout_left
 from osprotocol._values.annex import annex_of
 from osprotocol._values.json import decode, reads_stored
@@ -97,6 +97,8 @@ def snapshot_of(
     """The run as it looks from outside; `below` is what its children wait for."""
     error, origin = decode(state.error), decode(state.origin)
     spent, labels = account_of(state), decode(state.labels)
+    if QUEUE in labels:
+        del labels[QUEUE]
     passes, left = (None, None) if state.is_final else (timeout_at(state), timeout_left(state))
     return RunSnapshot(
         id=state.id,

@@ -258,6 +258,8 @@ MUTABLE_COLUMNS = tuple(column for column in RUN_COLUMNS if column not in _IMMUT
 REQUEST_COLUMNS: tuple[str, ...] = RequestState._fields
 TITLE = ""
 """No label has this name, so the title of a run can be among them: it is searched, copied and kept as they are."""
+QUEUE = "=queue"
+"""Nor this one. It has the queue that the starter's code named, for messages; the code of the workers decides."""
 OWN_LIMIT = "start"
 """The source of a limit that was given with the start of a run."""
 _new = object.__new__

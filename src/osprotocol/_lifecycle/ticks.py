@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import UTC, datetime, tzinfo
+from datetime import UTC, datetime, timedelta, tzinfo
 from functools import lru_cache
 from itertools import islice, takewhile
 from typing import NamedTuple
@@ -95,6 +95,19 @@ def zone_for_display(name: str) -> tzinfo:
         return zone_named(name)
     except InvalidOptionError:
         return UTC
+
+
+def rule_text(rule: str | timedelta) -> str:
+    """A rule as it is stored: an interval is ``every N``.
+
+    Raises:
+        InvalidOptionError: an interval is not whole seconds.
+    """
+    if not isinstance(rule, timedelta):
+        return rule
+    if rule < timedelta(seconds=1) or rule % timedelta(seconds=1):
+        raise InvalidOptionError("rule", f"must be a whole number of seconds, at least 1, not {rule}")
+    return f"{_EVERY}{rule // timedelta(seconds=1)}"
 
 
 def check_rule(text: str, zone: str, now: int) -> Rule:

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import lru_cache
 from typing import Any, NamedTuple, TypeAlias
 
 from osprotocol import _limits
 from osprotocol._clock import US_PER_MS
+from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._lifecycle.state import RunState
 from osprotocol._values.json import decode_or
 
 Load: TypeAlias = Callable[[int], RunState | None]
+_REQUIRED_PARTS = 3
 
 
 class Definition(NamedTuple):
@@ -20,11 +22,16 @@ class Definition(NamedTuple):
     Attributes:
         code: its version, else a digest of its source.
         input_code: also changes with the types of its parameters, wherever they are defined.
+        is_served: its queue is one of the worker's.
+        schedule: the rule and zone that it declares, if the worker stores schedules.
     """
 
     code: str
     input_code: str
     version: str | None = None
+    queue: str = DEFAULT_QUEUE
+    is_served: bool = True
+    schedule: Sequence[str] | None = None
 
 
 class Peer(NamedTuple):
@@ -62,14 +69,23 @@ def codes_in(workflows: str) -> dict[str, Any]:
 
 @lru_cache(maxsize=256)
 def definitions_in(workflows: str, accepts: str | None) -> tuple[frozenset[str], dict[str, Definition]]:
-    """The workflows that a worker executes, and all that it has: the others it executes only for children of those."""
+    """The workflows that a worker executes, and all of its queues: the others it executes only as children."""
     codes = codes_in(workflows)
     # An earlier release does not say which code is a version. A digest never equals the version of a run.
     definitions = {name: Definition(str(code), str(code), str(code)) for name, code in codes.items()}
-    for name, parts in decode_or(accepts, dict, {}).items() if accepts is not None else ():
-        if isinstance(parts, list) and len(parts) >= len(Definition._fields):
-            definitions[name] = Definition._make(parts[: len(Definition._fields)])
+    definitions |= {name: one for name, one in known_in(accepts).items() if one.is_served}
     return frozenset(codes), definitions
+
+
+@lru_cache(maxsize=256)
+def known_in(accepts: str | None) -> dict[str, Definition]:
+    """All workflows that a worker has imported, in whatever queue, from its column ``accepts``."""
+    found = decode_or(accepts, dict, {}) if accepts is not None else {}
+    return {
+        name: Definition(*parts[: len(Definition._fields)])
+        for name, parts in found.items()
+        if isinstance(parts, list) and len(parts) >= _REQUIRED_PARTS
+    }
 
 
 def is_selected(run: RunState, names: Collection[str], load: Load) -> bool:

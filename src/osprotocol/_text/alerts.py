@@ -129,11 +129,15 @@ class Alerts:
             lambda more: f"{more:,} more runs of workflow {workflow!r} are near the limit of {limit:,} events",
         )
 
-    def unknown_workflow(self, workflow: str, count: int, oldest: str) -> None:
-        """Log that runs are waiting for a workflow that no live worker has."""
+    def unknown_workflow(self, workflow: str, count: int, oldest: str, queue: str | None = None) -> None:
+        """Log that runs are waiting for a workflow that no live worker has, or for its queue."""
         runs = f"run {oldest} is waiting" if count == 1 else f"{count:,} runs are waiting, the oldest is {oldest}"
+        if queue is None:
+            problem, options = f"has workflow {workflow!r}", ""
+        else:
+            problem, options = f"serves queue {queue!r} for workflow {workflow!r}", f" --queue {queue}"
         _log.warning(
-            "no running worker has workflow %r: %s; start one with: %s worker TARGET", workflow, runs, self.command
+            "no running worker %s: %s; start one with: %s worker TARGET%s", problem, runs, self.command, options
         )
 
     def _log_or_count(

@@ -52,13 +52,15 @@ def load_workflows(targets: Sequence[str]) -> list[Workflow[..., Any]]:
         place, name = _split(target)
         own = [load_workflow(target)] if name is not None else _own(_load(place))
         if not own:
-            raise CommandError(f"{place} has no workflow; decorate one with @workflow", _CODE, ExitCode.NOT_FOUND)
+            raise CommandError(
+                f"{place} has no workflow; decorate one with @workflow or @task", _CODE, ExitCode.NOT_FOUND
+            )
         found.update((one.name, one) for one in own)
     return [found[name] for name in sorted(found)]
 
 
 def load_selection(targets: Sequence[str]) -> frozenset[str] | None:
-    """Import the targets of a worker, and return the workflows that it executes; None means all that it has.
+    """Import the targets of a worker, and return the workflows that it selects; None means all that it has.
 
     A target with a name selects that workflow. One without a name selects all that its module defines or imports.
 
@@ -71,6 +73,11 @@ def load_selection(targets: Sequence[str]) -> frozenset[str] | None:
         return None
     of_modules = frozenset(known_workflows() if modules else ())
     return of_modules | {one.name for one in load_workflows([one for one in targets if one not in modules])}
+
+
+def named_workflows(targets: Sequence[str]) -> list[Workflow[..., Any]]:
+    """The workflows that targets name, without those that only their modules bring along."""
+    return [load_workflow(target) for target in targets if _split(target)[1] is not None]
 
 
 def _split(target: str) -> tuple[str, str | None]:

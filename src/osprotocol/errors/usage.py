@@ -30,7 +30,8 @@ class DuplicateWorkflowError(UsageError):
 
     code = "duplicate-workflow"
     _text = (
-        "workflow {name!r} is defined twice, by {first} and by {second}; rename one of them with @workflow(name=...)"
+        "workflow {name!r} is defined twice, by {first} and by {second}; "
+        "rename one of them with @workflow(name=...) or @task(name=...)"
     )
 
     def __init__(self, name: str, first: str, second: str) -> None:
@@ -107,17 +108,19 @@ class NotAwaitedError(UsageError):
 
 
 class DirectCallError(UsageError):
-    """The workflow called a step directly instead of with `ctx.step`."""
+    """The workflow called a step or a task directly instead of with `ctx.step` or `ctx.run`."""
 
     code = "direct-call"
-    _text = (
-        "step {function!r} was called directly, so every replay would run it again; "
-        "write 'await ctx.step({function}, ...)'"
-    )
 
-    def __init__(self, function: str) -> None:
-        super().__init__(function)
-        self.function = function
+    def __init__(self, function: str, kind: str = "step") -> None:
+        super().__init__(function, *(() if kind == "step" else (kind,)))
+        self.function, self.kind = function, kind
+
+    def __str__(self) -> str:
+        return (
+            f"{self.kind} {self.function!r} was called directly, so every replay would run it again; "
+            f"write 'await ctx.{'step' if self.kind == 'step' else 'run'}({self.function}, ...)'"
+        )
 
 
 class ForeignAwaitError(UsageError):

@@ -133,10 +133,11 @@ class StepRecord(Wire):
 
 
 class WorkflowInfo(Wire):
-    """A workflow, with the JSON Schemas of its input and output."""
+    """A workflow, with its queue and the JSON Schemas of its input and output."""
 
     name: str
     version: str | None = None
+    queue: str = "default"
     description: str | None = None
     input_schema: dict[str, Any] | None = None
     output_schema: dict[str, Any] = Field(default_factory=dict)
@@ -146,6 +147,7 @@ class WorkerInfo(Wire):
     """A worker: a process that executes runs.
 
     Attributes:
+        queues: those of the workflows that it executes.
         workflows: those whose runs it executes.
         child_workflows: those that it executes only as children of such runs.
         abandoned_threads: threads that still execute a step which timed out or was cancelled.
@@ -159,6 +161,7 @@ class WorkerInfo(Wire):
     started_at: Instant
     seen_at: Instant
     runs: int = 0
+    queues: tuple[str, ...] = ()
     workflows: tuple[str, ...] = ()
     child_workflows: tuple[str, ...] = ()
     abandoned_threads: int = 0

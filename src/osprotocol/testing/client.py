@@ -86,7 +86,7 @@ class VirtualClient(Client):
             self._folder = tempfile.TemporaryDirectory(prefix="osprotocol-test-")
             self._path = Path(self._folder.name) / "runs.db"
         settings = {**self._settings, "durability": "off", "clock": self.clock, "ids": self.ids}
-        return await connect_hooked(self._path, **settings)._open_engine()
+        return await connect_hooked(self._path, purpose="test", **settings)._open_engine()
 
     async def open(self) -> Self:
         """Connect. ``async with`` does this for you."""

@@ -8,6 +8,7 @@ from typing import Any
 
 from osprotocol._clock import US_PER_MS, Clock, from_datetime
 from osprotocol._definition.parameters import digest_of_input
+from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._engine.runs import admission, overflow
 from osprotocol._engine.runs.retry_fork import retry_child
 from osprotocol._ids import Ids
@@ -15,7 +16,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle import spending
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.policy import parse_policy, policy_text, with_starters
-from osprotocol._lifecycle.state import OWN_LIMIT, TITLE, RunState
+from osprotocol._lifecycle.state import OWN_LIMIT, QUEUE, TITLE, RunState
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import Rows, read_input
 from osprotocol._store.reader_pool import ReaderPool
@@ -69,6 +70,7 @@ class StartCommands:
         if caller is not None:
             is_in_run = running.get() is not None or callback_starters.get()  # saves a call for most starts
             starters = (starters + inherited_starters() if is_in_run else starters) or (caller,)
+        has_labels = options.labels or default.labels or workflow._title or workflow.queue != DEFAULT_QUEUE
         return c.Start(
             key=0,
             id=self._ids.run_id(self._clock.now()),
@@ -77,7 +79,7 @@ class StartCommands:
             input=data.decode() if len(data) <= LARGE_BYTES else placeholder_for(data),
             input_digest=digest_of_input(data),
             policy=with_starters(policy, starters) if starters else policy,
-            labels=labels_of(workflow, data, options) if options.labels or default.labels or workflow._title else "{}",
+            labels=labels_of(workflow, data, options) if has_labels else "{}",
             idempotency_key=options.idempotency_key,
             judged=cancel is not None and cancel.before_cancel is not None,
             start_at=None if options.start_at is None else self._instant(options.start_at),
@@ -112,10 +114,12 @@ def start_child(
 
 
 def labels_of(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> str:
-    """Return the stored labels of a new run, including its title."""
+    """Return the stored labels of a new run, including its title and queue."""
     labels = {**workflow.options.labels, **options.labels}
     if workflow._title is not None:
         labels[TITLE] = workflow._title.of(decode(data) if workflow._title.names else {})
+    if workflow.queue != DEFAULT_QUEUE:
+        labels[QUEUE] = workflow.queue
     return encode(labels)
 
 

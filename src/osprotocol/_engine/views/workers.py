@@ -6,9 +6,11 @@ from typing import Any
 
 from osprotocol import _limits
 from osprotocol._clock import US_PER_S, to_datetime
-from osprotocol._lifecycle.state import RunState
-from osprotocol._runtime.versions import Peer, definitions_in, silent_since
+from osprotocol._definition.queues import DEFAULT_QUEUE
+from osprotocol._lifecycle.state import QUEUE, RunState
+from osprotocol._runtime.versions import Peer, definitions_in, known_in, silent_since
 from osprotocol._store.interface import Reader
+from osprotocol._values.json import decode_or
 from osprotocol.protocol.events import WorkerInfo
 
 
@@ -16,6 +18,17 @@ def has_worker(reader: Reader, run: RunState) -> bool:
     """Return whether a live worker can execute this run, given its workflow and its parents."""
     peers = map(Peer._make, reader.rows_for_display("living_workers"))
     return any(peer.definition_for(run, reader.load) is not None for peer in peers)
+
+
+def unserved_queue(reader: Reader, run: RunState) -> str | None:
+    """For a run without a worker, return its queue; None if the queue is not the reason, or only the default one."""
+    peers = map(Peer._make, reversed(reader.rows_for_display("living_workers")))
+    known = [one for peer in peers if (one := known_in(peer.accepts).get(run.workflow)) is not None]
+    if not known:
+        queue: str | None = decode_or(run.labels, dict, {}).get(QUEUE)
+        return queue
+    is_reason = known[0].queue != DEFAULT_QUEUE or not any(one.is_served for one in known)
+    return known[0].queue if is_reason else None
 
 
 def worker_info(row: tuple[Any, ...], now: int) -> WorkerInfo:
@@ -33,6 +46,7 @@ def worker_info(row: tuple[Any, ...], now: int) -> WorkerInfo:
         status=status,
         started_at=to_datetime(started_at),
         seen_at=to_datetime(seen_at),
+        queues=tuple(sorted({one.queue for one in definitions.values()})),
         workflows=tuple(sorted(selected)),
         child_workflows=tuple(sorted(definitions.keys() - selected)),
         runs=runs,

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from osprotocol import _limits
 from osprotocol._clock import US_PER_S, Clock
-from osprotocol._engine.views.workers import has_worker
+from osprotocol._engine.views.workers import has_worker, unserved_queue
 from osprotocol._error_log import ErrorLog
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import Event, RequestState, RunState
@@ -18,30 +20,52 @@ from osprotocol._store.transaction import Change
 from osprotocol._text.alerts import Alerts
 from osprotocol._values.json import decode
 from osprotocol.protocol.run import RunStatus
+from osprotocol.workflow import known_workflows
 
 _CHECK_EVERY_US = 5 * US_PER_S
+_WATCH_EVERY_US = 2 * US_PER_S
 _UNCLAIMED_US = 5 * US_PER_S
 _OPENING_EVENTS = ("request.opened", "run.joined")
 
 
-class AlertReporter:
-    """Emits alerts for the commits of this process, and for runs that wait for a worker in vain."""
+class _Unserved(NamedTuple):
+    """The ready runs of a workflow that no worker executes; `queue` is set if the reason is its queue."""
 
-    def __init__(self, store: Store, readers: ReaderPool, clock: Clock, notices: Alerts) -> None:
+    runs: int
+    oldest: str
+    queue: str | None
+
+
+class AlertReporter:
+    """Emits alerts for the commits of this process, and for runs that wait for a worker in vain.
+
+    Attributes:
+        watches_queues: it reports queues without workers even if another worker is older, because somebody in this
+            process may be waiting for one of their runs.
+    """
+
+    def __init__(
+        self, store: Store, readers: ReaderPool, clock: Clock, notices: Alerts, queues: frozenset[str] | None
+    ) -> None:
         self._store = store
         self._readers = readers
         self._clock = clock
         self._notices = notices
         self._errors = ErrorLog()
+        self._queues = queues
+        self.watches_queues = False
         self._checked_at = 0
         self._understaffed: set[str] = set()  # workflows reported for too few people; finding that out reads every user
-        self._unknown_workflows: dict[str, tuple[int, str]] = {}
+        self._unknown_workflows: dict[str, _Unserved] = {}
 
     def on_changes(self, changes: dict[int, Change]) -> None:
         """Report the changes that this process committed. Other processes report their own."""
         requests: list[tuple[RunState, RequestState]] = []
         for state, events in changes.values():
             try:
+                if state.ready_at is not None and not self.watches_queues and self._queues is not None:
+                    known = known_workflows().get(state.workflow)
+                    self.watches_queues = known is not None and known.queue not in self._queues
                 if state.open_requests and any(event.type in _OPENING_EVENTS for event in events):
                     requests += [
                         (state, one) for one in state.requests if _has_rules(one) and _is_affected(one, events)
@@ -82,16 +106,15 @@ class AlertReporter:
 
         self._readers.read_later(check, emit)
 
-    async def check(self) -> None:
-        """Report each workflow that has ready runs and no living worker. Only the oldest worker does this."""
+    async def check(self, *, is_oldest: bool) -> None:
+        """Report each workflow that has ready runs and no living worker. That is the job of the oldest worker."""
         now = self._clock.now()
-        if now - self._checked_at < _CHECK_EVERY_US:
+        pause_us = _WATCH_EVERY_US if self.watches_queues else _CHECK_EVERY_US
+        if now - self._checked_at < pause_us or not (is_oldest or self.watches_queues):
             return
         self._checked_at = now
         with self._errors.guard("cannot look for runs that no worker can execute"):
-            unknown = await self._readers.read_small(
-                lambda reader: _unknown_workflows(reader, self._store.owner, now - _UNCLAIMED_US)
-            )
+            unknown = await self._readers.read_small(lambda reader: _unknown_workflows(reader, self._store.owner, now))
             for name in unknown.keys() - self._unknown_workflows.keys():
                 self._notices.unknown_workflow(name, *unknown[name])
             self._unknown_workflows = unknown
@@ -111,16 +134,17 @@ def _is_affected(request: RequestState, events: list[Event]) -> bool:
     return any(event.number == number or event.type == "run.joined" for event in events)
 
 
-def _unknown_workflows(reader: Reader, me: int | None, since: int) -> dict[str, tuple[int, str]]:
-    """Return the count and the oldest ready run of each workflow without a worker, if `me` is the oldest worker."""
+def _unknown_workflows(reader: Reader, me: int | None, now: int) -> dict[str, _Unserved]:
+    """Return the workflows without a worker: all if `me` is the oldest worker, else those whose queue has none."""
     living = list(map(Peer._make, reader.rows_for_display("living_workers")))
-    if not living or living[0].key != me:
-        return {}
+    is_oldest = bool(living) and living[0].key == me
     known = {name for peer in living for name in codes_in(peer.workflows)}
-    unknown, name = dict[str, tuple[int, str]](), ""
+    unknown, name = dict[str, _Unserved](), ""
     while rows := reader.rows("next_ready_workflow", (name,)):
         name, run_id, ready_at = rows[0]
-        run = reader.find(run_id) if name not in known and ready_at < since else None
+        run = reader.find(run_id) if name not in known else None
         if run is not None and not has_worker(reader, run):
-            unknown[name] = scalar(reader.rows("count_ready", (name,))), run_id
+            queue = unserved_queue(reader, run)
+            if queue is not None or (is_oldest and ready_at < now - _UNCLAIMED_US):
+                unknown[name] = _Unserved(scalar(reader.rows("count_ready", (name,))), run_id, queue)
     return unknown

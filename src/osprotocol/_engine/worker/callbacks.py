@@ -33,7 +33,7 @@ from osprotocol.workflow import Workflow, any_has_functions, known_workflows
 
 
 class Callbacks:
-    """Calls the functions of `RunOptions`: a start's in the process that made it, a workflow's in any that has it."""
+    """Calls the functions of `RunOptions`: a start's in the process that made it, a workflow's in its queue."""
 
     def __init__(
         self,
@@ -42,12 +42,14 @@ class Callbacks:
         tasks: BackgroundTasks,
         attempts: Mapping[int, Attempt],
         options_by_run: dict[str, RunOptions],
+        serves: Callable[[Workflow[..., Any]], bool],
     ) -> None:
         self._readers = readers
         self._writer = writer
         self._tasks = tasks
         self._attempts = attempts
         self._options_by_run = options_by_run
+        self._serves = serves
         self._queues: dict[str, deque[Callable[[], Awaitable[Any]]]] = {}
         self._runners: dict[str, asyncio.Task[None]] = {}
 
@@ -57,7 +59,7 @@ class Callbacks:
             return
         for change in changes.values():
             given = self._options_by_run.get(change.state.id)
-            defined = _functions_of(known_workflows().get(change.state.workflow))
+            defined = self._functions_of(known_workflows().get(change.state.workflow))
             if given is None and defined is None:
                 continue
             for event in change.events:
@@ -70,6 +72,10 @@ class Callbacks:
             if change.state.is_final and given is not None:
                 # Their last call is queued, and the run has no later events.
                 self._options_by_run.pop(change.state.id, None)
+
+    def _functions_of(self, workflow: Workflow[..., Any] | None) -> RunOptions | None:
+        is_ours = workflow is not None and workflow.options.has_functions and self._serves(workflow)
+        return workflow.options if workflow is not None and is_ours else None
 
     @property
     def has_runs_with_functions(self) -> bool:
@@ -190,10 +196,6 @@ class Callbacks:
         return await self._writer.execute(claim)
 
 
-def _functions_of(workflow: Workflow[..., Any] | None) -> RunOptions | None:
-    return workflow.options if workflow is not None and workflow.options.has_functions else None
-
-
 def _calls(
     options: RunOptions, state: RunState, event: Event
 ) -> Iterable[tuple[str, Callable[..., Any], tuple[Any, ...]]]:
@@ -210,10 +212,11 @@ def _calls(
         yield "after_cancel", options.cancel.after_cancel, (state.cancel_reason,)
 
 
-def reject_functions(options: RunOptions | None) -> None:
-    """Reject the functions that only a worker could call, for a client that executes no runs."""
+def reject_functions(options: RunOptions | None, queue: str | None = None) -> None:
+    """Reject the functions that only a run's worker could call, for a client that executes no runs, or no `queue`."""
     if options is None:
         return
+    runs = "runs (worker=False)" if queue is None else f"the runs of queue {queue!r}"
     for name, function in (
         ("Cancel.before_cancel", options.cancel and options.cancel.before_cancel),
         ("Retry.should_retry", options.retry and options.retry.should_retry),
@@ -222,6 +225,6 @@ def reject_functions(options: RunOptions | None) -> None:
     ):
         if function is not None:
             raise InvalidOptionError(
-                name, "cannot be a function, because this client does not execute runs (worker=False); "
+                name, f"cannot be a function, because this client does not execute {runs}; "
                 "use @workflow(options=...) instead"
             )  # fmt: skip

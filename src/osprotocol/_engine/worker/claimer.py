@@ -46,7 +46,7 @@ class Claimer:
 
     Attributes:
         free_slots: the worker's free concurrency slots.
-        selected: the workflows that it claims, with the child runs that they start; None for all that it defines.
+        selected: the workflows that it claims, with the child runs that they start; None for all of its queues.
         unusable: runs that are too damaged to be executed or stopped.
         on_evicted: called on the event loop when a claim finds that this worker was evicted.
         backlog: there may be ready runs that it has not seen.
@@ -144,6 +144,8 @@ class Claimer:
         host, known = self._host, known_workflows().get(workflow)
         if known is None or not host.accepts or host.key is None:
             return None
+        if host.queues is not None and known.queue not in host.queues:
+            return None
         if self.selected is not None and workflow not in self.selected:
             return None
         has_slot = self._free_slots_in(transaction) > 0
@@ -164,8 +166,11 @@ class Claimer:
             admission.prefetch_for_claims(transaction, likely)
             transaction.preload_journals(likely)
         credit = len(ready) + (self._credit_in(transaction, is_drained=self._is_drained) if self._share.costs else 0)
+        known = known_workflows()
         for run in ready:
-            if run.workflow not in known_workflows() or host.left.get(run.key) == run.event:
+            if run.workflow not in known or host.left.get(run.key) == run.event:
+                continue
+            if host.queues is not None and known[run.workflow].queue not in host.queues:
                 continue
             if self.selected is not None and not is_selected(run, self.selected, transaction.state_if_any):
                 continue
@@ -218,7 +223,8 @@ class Claimer:
         slots = self._free_slots_in(transaction)
         if slots <= 0:
             return True, False  # the search is still to be done
-        known, costs, credit = list(known_workflows()), self._share.costs, self._credit_in(transaction)
+        queues, costs, credit = self._host.queues, self._share.costs, self._credit_in(transaction)
+        known = [name for name, one in [*known_workflows().items()] if queues is None or one.queue in queues]
         names = known if credit > 0 else [name for name in known if name not in costs]
         has_left = len(names) < len(known)
         if not names:

@@ -72,7 +72,7 @@ class Membership:
         """Register this process, and release the runs of dead workers."""
         worker_id = self.worker_id = self._ids.run_id(self._clock.now())
         name = f"{socket.gethostname()}:{os.getpid()}"
-        self._definitions = own_definitions()
+        self._definitions = own_definitions(self._worker)
         names, accepts = columns_for(self._definitions, self._worker.claimer.selected)
         now = self._seen_at = self._clock.now()
         abandoned = self._abandoned = len(self._worker.threads.abandoned)
@@ -149,7 +149,7 @@ class Membership:
 
     def _publish_workflows(self) -> None:
         """Publish the workflows that were defined since the last check: runs may be waiting for exactly those."""
-        definitions = own_definitions()
+        definitions = own_definitions(self._worker)
         if definitions != self._definitions:
             self._definitions = definitions
             self._write("describe_worker", *columns_for(definitions, self._worker.claimer.selected))

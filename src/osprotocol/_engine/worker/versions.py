@@ -20,24 +20,27 @@ from osprotocol.workflow import Workflow, known_workflows
 _AT_ONCE = 500
 
 
-def own_definitions() -> dict[str, Definition]:
+def own_definitions(worker: Worker) -> dict[str, Definition]:
     """Return the definitions of this process's workflows."""
-    return {name: _definition_of(known) for name, known in sorted(known_workflows().items())}
+    return {name: _definition_of(worker, known) for name, known in sorted(known_workflows().items())}
 
 
-def _definition_of(workflow: Workflow[..., Any]) -> Definition:
-    return Definition(workflow.code, workflow._input_code, workflow.version)
+def _definition_of(worker: Worker, workflow: Workflow[..., Any]) -> Definition:
+    schedule = workflow.schedule if worker.stores_schedules else None
+    is_served = worker.serves(workflow)
+    return Definition(workflow.code, workflow._input_code, workflow.version, workflow.queue, is_served, schedule)
 
 
 def columns_for(definitions: dict[str, Definition], selected: Collection[str] | None) -> tuple[str, str]:
     """Return the columns ``workflows`` and ``accepts`` of a worker that executes the `selected` workflows, or all."""
-    codes = {name: one.code for name, one in definitions.items() if selected is None or name in selected}
+    served = {name: one.code for name, one in definitions.items() if one.is_served}
+    codes = {name: code for name, code in served.items() if selected is None or name in selected}
     return encode(codes), encode({name: list(one) for name, one in definitions.items()})
 
 
 def reconsider(worker: Worker) -> None:
     """Resume, in batches, the stopped runs that no code has fitted and that the code here has not tried."""
-    known, selected = own_definitions(), worker.claimer.selected
+    known, selected = own_definitions(worker), worker.claimer.selected
 
     def is_ours(transaction: Transaction, key: int) -> bool:
         return selected is None or is_selected(transaction.state(key), selected, transaction.state_if_any)
@@ -45,7 +48,7 @@ def reconsider(worker: Worker) -> None:
     def resume_some(transaction: Transaction) -> bool:
         resumed = 0
         for key, workflow, payload in transaction.rows("stopped_runs"):
-            if workflow not in known:
+            if workflow not in known or not known[workflow].is_served:
                 continue
             with transaction.isolated(f"cannot continue the stopped run in row {key}"):
                 detail = decode(payload)

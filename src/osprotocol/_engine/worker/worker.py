@@ -57,10 +57,12 @@ class Worker:
         concurrency: how many runs execute at once; runs that wait for people or timers do not count.
         linger_s: seconds that a waiting run stays in memory; 0 is the always-park mode for tests.
         options_by_run: options with functions, of runs that this process started.
+        queues: it executes only the workflows of these queues; None for all.
 
     Attributes:
         key: its row in the table of workers; None until it has registered.
         accepts: whether it claims runs.
+        stores_schedules: whether it stores the schedules that workflows declare.
         left: runs that the code here does not fit and other workers' code may, each with its last event at that time.
             They are not claimed here until they have a newer event.
     """
@@ -77,6 +79,7 @@ class Worker:
         concurrency: int,
         linger_s: float,
         options_by_run: dict[str, RunOptions],
+        queues: frozenset[str] | None = None,
     ) -> None:
         self.store = store
         self.readers = readers
@@ -96,10 +99,12 @@ class Worker:
         self.warm = WarmRuns(self.tasks.spawn)
         self.key: int | None = None
         self.accepts = False
+        self.queues = queues
+        self.stores_schedules = False
         self.left: dict[int, int] = {}
         self.abandoned: list[Any] = []
         self.starts = StartCommands(writer, clock, ids)
-        self.callbacks = Callbacks(readers, writer, self.tasks, self.attempts, options_by_run)
+        self.callbacks = Callbacks(readers, writer, self.tasks, self.attempts, options_by_run, self.serves)
         # The parts of `Host` that others implement. They are bound here, so they cost no extra call.
         self.start_command, self.start_child = self.starts.build, start_child
         self.call_back, self.should_retry = self.callbacks.call_back, self.callbacks.should_retry
@@ -123,6 +128,10 @@ class Worker:
     def executing(self) -> int:
         """The number of attempts in memory that are not only waiting."""
         return len(self.attempts) - len(self._lingering)
+
+    def serves(self, workflow: Workflow[..., Any]) -> bool:
+        """Return whether a workflow is in one of this worker's queues."""
+        return self.queues is None or workflow.queue in self.queues
 
     # ----------------------------------------------------------------- claiming
 

@@ -43,6 +43,7 @@ class Host(Protocol):
     threads: StepThreads
     processes: StepProcesses
     accepts: bool
+    queues: frozenset[str] | None
     linger_s: float
     abandoned: list[Any]
     key: int | None

@@ -16,6 +16,7 @@ from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.log_output import show_warnings
 from osprotocol.cli.output import say
+from osprotocol.cli.queues import Queues, served_by
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_selection
@@ -27,7 +28,7 @@ _CHUNK_BYTES = 65_536
 
 
 @command("mcp")
-async def mcp(session: Session, targets: Targets = None, concurrency: Concurrency = 100) -> int:
+async def mcp(session: Session, targets: Targets = None, queue: Queues = None, concurrency: Concurrency = 100) -> int:
     """Serve MCP on standard input and output.
 
     MCP clients, such as Claude Code, start this command themselves. Each workflow is a tool. This process executes the
@@ -40,11 +41,12 @@ async def mcp(session: Session, targets: Targets = None, concurrency: Concurrenc
         say("waiting for an MCP client, which should start this command itself; press Ctrl-C to stop")
     input_fd, output_fd = _reserve_stdio()
     selected = load_selection(targets or [])
+    queues = served_by(targets or [], selected, queue).queues
     import_module("osprotocol.server.agents.mcp")  # before the worker starts: the import would block its runs
     show_warnings()
     with Interrupts() as interrupts:
         async with session.connect(
-            worker=bool(targets), create=True, concurrency=concurrency, selected=selected
+            worker=bool(targets), create=True, concurrency=concurrency, selected=selected, queues=queues
         ) as client:
             address = (session.address or "").rstrip("/") if session.is_remote else None
             server_task = asyncio.create_task(_serve(client, address, input_fd, output_fd))

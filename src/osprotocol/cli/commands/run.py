@@ -11,6 +11,7 @@ from typing import Annotated, Any
 import typer
 
 from osprotocol._definition.parameters import Arguments, named_by_shape
+from osprotocol._definition.queues import DEFAULT_QUEUE, chosen_queues
 from osprotocol.cli.commands.run_each import start_each
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interactive.answers import Answers
@@ -21,6 +22,7 @@ from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.log_output import BackgroundLogHandler
 from osprotocol.cli.output import clean, pretty, say, to_json, write
+from osprotocol.cli.queues import Queues
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_workflow
@@ -30,7 +32,7 @@ from osprotocol.errors import OSProtocolError, UnknownWorkflowError
 from osprotocol.execution import Execution
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.protocol.timeout import Timeout
-from osprotocol.workflow import Workflow, served_workflow
+from osprotocol.workflow import Workflow, known_queues, served_workflow
 
 _EXIT_CODE_BY_STATUS = {
     RunStatus.COMPLETED: ExitCode.SUCCESS,
@@ -85,12 +87,14 @@ async def run(
             "--each", metavar="FILE", help="Start a run for each line of FILE, with the line as JSON input, and exit."
         ),
     ] = None,
+    queue: Queues = None,
     quiet: Annotated[bool, typer.Option("--quiet", "-q", help="Hide progress and log lines.")] = False,
 ) -> int:
     """Start a run and follow it until it ends.
 
-    This process executes the run; with a server, its workers do. To continue a run after a crash, repeat the command
-    with the same --key, or start a worker.
+    This process executes the run; with a server, its workers do. A workflow with a queue waits for a worker of that
+    queue, unless --queue names it. To continue a run after a crash, repeat the command with the same --key, or start a
+    worker.
     """
     workflow, schema = await find_target(session, target)
     if on_timeout not in ("fail", "cancel", "continue"):
@@ -102,6 +106,9 @@ async def run(
         idempotency_key=key,
         start_at=None if at is None else start_time(at, "--at"),
     )
+    if queue and (detach or each is not None or session.is_remote):
+        raise CommandError("--queue chooses what this process executes, but here it only starts runs; leave it out")
+    queues = chosen_queues(queue, known_queues(), "--queue") if queue else None
     scripted_answers = Answers(answers) if answers is not None else None
     workflow = workflow.with_options(options)
     if each is not None:
@@ -111,11 +118,14 @@ async def run(
         return await _detach(session, workflow, (args, kwargs), target)
     is_worker = not session.is_remote
     with Interrupts(may_ask=session.interactive) as interrupts, BackgroundLogHandler() as background_log:
-        async with session.connect(worker=is_worker, create=True) as client:
+        async with session.connect(worker=is_worker, create=True, purpose="one-off", queues=queues) as client:
             execution = await client.start(workflow, *args, **kwargs)
             background_log.follow(execution.id)
             if not quiet and not session.json and is_worker:
                 await _report_other_runs(client, execution)
+                if workflow.queue not in (queues or (DEFAULT_QUEUE,)):
+                    advice = f"to execute it here, add --queue {workflow.queue}"
+                    say(f"run {execution.id} is for the workers of queue {workflow.queue!r}; {advice}")
             if not quiet and not session.json and not is_worker and execution.snapshot.stuck:
                 say(f"run {execution.id} is waiting: {clean(execution.snapshot.stuck)}")
             display = Display() if quiet or session.json else (Bar() if session.interactive else Lines())
@@ -169,7 +179,10 @@ async def _detach(session: Session, workflow: Workflow[..., Any], arguments: Arg
         snapshot = execution.snapshot
     session.write(snapshot, snapshot.id)
     if snapshot.stuck and not session.is_remote:
-        say(f"no running worker has this workflow; start one with: osp worker {shlex.quote(clean(target))}")
+        problem, options = "has this workflow", ""
+        if workflow.queue != DEFAULT_QUEUE:
+            problem, options = f"serves queue {workflow.queue!r}", f" --queue {workflow.queue}"
+        say(f"no running worker {problem}; start one with: osp worker {shlex.quote(clean(target))}{options}")
     return ExitCode.SUCCESS
 
 

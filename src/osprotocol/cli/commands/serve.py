@@ -28,6 +28,7 @@ from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.log_output import show_warnings
 from osprotocol.cli.memory import share_memory
 from osprotocol.cli.output import say, to_json, write
+from osprotocol.cli.queues import Queues, served_by
 from osprotocol.cli.registry import command
 from osprotocol.cli.reload import Reload, is_supervised, supervise
 from osprotocol.cli.session import Session, embedded_engine_of, services_of
@@ -35,7 +36,6 @@ from osprotocol.cli.target import load_selection
 from osprotocol.cli.values import duration
 from osprotocol.engine import operating_system_user
 from osprotocol.protocol.http import ROLES
-from osprotocol.workflow import known_workflows
 
 if TYPE_CHECKING:
     from osprotocol._services.services import Services
@@ -85,6 +85,7 @@ async def serve(
     proxy_user: ProxyUser = None,
     proxy_groups: ProxyGroups = None,
     proxy_from: ProxyFrom = None,
+    queue: Queues = None,
     concurrency: Concurrency = 100,
     grace: Grace = DEFAULT_GRACE,
     reload: Reload = False,
@@ -114,6 +115,7 @@ async def serve(
         return supervise(targets)
     share_memory()
     selected = load_selection(targets or [])
+    served = served_by(targets or [], selected, queue)
     worker_options: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
     path = session.database()
     if path is not None and not path.exists():
@@ -122,9 +124,10 @@ async def serve(
         check_host_without_people(settings, path)  # before creating a database that nobody could use
     _log_to_stderr(requests=access_log)
     with Interrupts(grace_s) as interrupts:
-        async with session.connect(worker=bool(targets), create=True, **worker_options) as client:
-            workflow_names = sorted(selected or known_workflows()) if targets else []
-            await _serve(session, client, services_of(client), settings, workflow_names, interrupts)
+        async with session.connect(worker=bool(targets), create=True, queues=served.queues, **worker_options) as client:
+            if served.left_out and not session.json:
+                say(served.notice)
+            await _serve(session, client, services_of(client), settings, served.workflows, interrupts)
     return 0
 
 

@@ -12,6 +12,7 @@ from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.log_output import show_warnings
 from osprotocol.cli.memory import share_memory
 from osprotocol.cli.output import clean, say, short, to_json, when, write
+from osprotocol.cli.queues import Queues, served_by
 from osprotocol.cli.registry import command
 from osprotocol.cli.reload import Reload, is_supervised, supervise
 from osprotocol.cli.session import Session
@@ -19,6 +20,7 @@ from osprotocol.cli.target import load_selection, load_workflows
 from osprotocol.cli.values import duration
 from osprotocol.errors import NotSupportedError
 from osprotocol.protocol.events import WorkflowInfo
+from osprotocol.workflow import known_queues
 
 Targets = Annotated[
     list[str] | None,
@@ -42,6 +44,7 @@ DEFAULT_GRACE = f"{_limits.SHUTDOWN_GRACE_MS // 1_000}s"
 async def worker(
     session: Session,
     targets: Targets = None,
+    queue: Queues = None,
     concurrency: Concurrency = 100,
     grace: Grace = DEFAULT_GRACE,
     reload: Reload = False,
@@ -49,6 +52,7 @@ async def worker(
     """Start a worker, which executes runs.
 
     With file.py:workflow, it executes only the runs of that workflow and the child runs that they start.
+    Workflows with a queue need --queue.
 
     Stop it with Ctrl-C or SIGTERM: running steps may finish within --grace, and the next worker continues all runs.
     """
@@ -61,15 +65,20 @@ async def worker(
         return supervise(targets)
     share_memory()
     selected = load_selection(targets)
+    served = served_by(targets, selected, queue)
+    if not served.workflows:
+        queues = ",".join(sorted(known_queues()))
+        raise CommandError(f"this worker would execute nothing: all workflows have a queue; use --queue {queues}")
     settings: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
     show_warnings()
     with Interrupts(grace_s) as interrupts:
-        async with session.connect(worker=True, create=True, **settings) as client:
-            workflow_names = [one.name for one in client.workflows()]
+        async with session.connect(worker=True, create=True, queues=served.queues, **settings):
             if session.json:
-                write(to_json({"workflows": workflow_names}))
+                write(to_json({"workflows": served.workflows}))
             else:
-                say(f"executing runs of {', '.join(workflow_names)}; press Ctrl-C to stop")
+                say(f"executing runs of {', '.join(served.workflows)}; press Ctrl-C to stop")
+                if served.left_out:
+                    say(served.notice)
             await interrupts.wait_for_stop(quiet=session.json)
     return ExitCode.SUCCESS
 
@@ -81,8 +90,16 @@ async def workers(session: Session) -> None:
         found = await client.workers()
     session.write_list(
         found,
-        ("WORKER", "NAME", "STATUS", "RUNS", "SEEN", "WORKFLOWS"),
-        lambda one: (one.id, one.name, one.status, one.runs, when(one.seen_at), ", ".join(one.workflows)),
+        ("WORKER", "NAME", "STATUS", "RUNS", "SEEN", "QUEUES", "WORKFLOWS"),
+        lambda one: (
+            one.id,
+            one.name,
+            one.status,
+            one.runs,
+            when(one.seen_at),
+            ", ".join(one.queues),
+            ", ".join(one.workflows),
+        ),
         "no workers yet",
     )
     for one in found:

@@ -1,0 +1,175 @@
+"""`@task`: one function as a workflow of one step."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from collections.abc import Callable, Coroutine, Mapping
+from dataclasses import replace
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, TypeVar, overload
+
+from osprotocol._definition.callables import is_in_class
+from osprotocol._definition.options import StepOptions, task_settings
+from osprotocol._values.annotations import Annotations, parameters_of
+from osprotocol.context import Context
+from osprotocol.errors import DirectCallError, WorkflowDefinitionError
+from osprotocol.workflow import OwnCode, StepDefinition, Workflow, mark_step, register, running
+
+if TYPE_CHECKING:
+    from osprotocol._definition.parameters import Parameters
+    from osprotocol._values.codec import Codec
+    from osprotocol.codec import StepCodec
+    from osprotocol.protocol.budget import Budget
+    from osprotocol.protocol.cancel import Cancel
+    from osprotocol.protocol.limit import Limit
+    from osprotocol.protocol.retry import Retry
+    from osprotocol.protocol.run import RunOptions, RunStatus
+    from osprotocol.protocol.timeout import Timeout
+
+P = ParamSpec("P")
+R = TypeVar("R")
+C = TypeVar("C")
+
+_CELERY_METHODS = {
+    "delay": "write osprotocol.start({name}, ...), or 'await {name}.start(...)' in async code",
+    "apply_async": "write osprotocol.start({name}.with_options(start_at=...), ...)",
+    "apply": "call {name}(...)",
+    "s": "combine tasks in a @workflow, with ctx.run({name}, ...) and ctx.gather",
+    "si": "combine tasks in a @workflow, with ctx.run({name}, ...) and ctx.gather",
+    "retry": "set @task(retry=3), and raise an exception or RetryLater(...)",
+    "request": "use current_step()",
+}
+
+
+class Task(Workflow[P, R], Generic[P, R, C]):
+    """A workflow whose only step is one function. Created by `@task`.
+
+    Its type arguments are the parameters, the result of a run, and what a direct call returns.
+    """
+
+    _has_old_forms = False
+    _first_argument = 0
+
+    def __init__(self, function: Callable[..., Any], step_options: dict[str, Any], **settings: Any) -> None:
+        marked: StepDefinition | None = getattr(function, "__osp_step__", None)
+        if marked is not None and marked.marked is function:
+            function = marked.function
+        name = settings.pop("name", None) or getattr(function, "__name__", None)
+        if name is None:
+            raise WorkflowDefinitionError(f"{function!r:.60}", "it has no name; write task(name=...)(function)")
+        options = StepOptions(name) if marked is None else marked.options
+        step = mark_step(function, replace(options, **step_options))
+
+        @functools.wraps(function, updated=())
+        async def run_step(ctx: Context, /, *args: Any, **kwargs: Any) -> Any:
+            return await ctx.step(step, *args, **kwargs)
+
+        self._step: StepDefinition = step.__osp_step__
+        super().__init__(run_step, name=name, **settings)
+
+    def _check(self, function: Callable[..., Any]) -> None:
+        self._annotations = Annotations(function)
+        for first in parameters_of(function)[:1]:
+            if self._annotations.resolvable(first.name).get(first.name) is Context:
+                raise WorkflowDefinitionError(self.name, "a task gets no Context; use @workflow, or current_step()")
+            if first.name == "self" or (first.name == "cls" and is_in_class(self._step.function)):
+                problem = f"a task cannot take {first.name!r}; define it as a function, and use current_step() in it"
+                raise WorkflowDefinitionError(self.name, problem)
+
+    def _make_parameters(self, found: list[inspect.Parameter], types: dict[str, Any]) -> Parameters:
+        from osprotocol._definition.call_parameters import CallParameters
+
+        return CallParameters(self.name, found, types)
+
+    def _make_output(self) -> Codec[Any]:
+        return super()._make_output() if self._step.options.codec is None else self._step.result
+
+    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> C:  # type: ignore[override]
+        """Call the function here and now, without a run and without the options.
+
+        Raises:
+            DirectCallError: a workflow called it; every replay would call it again.
+        """
+        __tracebackhide__ = True
+        is_workflow_call = bool(args) and isinstance(args[0], Context)
+        if not is_workflow_call and isinstance(own := running.get(), OwnCode):
+            raise own.misused(DirectCallError(getattr(self, "__name__", self.name), "task"))
+        function: Callable[..., Any] = self.function if is_workflow_call else self._step.function
+        result: C = function(*args, **kwargs)
+        return result
+
+    if not TYPE_CHECKING:  # for a type checker every name would be there
+
+        def __getattr__(self, name: str) -> Any:
+            advice = _CELERY_METHODS.get(name)
+            advice = "" if advice is None else f"; {advice.format(name=self.__name__)}"
+            raise AttributeError(f"a task has no attribute {name!r}{advice}")
+
+    def __repr__(self) -> str:
+        return f"<task {self.name}>"
+
+
+class _Decorator(Protocol):
+    @overload
+    def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R, Coroutine[Any, Any, R]]: ...
+    @overload
+    def __call__(self, function: Callable[P, R], /) -> Task[P, R, R]: ...
+
+
+@overload
+def task(function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R, Coroutine[Any, Any, R]]: ...
+@overload
+def task(function: Callable[P, R], /) -> Task[P, R, R]: ...
+@overload
+def task(
+    *,
+    name: str | None = None,
+    retry: Retry | int | None = None,
+    timeout: Timeout | timedelta | float | None = None,
+    raises: tuple[type[Exception], ...] = (),
+    at_most_once: bool = False,
+    codec: StepCodec[Any] | None = None,
+    process: bool = False,
+    transaction: Callable[[], Any] | str | None = None,
+    queue: str | None = None,
+    schedule: str | timedelta | None = None,
+    zone: str | None = None,
+    version: str | None = None,
+    title: str | None = None,
+    strict: bool = False,
+    options: RunOptions | None = None,
+    cancel: Cancel | None = None,
+    labels: Mapping[str, str] | None = None,
+    limit: Limit | None = None,
+    head_start: timedelta | float | None = None,
+    budget: Budget | None = None,
+    on_status_change: Callable[[RunStatus], Any] | None = None,
+    on_complete: Callable[[Any], Any] | None = None,
+    on_failed: Callable[[Any], Any] | None = None,
+) -> _Decorator: ...
+def task(function: Any = None, /, **settings: Any) -> Any:
+    """Decorate a function, with or without ``async``, as a workflow of one step.
+
+    Start it like any workflow. A direct call executes the function at once, without a run.
+
+    Args:
+        function: the function, if the decorator has no parentheses.
+        **settings: the options of `step`, such as `retry` and `timeout`, which apply to each try of the function; and
+            the other options of `workflow`, such as `name`, `title`, `queue`, `schedule` and `limit`.
+
+    Survives a crash: the run. A function that was interrupted runs again, unless it has `at_most_once`.
+
+    Raises:
+        InvalidOptionError: an option is unknown or not valid.
+        WorkflowDefinitionError: the function cannot be a task.
+        DuplicateWorkflowError: another task or workflow in this process has the same name.
+    """
+    step_options, settings = task_settings(settings)
+
+    def decorate(inner: Any) -> Any:
+        if not callable(inner) or isinstance(inner, Workflow | type):
+            raise WorkflowDefinitionError(f"{inner!r:.60}", "@task must decorate a function")
+        return register(Task(inner, step_options, **settings))
+
+    return decorate if function is None else decorate(function)
