@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from difflib import get_close_matches
+from typing import Any
 
 from osprotocol._ids import check_name
 from osprotocol.errors import InvalidOptionError
@@ -34,7 +35,7 @@ def chosen_queues(given: object, existing: Collection[str], option: str) -> froz
     """
     if given is None:
         return frozenset((DEFAULT_QUEUE,))
-    texts = list(given) if isinstance(given, Iterable) and not isinstance(given, str) else [given]
+    texts: list[Any] = list(given) if isinstance(given, Iterable) and not isinstance(given, str) else [given]
     if not texts or not all(isinstance(text, str) for text in texts):
         raise InvalidOptionError(option, f"must be one or more names of queues, not {given!r:.60}")
     names, known = [name.strip() for text in texts for name in text.split(",")], sorted({DEFAULT_QUEUE, *existing})

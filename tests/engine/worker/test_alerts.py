@@ -118,7 +118,7 @@ async def test_a_workflow_that_nobody_knows_is_told_once(caplog: pytest.LogCaptu
             engine = worker._engine
             assert isinstance(engine, EmbeddedEngine)
             for _ in range(4):
-                await engine._reporter.check()
+                await engine.reporter.check()
                 await client.clock.advance(timedelta(seconds=6))
     [line] = told(caplog)
     assert line.startswith("no running worker has workflow 'notices.forgotten': 3 runs are waiting, the oldest is ")
@@ -139,7 +139,7 @@ async def test_a_run_that_only_waits_its_turn_is_not_stuck(caplog: pytest.LogCap
         engine = client._engine
         assert isinstance(engine, EmbeddedEngine)
         client.clock.set(client.clock.moment + timedelta(seconds=30))
-        await engine._reporter.check()
+        await engine.reporter.check()
         assert (second.status, second.snapshot.stuck) == (RunStatus.PENDING, None)
         door.set()
         await first.wait()

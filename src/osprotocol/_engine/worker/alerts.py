@@ -106,7 +106,7 @@ class AlertReporter:
 
         self._readers.read_later(check, emit)
 
-    async def check(self, *, is_oldest: bool) -> None:
+    async def check(self, *, is_oldest: bool = True) -> None:
         """Report each workflow that has ready runs and no living worker. That is the job of the oldest worker."""
         now = self._clock.now()
         pause_us = _WATCH_EVERY_US if self.watches_queues else _CHECK_EVERY_US
