@@ -61,7 +61,7 @@ def check_session_class(step: str, session_class: type, *, is_async: bool) -> No
     wanted = "AsyncSession" if is_async else "Session"
     if not any(one.__name__ == wanted and one.__module__.startswith("sqlalchemy.") for one in session_class.__mro__):
         need = "an 'async def' step needs async_sessionmaker" if is_async else "a 'def' step needs sessionmaker"
-        raise InvalidOptionError(OPTION, f"of {step!r} makes a {session_class.__name__}, but {need}(engine)")
+        raise InvalidOptionError(OPTION, f"of {step!r} makes objects of {session_class.__name__}, but {need}(engine)")
 
 
 def check_dialect(step: str, dialect: str) -> None:

@@ -127,7 +127,7 @@ BUGS = (
         "B5",
         "_engine/runs/start.py",
         "if digest == start.input_digest:",
-        "if known.workflow == start.workflow:",
+        "if existing.workflow == start.workflow:",
         Cases("histories", 100),
         r"no order of these calls explains the answers",
     ),
