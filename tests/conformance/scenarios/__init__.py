@@ -59,6 +59,7 @@ _FILES = (
     "limits",
     "full_limits",
     "budgets",
+    "resources",
     "callbacks",
     "errors",
 )
