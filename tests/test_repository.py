@@ -50,6 +50,7 @@ DOORS = {
     "apsw": ("_sqlite/", "testing/"),
     "psycopg": ("_postgres/",),
     "jsonschema_rs": ("_lifecycle/schema.py", "_lifecycle/schema_errors.py", "_lifecycle/schema_patterns.py"),
+    "gevent": ("_blocking/call.py",),
     "typer": ("cli/",),
     "click": ("cli/",),
     "rich": ("cli/",),

@@ -4,10 +4,11 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 from osprotocol._definition.lifespans import lifespan
+from osprotocol._blocking import blocking, start
 from osprotocol._run import Run
 from osprotocol._version import __version__
 from osprotocol.codec import StepCodec
-from osprotocol.connect import connect, run, start
+from osprotocol.connect import connect, run
 from osprotocol.context import Context, CurrentStep, current_context, current_step
 from osprotocol.errors import OSProtocolError, TerminalError
 from osprotocol.protocol.approval import ApprovalConfig
@@ -21,6 +22,8 @@ from osprotocol.task import Task, task
 from osprotocol.workflow import Step, Workflow, step, workflow
 
 if TYPE_CHECKING:
+    from osprotocol._blocking.client import BlockingClient
+    from osprotocol._blocking.handles import BlockingExecution
     from osprotocol.client import Client
     from osprotocol.documents import File, Link
     from osprotocol.execution import Execution
@@ -32,6 +35,8 @@ if TYPE_CHECKING:
 __all__ = [
     "Approval",
     "ApprovalConfig",
+    "BlockingClient",
+    "BlockingExecution",
     "Budget",
     "Cancel",
     "Client",
@@ -65,6 +70,7 @@ __all__ = [
     "Waiting",
     "Workflow",
     "__version__",
+    "blocking",
     "connect",
     "current_context",
     "current_step",
@@ -79,6 +85,8 @@ __all__ = [
 # What shows runs is made of pydantic's models, which take longer to import than all the rest: it comes when it is used.
 _MODULES = {
     "Approval": "protocol.request",
+    "BlockingClient": "_blocking.client",
+    "BlockingExecution": "_blocking.handles",
     "Client": "client",
     "Delegation": "protocol.request",
     "Event": "protocol.events",

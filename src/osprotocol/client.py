@@ -48,6 +48,7 @@ class Client:
         self._open_engine = open_engine
         self._closed = closed
         self._opened: Engine | None = None
+        self._target: current.Target | None = None
 
     async def __aenter__(self) -> Self:
         await self.open()
@@ -62,9 +63,13 @@ class Client:
         """Connect. ``async with`` does this for you."""
         if self._opened is None:
             current.prepare(self)
-            self._opened = await self._open_engine()
-            current.enter(self, self._opened)
+            await self._open_unlisted()
+            current.enter(self, self._engine, self._target)
         return self
+
+    async def _open_unlisted(self) -> None:
+        """Connect, without becoming the client of calls that name none."""
+        self._opened = await self._open_engine()
 
     async def close(self) -> None:
         """Disconnect. Running steps may finish within the grace time; the other runs are parked, not cancelled."""
@@ -211,14 +216,7 @@ class Client:
             InvalidValueError: an input is not valid; the error has its number. Nothing was started.
             LimitExceededError: there are more than MANY_STARTS inputs.
         """
-        runs: list[Run[Any]] = []
-        for number, one in enumerate(inputs):
-            if number == _limits.MANY_STARTS:
-                raise LimitExceededError("inputs of start_many", number + 1, "MANY_STARTS", _limits.MANY_STARTS)
-            try:
-                runs.append(workflow.create_run(one))
-            except InvalidValueError as error:
-                raise InvalidValueError(f"input {number} of start_many", error.problems) from None
+        runs = create_runs(workflow, inputs)
         if not runs:
             return []
         return await self._engine.start_many(runs[0].workflow, [run._data for run in runs], runs[0].options)
@@ -409,6 +407,19 @@ class Client:
     async def evict(self, worker_id: str) -> int:
         """Take all runs away from a worker that hangs, and return their number. Its later writes are rejected."""
         return await self._engine.evict(worker_id)
+
+
+def create_runs(workflow: OneArgument[T, Any], inputs: Iterable[T]) -> list[Run[Any]]:
+    """Return the runs of `Client.start_many`, with checked inputs."""
+    runs: list[Run[Any]] = []
+    for number, one in enumerate(inputs):
+        if number == _limits.MANY_STARTS:
+            raise LimitExceededError("inputs of start_many", number + 1, "MANY_STARTS", _limits.MANY_STARTS)
+        try:
+            runs.append(workflow.create_run(one))
+        except InvalidValueError as error:
+            raise InvalidValueError(f"input {number} of start_many", error.problems) from None
+    return runs
 
 
 def filter_of(

@@ -1,4 +1,4 @@
-"""`connect`: from a URL to a client of a database or a server; `run` and `start`: for code without an event loop."""
+"""`connect`: from a URL to a client of a database or a server; `run`: for scripts without an event loop."""
 
 from __future__ import annotations
 
@@ -14,11 +14,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar
 
 from osprotocol import _compat, _limits
+from osprotocol._client.current import Target
 from osprotocol._clock import Clock, SystemClock
 from osprotocol._definition.queues import chosen_queues
 from osprotocol._extras import require_extra
 from osprotocol._ids import Ids
-from osprotocol.errors import InvalidOptionError, NoClientError
+from osprotocol.errors import BlockingCallError, InvalidOptionError
 from osprotocol.protocol._options import span_ms
 from osprotocol.workflow import Workflow, known_queues
 
@@ -129,6 +130,7 @@ def connect_hooked(
         serves_all = purpose == "test" and queues is None
         served = None if serves_all else chosen_queues(queues, known_queues(), "queues")
         shown, path, backend, time = _backend_of(address, here)
+        client._target = Target(address if address is not None and is_postgres(address) else f"sqlite:{path}")
         engine = EmbeddedEngine(
             path,
             backend=backend,
@@ -154,7 +156,27 @@ def connect_hooked(
             stop_on_sigterm(engine)
         return engine
 
-    return Client(open_engine, _has_stopped)
+    client = Client(open_engine, _has_stopped)
+    return client
+
+
+def target_of(url: str | None, token: str | None) -> Target:
+    """Return where `connect` leads with these arguments, in the current environment and working directory."""
+    address = os.environ.get("OSP_URL") if url is None else url
+    if address and address.partition(":")[0].lower() in ("http", "https"):
+        from osprotocol._http.address import find_token
+
+        signed = find_token(token)
+        return Target(address, None if signed is None else signed.secret)
+    if address and is_postgres(address):
+        return Target(address)
+    if address:
+        check_path(address)
+        path = address.removeprefix("sqlite:")
+        return Target(f"sqlite:{Path(path) if os.path.isabs(path) else Path.cwd() / path}")
+    from osprotocol._sqlite.database import find_database
+
+    return Target(f"sqlite:{find_database(Path.cwd())}")
 
 
 def _backend_of(address: str | None, here: Path) -> tuple[str, Path, Backend, Clock]:
@@ -192,7 +214,9 @@ def _connect_to_server(url: str, token: str | None, clock: Clock | None, ids: Id
             raise
         return engine
 
-    return Client(open_engine)
+    client = Client(open_engine)
+    client._target = target_of(url, token)
+    return client
 
 
 def _check_shared(address: str) -> None:
@@ -251,34 +275,27 @@ def run(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         async with client:
             return await (await created.start_alone()).result
 
-    return _blocking(main, "run")
+    return _run_without_loop(main)
 
 
-def start(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> str:
-    """Start a workflow and return the run's id, for code without an event loop, such as Flask or Django views.
-
-    A worker must execute the run. Uses the database in ``OSP_URL``, else the default of `connect`.
-
-    Survives a crash: the run, once this returns.
-    """
-
-    async def main() -> str:
-        async with connect(worker=False) as client:
-            return (await client.start(workflow, *args, **kwargs)).id
-
-    return _blocking(main, "start")
-
-
-def _blocking(main: Callable[[], Coroutine[Any, Any, R]], name: str) -> R:
+def _run_without_loop(main: Callable[[], Coroutine[Any, Any, R]]) -> R:
     """The result of a coroutine, for code without an event loop."""
     try:
         asyncio.get_running_loop()
     except RuntimeError:
         pass
     else:
-        raise NoClientError(f"osprotocol.{name}() cannot be called while an event loop is running")
+        raise BlockingCallError(
+            "while an event loop is running, as in a notebook",
+            "connect once with 'client = await osprotocol.connect().open()', "
+            "then use 'await (await workflow.start(...)).result'",
+            "osprotocol.run()",
+        )
     if sys.platform not in ("linux", "darwin"):
         from osprotocol.errors import UnsupportedPlatformError
 
         raise UnsupportedPlatformError(sys.platform)
     return asyncio.run(main())
+
+
+_compat.forward_old_names(__name__)

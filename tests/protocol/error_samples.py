@@ -16,6 +16,7 @@ SAMPLES: tuple[e.OSProtocolError, ...] = (
     e.DuplicateWorkflowError("publish", "shop.publish", "blog.publish"),
     e.UnknownWorkflowError("publish", ("build", "deploy")),
     e.NoClientError(),
+    e.BlockingCallError("on the event loop of the connected client", "use the async client here"),
     e.WrongLoopError(),
     e.WrongTaskError("ctx.step", "shop.py:12"),
     e.NotAwaitedError("ctx.wait_for_approval", "shop.py:12"),

@@ -2,16 +2,42 @@
 
 from __future__ import annotations
 
+import asyncio
+import os
+import threading
 from collections.abc import Callable
-from contextvars import ContextVar
-from typing import TYPE_CHECKING
+from contextvars import Context, ContextVar, copy_context
+from typing import TYPE_CHECKING, NamedTuple
 
 from osprotocol.errors import NoClientError
 
 if TYPE_CHECKING:
     from osprotocol.engine import Engine
 
-_engine_by_client: dict[object, Engine] = {}
+
+class Target(NamedTuple):
+    """A database or server, as the arguments of `connect` that lead to it from any working directory."""
+
+    url: str
+    token: str | None = None
+
+    def __repr__(self) -> str:
+        return "<target>"  # both may be secrets
+
+
+class Connected(NamedTuple):
+    """A connected client, and what another thread needs to call it."""
+
+    client: object
+    engine: Engine
+    target: Target | None
+    loop: asyncio.AbstractEventLoop
+    thread: int
+    process: int
+    variables: Context
+
+
+_connected_by_client: dict[object, Connected] = {}
 """The connected clients of the whole process, the newest last. A client is only a key here."""
 _opened_here: ContextVar[tuple[object, ...]] = ContextVar("osprotocol_clients", default=())
 """The clients that this task or thread has opened, or inherited from the code that started it. Some may be closed."""
@@ -23,31 +49,42 @@ def prepare(client: object) -> None:
     """Make a client that is about to connect the current one, for the calling code and the runs that it executes."""
     if before_connect is not None:
         before_connect()
-    _opened_here.set((*(known for known in _opened_here.get() if known in _engine_by_client), client))
+    _opened_here.set((*(known for known in _opened_here.get() if known in _connected_by_client), client))
 
 
-def enter(client: object, engine: Engine) -> None:
+def enter(client: object, engine: Engine, target: Target | None) -> None:
     """Register a client that has connected."""
-    _engine_by_client[client] = engine
+    place = asyncio.get_running_loop(), threading.get_ident(), os.getpid()
+    _connected_by_client[client] = Connected(client, engine, target, *place, copy_context())
 
 
 def leave(client: object) -> None:
     """Unregister a client, if it is registered."""
-    _engine_by_client.pop(client, None)
+    _connected_by_client.pop(client, None)
+
+
+def connected() -> Connected | None:
+    """Return the open client whose ``async with`` encloses the calling code, else the one that connected last."""
+    known = _connected_by_client.copy()  # another thread may connect or close meanwhile
+    clients = [client for client in _opened_here.get() if client in known] or list(known)
+    return known[clients[-1]] if clients else None
 
 
 def current_client() -> object:
-    """Return the open client whose ``async with`` encloses the calling code, else the one that connected last.
+    """Return the client of `connected`.
 
     Raises:
         NoClientError: no client is connected.
     """
-    clients = [client for client in _opened_here.get() if client in _engine_by_client] or list(_engine_by_client)
-    if not clients:
+    known = connected()
+    if known is None:
         raise NoClientError()
-    return clients[-1]
+    return known.client
 
 
 def current_engine() -> Engine:
     """Return the engine of `current_client`."""
-    return _engine_by_client[current_client()]
+    known = connected()
+    if known is None:
+        raise NoClientError()
+    return known.engine

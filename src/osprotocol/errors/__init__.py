@@ -6,7 +6,7 @@
     ├── UsageError                 your code or your call is wrong
     │   ├── WorkflowDefinitionError, DuplicateWorkflowError, UnknownWorkflowError
     │   ├── NoClientError, WrongLoopError, WrongTaskError, ForeignAwaitError, NotAwaitedError
-    │   ├── DirectCallError
+    │   ├── DirectCallError, BlockingCallError
     │   ├── InvalidNameError, InvalidValueError, InvalidOptionError, LimitExceededError
     │   ├── NotSignedInError, NotPermittedError, TooManyRequestsError, DuplicateRequestError
     │   ├── UserNotFoundError, UserExistsError, TokenNotFoundError
@@ -84,6 +84,7 @@ from osprotocol.errors.run import StepTimedOutError as StepTimedOutError
 from osprotocol.errors.run import UncommittedRunError as UncommittedRunError
 from osprotocol.errors.run import ValueNotFoundError as ValueNotFoundError
 from osprotocol.errors.run import VoteConflictError as VoteConflictError
+from osprotocol.errors.usage import BlockingCallError as BlockingCallError
 from osprotocol.errors.usage import DirectCallError as DirectCallError
 from osprotocol.errors.usage import DuplicateRequestError as DuplicateRequestError
 from osprotocol.errors.usage import DuplicateWorkflowError as DuplicateWorkflowError

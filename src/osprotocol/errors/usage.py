@@ -68,6 +68,17 @@ class NoClientError(UsageError):
         self.reason = reason
 
 
+class BlockingCallError(NoClientError):
+    """A call that blocks its thread was made in workflow code, or on an event loop that it needs."""
+
+    code = "blocking-call"
+    _text = "{what} cannot be called {reason}; {advice}"
+
+    def __init__(self, reason: str, advice: str, what: str = "the blocking client") -> None:
+        UsageError.__init__(self, reason, advice, what)
+        self.reason, self.advice, self.what = reason, advice, what
+
+
 class WrongLoopError(UsageError):
     """The client was used in another event loop than the one it was connected in."""
 

@@ -53,6 +53,15 @@ class Connection(Protocol):
         """Executes SQL."""
 
 
+@runtime_checkable
+class CursorConnection(Protocol):
+    """A database connection of Django or psycopg2."""
+
+    @property
+    def cursor(self) -> Any:
+        """Returns a cursor."""
+
+
 _UNSTORABLE = re.compile(r"[\x00\ud800-\udfff]")
 _NOT_IN_NAMES = re.compile(r"[\x00-\x1f\ud800-\udfff]")
 FINAL_STATUSES = frozenset((RunStatus.COMPLETED, RunStatus.FAILED, RunStatus.CANCELLED))

@@ -1,0 +1,220 @@
+"""`Background`: the thread, event loop and clients that a process keeps for its blocking calls."""
+
+from __future__ import annotations
+
+import asyncio
+import atexit
+import concurrent.futures.thread  # noqa: F401 - see `register_at_fork` below
+import os
+import threading
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from contextvars import Context
+from typing import Any, Final
+
+import osprotocol._engine.signals
+import osprotocol._sqlite.locks  # noqa: F401 - see `register_at_fork` below
+from osprotocol._blocking.call import has_green_threads, unpatched
+from osprotocol._client import current
+from osprotocol._client.current import Target
+from osprotocol._client.engine_access import engine_of
+from osprotocol._error_log import ErrorLog
+from osprotocol._sqlite.database import BUSY_MS, identity_of
+from osprotocol.client import Client
+from osprotocol.connect import connect
+
+_PAUSE_S: Final = BUSY_MS / 1_000 + 5
+"""How long a fork waits for the work in progress: longer than a commit waits for a locked file."""
+_CLOSE_S: Final = 5.0
+"""How long the exit waits for the clients to close. Everything that a call has returned is stored before."""
+
+
+class _Shared:
+    """The client of one target, which connects once for all calls that need it."""
+
+    def __init__(self, target: Target) -> None:
+        self.users = 0
+        self.engine: Any = None
+        self._file: tuple[int, int] | None = None
+        self.opening = asyncio.get_running_loop().create_task(self._open(target), context=Context())
+
+    async def _open(self, target: Target) -> Client:
+        client = connect(target.url, token=target.token, worker=False)
+        await client._open_unlisted()
+        self.engine = engine_of(client)
+        if self.engine.capabilities["callbacks"]:
+            self.engine.callbacks.uses_threads = True  # one caller's callback must not stop the calls of the others
+        self._file = None if self.path is None else identity_of(self.path)
+        return client
+
+    @property
+    def path(self) -> str | None:
+        """The SQLite file, once it is open."""
+        path = getattr(getattr(self.engine, "store", None), "path", None)
+        return None if path is None else str(path)
+
+    @property
+    def is_usable(self) -> bool:
+        """False after the connection has failed, or the file was deleted or replaced."""
+        if not self.opening.done():
+            return True
+        return self.engine is not None and (self.path is None or identity_of(self.path) == self._file)
+
+    @property
+    def is_in_sqlite(self) -> bool:
+        """Whether another thread may be executing SQLite's code for it."""
+        return self.path is not None and not (self.engine.writer.is_settled and self.engine.readers.is_idle)
+
+
+class Background:
+    """An event loop in a real thread that does not keep the process alive. Only that thread touches the clients.
+
+    Attributes:
+        thread: the identity of that thread, as `threading` tells it.
+    """
+
+    def __init__(self) -> None:
+        self.is_green = has_green_threads()
+        self.thread: int | None = None
+        self._shared_by_target: dict[Target, _Shared] = {}
+        self._unclosed: set[_Shared] = set()
+        self._closing: set[asyncio.Task[None]] = set()
+        self._errors = ErrorLog()
+        ready, made = _held_lock(), list[Any]()
+        unpatched("start_new_thread")(self._work, (ready, made))
+        ready.acquire()
+        if isinstance(made[0], Exception):
+            raise made[0]
+        self.loop: asyncio.AbstractEventLoop = made[0]
+
+    def _work(self, ready: Any, made: list[Any]) -> None:
+        self.thread = threading.get_ident()
+        try:
+            made.append(asyncio.new_event_loop())  # here, because under gevent a selector belongs to its thread
+        except Exception as error:  # noqa: BLE001 - it is raised in the caller
+            made.append(error)
+            return
+        finally:
+            ready.release()
+        while True:
+            with suppress(SystemExit, KeyboardInterrupt):  # of a callback; the other callers need this loop
+                made[0].run_forever()
+
+    @asynccontextmanager
+    async def client(self, target: Target) -> AsyncIterator[Client]:
+        """Use the client of a target. That of any other target is closed as soon as nothing uses it."""
+        shared = self._shared_by_target.get(target)
+        if shared is None or not shared.is_usable:
+            shared = _Shared(target)
+            self._shared_by_target = {target: shared} | {
+                other: one for other, one in self._shared_by_target.items() if one.users and other != target
+            }
+            self._close_unused()
+            self._unclosed.add(shared)
+        shared.users += 1
+        try:
+            yield shared.opening.result() if shared.opening.done() else await asyncio.shield(shared.opening)
+        finally:
+            shared.users -= 1
+            self._close_unused()
+
+    def _close_unused(self) -> None:
+        for shared in self._unclosed.difference(self._shared_by_target.values()):
+            if not shared.users:
+                self._close_later(shared)
+
+    def _close_later(self, shared: _Shared) -> None:
+        self._unclosed.remove(shared)
+        task = self.loop.create_task(self._close(shared), context=Context())
+        self._closing.add(task)
+        task.add_done_callback(self._closing.discard)
+
+    async def _close(self, shared: _Shared) -> None:
+        await asyncio.wait([shared.opening])
+        if shared.opening.exception() is None:  # else its callers have got the error
+            with self._errors.guard("cannot close the blocking client"):
+                await shared.opening.result().close()
+
+    def close(self) -> None:
+        """Close the clients. A later call connects again."""
+        closed = _held_lock()
+
+        async def close_all() -> None:
+            self._shared_by_target = {}
+            for shared in list(self._unclosed):
+                self._close_later(shared)
+            await asyncio.gather(*self._closing)
+            closed.release()
+
+        self.loop.call_soon_threadsafe(lambda: self.loop.create_task(close_all()), context=Context())
+        closed.acquire(timeout=_CLOSE_S)
+
+    def pause(self) -> Any:
+        """Stop the loop while it holds no lock of SQLite or of an import. Release the returned lock to resume it."""
+        paused, resumed = _held_lock(), _held_lock()
+
+        def stop_when_idle() -> None:
+            if resumed.locked() and (self._closing or any(one.is_in_sqlite for one in self._unclosed)):
+                self.loop.call_later(0.001, stop_when_idle)
+            else:
+                paused.release()
+                resumed.acquire()
+
+        if threading.get_ident() != self.thread:
+            self.loop.call_soon_threadsafe(stop_when_idle, context=Context())
+            paused.acquire(timeout=_PAUSE_S)
+        return resumed
+
+
+def _held_lock() -> Any:
+    lock = unpatched("allocate_lock")()
+    lock.acquire()
+    return lock
+
+
+_starting = unpatched("RLock")()
+_backgrounds: list[Background] = []
+"""The current one is the last. There is a second one if gevent patches the process after its first call."""
+_inherited: list[Background] = []
+"""Those of the parent process. Closing them, or freeing them, would close the parent's connections."""
+_paused: list[Any] = []
+
+
+def background() -> Background:
+    """Return the background of this process, which the first call starts."""
+    if current.before_connect is not None:
+        current.before_connect()
+    if not _backgrounds or _backgrounds[-1].is_green != has_green_threads():
+        with _starting:
+            if not _backgrounds or _backgrounds[-1].is_green != has_green_threads():
+                _backgrounds.append(Background())
+    return _backgrounds[-1]
+
+
+def close_clients() -> None:
+    """Close the connections of this process's blocking calls."""
+    for one in _backgrounds:
+        one.close()
+
+
+def _before_fork() -> None:
+    _starting.acquire()
+    _paused.extend(one.pause() for one in _backgrounds)
+
+
+def _after_fork_in_parent() -> None:
+    while _paused:
+        _paused.pop().release()
+    _starting.release()
+
+
+def _after_fork_in_child() -> None:
+    _inherited.extend(_backgrounds)
+    _backgrounds.clear()
+    _paused.clear()
+    _starting._at_fork_reinit()
+
+
+# The last hook is called first. The modules imported above take locks before a fork, which the loop may still need.
+os.register_at_fork(before=_before_fork, after_in_parent=_after_fork_in_parent, after_in_child=_after_fork_in_child)
+atexit.register(close_clients)

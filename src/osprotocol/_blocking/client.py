@@ -1,0 +1,101 @@
+"""`BlockingClient`: `Client` for code without an event loop."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import timedelta
+from typing import Any, Generic, ParamSpec, TypeVar
+
+from osprotocol._blocking import starts
+from osprotocol._blocking.handles import BlockingExecution, BlockingSchedule
+from osprotocol._blocking.mirrors import ClientMirror
+from osprotocol._blocking.routes import Route, current_route
+from osprotocol._run import Run
+from osprotocol.client import Client, create_runs
+from osprotocol.context import OneArgument
+from osprotocol.errors import InvalidOptionError
+from osprotocol.protocol.run import RunStatus
+from osprotocol.protocol.schedule import Overlap
+from osprotocol.workflow import Workflow
+
+P = ParamSpec("P")
+R = TypeVar("R")
+R_co = TypeVar("R_co", covariant=True)
+T = TypeVar("T")
+
+
+class BlockingClient(ClientMirror):
+    """The client for code without an event loop, from `blocking`. It has the members of `Client`, without ``await``."""
+
+    @property
+    def _route(self) -> Route:
+        return current_route()
+
+    async def _source(self, client: Client) -> Client:
+        return client
+
+    # Arguments are read in the caller's thread: they may be lazy, like a queryset, or belong to its request.
+
+    def create_run(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> BlockingRun[R]:
+        """Create a run without starting it. Start it with ``run.start()``, or pass it to `schedule`."""
+        if not isinstance(workflow, Workflow):
+            raise InvalidOptionError("workflow", f"must be a function with @workflow or @task, not {workflow!r:.80}")
+        return BlockingRun(self, workflow.create_run(*args, **kwargs))
+
+    def start(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> BlockingExecution[R]:
+        """Start a run with these arguments, and return its handle.
+
+        Survives a crash: the run, once this returns. In a Django ``atomic()`` block: once the block has ended.
+        """
+        return self.create_run(workflow, *args, **kwargs).start()
+
+    def start_many(self, workflow: OneArgument[T, Any], inputs: Iterable[T]) -> list[str]:
+        """Start one run for each input and return the run ids in order. See `Client.start_many`."""
+        runs = create_runs(workflow, inputs)
+        return [handle.id for handle in self._store(runs, is_many=True)] if runs else []
+
+    def _store(self, runs: list[Run[Any]], *, is_many: bool) -> starts.Handles:
+        return starts.store(starts.Starts(self._route.for_start(), runs, runs[0].options, is_many))
+
+    def schedule(
+        self,
+        name: str,
+        rule: str | timedelta,
+        run: Run[Any] | BlockingRun[Any],
+        *,
+        zone: str = "UTC",
+        overlap: Overlap = "skip",
+        by: str | None = None,
+    ) -> BlockingSchedule:
+        """Create a schedule, or replace the schedule of that name. See `Client.schedule`."""
+        created = run._run if isinstance(run, BlockingRun) else run
+        return super().schedule(name, rule, created, zone=zone, overlap=overlap, by=by)
+
+    def __repr__(self) -> str:
+        return "<blocking client>"
+
+
+class BlockingRun(Generic[R_co]):
+    """A configured run that is not started, like `Run`. Nothing is stored before `start()`."""
+
+    def __init__(self, client: BlockingClient, run: Run[R_co]) -> None:
+        self.workflow, self.options = run.workflow, run.options
+        self._client = client
+        self._run = run
+        self._execution: BlockingExecution[R_co] | None = None
+
+    @property
+    def id(self) -> str | None:
+        """The run's id; None before the start."""
+        return None if self._execution is None else self._execution.id
+
+    @property
+    def status(self) -> RunStatus:
+        """The run's status; `pending` before the start."""
+        return RunStatus.PENDING if self._execution is None else self._execution.status
+
+    def start(self) -> BlockingExecution[R_co]:
+        """Start the run and return its handle. A second call returns the same handle."""
+        if self._execution is None:
+            [self._execution] = self._client._store([self._run], is_many=False)
+        return self._execution

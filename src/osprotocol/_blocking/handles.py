@@ -1,0 +1,249 @@
+"""What the blocking client returns: handles to runs and schedules, requests, and listings."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import os
+from collections.abc import Callable, Iterator
+from contextvars import copy_context
+from datetime import timedelta
+from functools import partial
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from osprotocol import _limits
+from osprotocol._blocking.mirror import Mirror, mirrored
+from osprotocol._blocking.mirrors import ExecutionMirror, RequestMirror, ScheduleMirror
+from osprotocol._blocking.routes import Route, drop_on_loop
+from osprotocol._client.caller import current_caller
+from osprotocol._client.engine_access import engine_of
+from osprotocol._client.pagination import Listing
+from osprotocol._client.responder import Responder, current_prompt
+from osprotocol._schedule import Schedule
+from osprotocol.client import Client
+from osprotocol.errors import InvalidOptionError, NoClientError, RunNotFoundError, UncommittedRunError
+from osprotocol.execution import Execution
+from osprotocol.protocol.request import Request
+from osprotocol.protocol.run import RunStatus
+from osprotocol.protocol.schedule import ScheduleInfo
+from osprotocol.workflow import Workflow
+
+T = TypeVar("T")
+R_co = TypeVar("R_co", covariant=True)
+
+
+class BlockingExecution(ExecutionMirror[R_co]):
+    """The handle to a run, for code without an event loop. It has the members of `Execution`, without ``await``."""
+
+    def __init__(self, route: Route, run_id: str, workflow: Workflow[..., R_co] | None) -> None:
+        self._way = route
+        self._id = run_id
+        self._workflow = workflow
+        self._is_committed = False
+        self._error: Exception | None = None
+        self._held: list[Execution[R_co]] = []
+        self._home: tuple[int, asyncio.AbstractEventLoop] | None = None
+
+    @staticmethod
+    def _of(execution: Execution[T], route: Route) -> BlockingExecution[T]:
+        handle: BlockingExecution[T] = BlockingExecution(route, execution.id, execution._workflow)
+        if execution._is_committed:
+            handle._hold(execution)
+        return handle
+
+    def _hold(self, execution: Execution[Any]) -> None:
+        self._held, self._home, self._is_committed = [execution], (os.getpid(), asyncio.get_running_loop()), True
+
+    def __del__(self, process: Callable[[], int] = os.getpid, drop: Callable[..., None] = drop_on_loop) -> None:
+        if self._home is not None and self._home[0] == process():
+            drop(self._home[1], self._held)
+
+    @property
+    def _route(self) -> Route:
+        return self._way
+
+    async def _source(self, client: Client) -> Execution[R_co]:
+        if self._error is not None:
+            raise self._error
+        if not self._held or engine_of(self._held[0]) is not engine_of(client):  # after a commit, a fork or a close
+            try:
+                found = client.get(self._id) if self._workflow is None else client.get(self._id, self._workflow)
+                self._hold(await found)
+            except RunNotFoundError:
+                if self._is_committed:
+                    raise
+                raise UncommittedRunError(self._id) from None
+        return self._held[0]
+
+    @property
+    def id(self) -> str:
+        """The id of the run."""
+        return self._id
+
+    @property
+    def status(self) -> RunStatus:
+        """The status of the run; `pending` while the transaction of its start is not committed."""
+        try:
+            status: RunStatus = self._forward(lambda execution: execution.status)
+        except UncommittedRunError:
+            return RunStatus.PENDING
+        return status
+
+    def result(self, timeout: float | timedelta | None = None) -> R_co:
+        """Wait until the run ends, or for at most `timeout` seconds, and return its result.
+
+        Raises:
+            TimeoutError: the run has not ended in time. It continues.
+            RunFailedError, RunTimedOutError: the run failed.
+            RunCancelledError: the run was cancelled.
+            UncommittedRunError: the run was started in a transaction that is not committed.
+        """
+
+        async def result(client: Client) -> R_co:
+            execution = await self._source(client)
+            if timeout is not None:
+                notices = engine_of(client).notices
+                notices.await_result(self._id)
+                if not (status := await execution.wait(timeout)).is_final:
+                    notices.give_up_result(self._id)
+                    seconds = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
+                    advice = "; is a worker running for its workflow?" if status is RunStatus.PENDING else ""
+                    raise TimeoutError(f"run {self._id} is still {status.value} after {seconds:g} s{advice}")
+            return await execution.result
+
+        return self._way.call(result, waits=True)
+
+    def attend(self, ask: Callable[[BlockingRequest], object]) -> RunStatus:
+        """Call `ask` in this thread for each open request, until the run ends. See `Execution.attend`.
+
+        `ask` is not interrupted if another person answers first.
+        """
+        if inspect.iscoroutinefunction(ask):
+            raise InvalidOptionError("ask", "must be a function without 'async' for the blocking client")
+
+        def call_ask(request: BlockingRequest, prompt: Any) -> None:
+            variables = copy_context()
+            variables.run(current_prompt.set, prompt)
+            variables.run(ask, request)
+
+        async def ask_in_caller(request: Request) -> None:
+            caller = current_caller.get()
+            assert caller is not None
+            await caller.run(partial(call_ask, BlockingRequest(request, self._way), current_prompt.get()))
+
+        status: RunStatus = self._forward(lambda execution: execution.attend(ask_in_caller), waits=True)
+        return status
+
+    def __repr__(self) -> str:
+        return f"<blocking execution {self._id}>"
+
+
+class BlockingRequest(RequestMirror):
+    """A `Request` whose methods block. It has the same fields."""
+
+    def __init__(self, request: Request, route: Route | None) -> None:
+        self._request = request
+        self._way = route
+
+    @property
+    def _route(self) -> Route:
+        if self._way is None:
+            raise NoClientError(f"request {self._request.id} was not read with a client")
+        return self._way
+
+    async def _source(self, client: Client) -> Request:
+        responder: Any = self._request._responder
+        if responder is not None and engine_of(responder) is engine_of(client):
+            return self._request
+        return Responder(engine_of(client), self._request.run_id).bind(self._request.model_copy())
+
+    @property
+    def seen(self) -> str:
+        """The revision and digest. Pass it with an answer to make sure that the request has not changed."""
+        return self._request.seen
+
+    if not TYPE_CHECKING:  # for a type checker every name would be there
+
+        def __getattr__(self, name: str) -> Any:
+            if name.startswith("_"):
+                raise AttributeError(name)
+            return getattr(self._request, name)
+
+    def __dir__(self) -> list[str]:
+        return [*super().__dir__(), *Request.model_fields]
+
+    def __eq__(self, other: object) -> bool:
+        return self._request == (other._request if isinstance(other, BlockingRequest) else other)
+
+    __hash__ = None  # type: ignore[assignment]
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return BlockingRequest, (self._request, None)
+
+    def __repr__(self) -> str:
+        return f"Blocking{self._request!r}"
+
+
+class BlockingSchedule(ScheduleMirror):
+    """The handle to a schedule, whose methods block. It has the members of `Schedule`."""
+
+    def __init__(self, schedule: Schedule, route: Route) -> None:
+        self._schedule = schedule
+        self._way = route
+
+    @property
+    def _route(self) -> Route:
+        return self._way
+
+    async def _source(self, client: Client) -> Schedule:
+        if engine_of(self._schedule) is not engine_of(client):
+            self._schedule = Schedule(engine_of(client), self._schedule.info)
+        return self._schedule
+
+    @property
+    def info(self) -> ScheduleInfo:
+        """The schedule as this process last saw it."""
+        return self._schedule.info
+
+    def __repr__(self) -> str:
+        return repr(self._schedule)
+
+
+class BlockingListing(Generic[T]):
+    """One page of a list. A ``for`` loop continues through all later pages.
+
+    Attributes:
+        items: the items of the page.
+        next_cursor: leads to the next page; None on the last one.
+    """
+
+    def __init__(self, route: Route, make: Callable[[Client], Listing[Any]]) -> None:
+        self._way = route
+        self._make = make
+        self.items: tuple[T, ...]
+        self.items, self.next_cursor = self._read(None)
+
+    def _read(self, cursor: str | None) -> tuple[tuple[T, ...], str | None]:
+        async def read(client: Client) -> tuple[tuple[T, ...], str | None]:
+            listing = self._make(client)
+            page = await (listing if cursor is None else listing._read(_limits.PAGE_SIZE, cursor))
+            return mirrored(page.items, self._way), page.next_cursor
+
+        return self._way.call(read)
+
+    def __iter__(self) -> Iterator[T]:
+        yield from self.items
+        cursor = self.next_cursor
+        while cursor is not None:
+            items, cursor = self._read(cursor)
+            yield from items
+
+    def __bool__(self) -> bool:
+        return bool(self.items) or self.next_cursor is not None
+
+    def __repr__(self) -> str:
+        return f"BlockingListing(items={self.items!r}, next_cursor={self.next_cursor!r})"
+
+
+Mirror.converters |= {Execution: BlockingExecution._of, Request: BlockingRequest, Schedule: BlockingSchedule}
+Mirror.listing = BlockingListing

@@ -1,0 +1,144 @@
+"""Where a blocking call goes: to the connected client, else to the one that the process keeps for ``OSP_URL``."""
+
+from __future__ import annotations
+
+import os
+from abc import ABC, abstractmethod
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from contextvars import Context
+from dataclasses import dataclass
+from typing import Any, Final, TypeVar
+
+from osprotocol._blocking.background import background
+from osprotocol._blocking.call import Call, LoopBlockedError, reject_own_loop
+from osprotocol._client.current import Connected, Target, connected
+from osprotocol.client import Client
+from osprotocol.connect import target_of
+from osprotocol.errors import BlockingCallError, EngineClosedError, ForkedProcessError
+from osprotocol.workflow import OwnCode, running
+
+T = TypeVar("T")
+
+PATIENCE_S = 5.0
+"""How long a start waits for the loop of the connected client, before it uses a connection of its own."""
+_PATIENCE_OF_OTHER_CALLS: Final = 6
+"""As a multiple of that: they fail then."""
+
+redirect: Callable[[Target], Target] | None = None
+"""Set by the Django app, which keeps tests away from the real database."""
+
+
+class Route(ABC):
+    """The way from the caller's thread to a client."""
+
+    def call(self, function: Callable[[Client], Awaitable[T]], *, waits: bool = False) -> T:
+        """Await a function of the client on the client's loop. `waits` says that it waits for runs to move."""
+
+        async def with_client() -> T:
+            async with self.client() as client:
+                return await function(client)
+
+        reject_workflow_code()
+        return self._wait_for(with_client, waits)
+
+    @abstractmethod
+    def client(self) -> AbstractAsyncContextManager[Client]:
+        """On the loop: use the client, which stays connected meanwhile."""
+
+    @abstractmethod
+    def _wait_for(self, function: Callable[[], Awaitable[T]], waits: bool) -> T: ...
+
+    def for_start(self) -> Route:
+        """Return the route of a start."""
+        return self
+
+
+@dataclass(frozen=True)
+class OwnRoute(Route):
+    """To the client that the process keeps for a target. After a fork, that is the child's own."""
+
+    target: Target
+
+    def client(self) -> AbstractAsyncContextManager[Client]:
+        return background().client(self.target)
+
+    def _wait_for(self, function: Callable[[], Awaitable[T]], waits: bool) -> T:
+        own = background()
+        reject_own_loop(own.thread, "the blocking client")
+        return Call(own.loop, function, Context()).wait()
+
+
+class ConnectedRoute(Route):
+    """To a client that the program has connected on its own loop."""
+
+    def __init__(self, known: Connected) -> None:
+        self._known = known
+
+    @asynccontextmanager
+    async def client(self) -> AsyncIterator[Client]:
+        client: Any = self._known.client
+        yield client
+
+    def _wait_for(self, function: Callable[[], Awaitable[T]], waits: bool) -> T:
+        patience_s = PATIENCE_S * _PATIENCE_OF_OTHER_CALLS
+        try:
+            return self._new_call(function).wait(patience_s)
+        except LoopBlockedError:
+            raise BlockingCallError(
+                f"while the event loop of the connected client stands still, as it has for {patience_s:g} s",
+                "if that loop waits for this thread, let it use 'await asyncio.to_thread(...)'",
+            ) from None
+
+    def _new_call(self, function: Callable[[], Awaitable[T]]) -> Call[T]:
+        known = self._known
+        if known.process != os.getpid():
+            raise ForkedProcessError()
+        if not known.loop.is_running():
+            raise EngineClosedError()
+        reject_own_loop(known.thread, "the connected client")
+        return Call(known.loop, function, known.variables)
+
+    def for_start(self) -> Route:
+        """Return another route to the same runs if the loop stands still: it may be waiting for this thread."""
+        if self._known.target is None:
+            return self
+        try:
+            self._new_call(_nothing).wait(PATIENCE_S)
+        except LoopBlockedError:
+            return OwnRoute(self._known.target)
+        return self
+
+
+async def _nothing() -> None:
+    pass
+
+
+route_by_client: dict[object, Route] = {}
+"""The connected clients that have a route of their own, as that of the pytest fixture."""
+
+
+def current_route() -> Route:
+    """Return the route for a call that is made here and now."""
+    reject_workflow_code()
+    known = connected()
+    if known is not None and not known.loop.is_closed():
+        if known.process == os.getpid() and known.loop.is_running():
+            return route_by_client.get(known.client) or ConnectedRoute(known)
+        if known.target is not None:  # inherited through a fork, or between two `run_until_complete`
+            return OwnRoute(known.target)
+    target = target_of(None, None)
+    return OwnRoute(target if redirect is None else redirect(target))
+
+
+def reject_workflow_code() -> None:
+    """Reject a call in a workflow's own code, which every replay would make again."""
+    if isinstance(own := running.get(), OwnCode):
+        advice = "use ctx.start(...) or ctx.run(...), or move the call into a step without 'async'"
+        raise own.misused(BlockingCallError("in workflow code, because every replay would repeat the call", advice))
+
+
+def drop_on_loop(loop: Any, box: list[Any]) -> None:
+    """Empty a list on a loop. What it holds unregisters itself when it is freed, which only the loop may do."""
+    with suppress(RuntimeError):  # the loop is closed
+        loop.call_soon_threadsafe(box.clear, context=Context())

@@ -1,0 +1,52 @@
+"""`Starts`: the runs of one call of the blocking client, stored now or with a transaction of the caller."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any
+
+from osprotocol._blocking.handles import BlockingExecution
+from osprotocol._blocking.routes import Route
+from osprotocol._client.engine_access import engine_of
+from osprotocol._run import Run
+from osprotocol.client import Client
+from osprotocol.protocol.run import RunOptions
+
+Handles = list[BlockingExecution[Any]]
+
+
+@dataclass(frozen=True)
+class Starts:
+    """Runs of one workflow with the same options, whose arguments are checked.
+
+    Attributes:
+        is_many: they come from `start_many`, so each has the key of the options with its number.
+    """
+
+    route: Route
+    runs: list[Run[Any]]
+    options: RunOptions
+    is_many: bool
+
+    def with_options(self, **changes: Any) -> Starts:
+        """Return the same starts with other options."""
+        return replace(self, options=replace(self.options, **changes))
+
+    def store(self) -> Handles:
+        """Store the runs, and return their handles."""
+        return self.route.call(self._store_many if self.is_many else self._store_one)
+
+    async def _store_one(self, client: Client) -> Handles:
+        run = self.runs[0]._copy_for(engine_of(client))
+        run.options = self.options
+        return [BlockingExecution._of(await run.start_alone(), self.route)]
+
+    async def _store_many(self, client: Client) -> Handles:
+        workflow = self.runs[0].workflow
+        ids = await engine_of(client).start_many(workflow, [run._data for run in self.runs], self.options)
+        return [BlockingExecution(self.route, run_id, workflow) for run_id in ids]
+
+
+store: Callable[[Starts], Handles] = Starts.store
+"""Stores every start. The Django app replaces it with a function that honours ``atomic()``."""
