@@ -28,7 +28,7 @@ _MIRRORS = (
 )
 _EXTENDED = ("schedule",)
 """Written by hand, but with a call of the mirrored method."""
-_HEAD = '''# Written by `make docs` from the async classes. Do not edit.
+_HEAD = """# Written by `make docs` from the async classes. Do not edit.
 
 from typing import Generic, ParamSpec, TypeVar, overload
 from collections.abc import Iterator
@@ -41,7 +41,7 @@ from osprotocol.protocol.request import Approval, Delegation, RequestKind, Reque
 R = TypeVar("R")
 R_co = TypeVar("R_co", covariant=True)
 T = TypeVar("T")
-'''
+"""
 _OF_MODELS = """
     def to_wire(self) -> dict[str, Any]: ...
     def model_dump(self, **options: Any) -> dict[str, Any]: ...

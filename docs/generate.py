@@ -15,7 +15,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))
 
-from docs import cli_reference, event_reference, http_reference, limit_reference, python_reference  # noqa: E402
+from docs import blocking_types, cli_reference, event_reference, http_reference, limit_reference, python_reference  # noqa: E402
 from osprotocol._engine.engine import EmbeddedEngine  # noqa: E402
 from osprotocol._http.engine import HttpEngine  # noqa: E402
 from osprotocol.errors import OSProtocolError  # noqa: E402
@@ -146,6 +146,7 @@ def documents() -> list[Path]:
 
 
 if __name__ == "__main__":
+    blocking_types.PATH.write_text(blocking_types.stub(), encoding="utf-8")
     for document in documents():
         old = document.read_text(encoding="utf-8")
         new = generated(old)

@@ -3,8 +3,8 @@
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from osprotocol._definition.lifespans import lifespan
 from osprotocol._blocking import blocking, start
+from osprotocol._definition.lifespans import lifespan
 from osprotocol._run import Run
 from osprotocol._version import __version__
 from osprotocol.codec import StepCodec

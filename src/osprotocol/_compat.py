@@ -435,6 +435,7 @@ _MISMATCH = {"JournalMismatchError": ("_compat", "client.requests(kind='attentio
 _LEDGER = {"LedgerUnreachableError": ("_compat", "StoreError")}
 _OLD_NAMES: dict[str, Mapping[str, tuple[str, str | None]]] = {
     "client": {"current_client": ("_client.current", "the client that connect() returns")},
+    "connect": {"start": ("_blocking", "osprotocol.start")},
     "errors": _MISMATCH | _LEDGER,
     "errors.engine": _LEDGER,
     "errors.run": _MISMATCH,

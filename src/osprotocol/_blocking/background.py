@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import atexit
-import concurrent.futures.thread  # noqa: F401 - see `register_at_fork` below
+import concurrent.futures.thread
 import os
 import threading
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
-from contextvars import Context
+from contextvars import Context, copy_context
 from typing import Any, Final
 
 import osprotocol._engine.signals
@@ -19,6 +19,7 @@ from osprotocol._client import current
 from osprotocol._client.current import Target
 from osprotocol._client.engine_access import engine_of
 from osprotocol._error_log import ErrorLog
+from osprotocol._runtime import django_connections
 from osprotocol._sqlite.database import BUSY_MS, identity_of
 from osprotocol.client import Client
 from osprotocol.connect import connect
@@ -43,7 +44,7 @@ class _Shared:
         await client._open_unlisted()
         self.engine = engine_of(client)
         if self.engine.capabilities["callbacks"]:
-            self.engine.callbacks.uses_threads = True  # one caller's callback must not stop the calls of the others
+            self.engine.callbacks.off_the_loop = _in_new_thread
         self._file = None if self.path is None else identity_of(self.path)
         return client
 
@@ -64,6 +65,26 @@ class _Shared:
     def is_in_sqlite(self) -> bool:
         """Whether another thread may be executing SQLite's code for it."""
         return self.path is not None and not (self.engine.writer.is_settled and self.engine.readers.is_idle)
+
+
+async def _in_new_thread(callback: Callable[..., Any], *args: Any) -> Any:
+    """Call a callback where it may block, and use the blocking client, without stopping the calls of others."""
+    outcome: concurrent.futures.Future[Any] = concurrent.futures.Future()
+
+    def work() -> None:
+        if outcome.set_running_or_notify_cancel():
+            try:
+                with django_connections.released():
+                    value = callback(*args)
+            except BaseException as error:  # noqa: BLE001 - it is raised on the loop
+                is_ordinary = isinstance(error, Exception) and not isinstance(error, StopIteration)
+                outcome.set_exception(error if is_ordinary else RuntimeError(f"the callback raised {error!r}"))
+            else:
+                outcome.set_result(value)
+
+    threading.Thread(target=copy_context().run, args=(work,), name="osprotocol-callback", daemon=True).start()
+    value = await asyncio.wrap_future(outcome)
+    return await value if isinstance(value, Awaitable) else value
 
 
 class Background:

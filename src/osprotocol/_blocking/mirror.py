@@ -38,6 +38,7 @@ class Mirror:
     """Makes the mirror of a `Listing`. The module of the handles, which stands above this one, sets both."""
 
     def __init_subclass__(cls, of: type | None = None) -> None:
+        super().__init_subclass__()
         for name, member in ({} if of is None else members_of(of)).items():
             setattr(cls, name, _forwarder(name, member))
 

@@ -301,6 +301,18 @@ class EmbeddedEngine:
         self._cache_key(state)
         return StoredUpdate(self.store.here, self.store.owned.get(state.key, state), reply=state.id)
 
+    async def check_start(
+        self, workflow: Workflow[..., Any], inputs: Sequence[bytes], options: RunOptions, *, is_many: bool
+    ) -> None:
+        """Raise what a start would raise because of its options, without storing anything."""
+        self._check_open()
+        if is_many or self._membership is None:
+            reject_functions(options)
+        elif self.worker.queues is not None and workflow.queue not in self.worker.queues:
+            reject_functions(options, workflow.queue)
+        for data in inputs:
+            self.worker.starts.build(workflow, data, options)  # calls the key function of a limit
+
     async def _start_within(
         self, options: RunOptions, workflow: Workflow[Any, Any], start: c.Start, listener: Listener | None
     ) -> Update:

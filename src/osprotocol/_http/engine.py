@@ -46,6 +46,7 @@ from osprotocol.errors import (
     InvalidValueError,
     NotPermittedError,
     NotSupportedError,
+    UnknownWorkflowError,
     UnreachableError,
     WorkerNotFoundError,
     WrongLoopError,
@@ -208,6 +209,17 @@ class HttpEngine:
             return ids
 
         return await self._as_starters(options, post)
+
+    @_asking
+    async def check_start(
+        self, workflow: Workflow[..., Any], inputs: Sequence[bytes], options: RunOptions, *, is_many: bool
+    ) -> None:
+        """Raise what a start would raise because of its workflow or options, without storing anything."""
+        bodies.start_body(workflow.name, b"", options if is_many else workflow._keyed(options, inputs[0]))
+        if all(one.name != workflow.name for one in self._workflows):
+            self._workflows = await self._items(WorkflowInfo, "/workflows")  # the server may have been deployed since
+        if workflow.name not in (names := tuple(one.name for one in self._workflows)):
+            raise UnknownWorkflowError(workflow.name, names)
 
     async def _as_starters(self, options: RunOptions | None, post: Callable[[RunOptions | None], Awaitable[T]]) -> T:
         """Post a start, in a step or callback with the starters of its run."""

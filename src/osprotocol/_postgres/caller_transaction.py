@@ -5,11 +5,13 @@ from __future__ import annotations
 import inspect
 import json
 from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
 from typing import Any
 
 import psycopg
 from psycopg.rows import tuple_row
 
+from osprotocol._client.caller import waiting_caller
 from osprotocol._clock import US_PER_MS
 from osprotocol._engine.runs.admission import SIDE
 from osprotocol._lifecycle.commands import Start
@@ -17,8 +19,9 @@ from osprotocol._lifecycle.policy import Quota, parse_policy, with_starters
 from osprotocol._lifecycle.state import RUN_COLUMNS, Decision, Event, row_of
 from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._store.queries import read_queries, scalar
+from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import checksum
-from osprotocol.errors import InvalidOptionError
+from osprotocol.errors import IdempotencyConflictError, InvalidOptionError
 
 _SQL = read_queries("_postgres", "start.sql")
 _EVENT_COLUMNS = ("run", *Event._fields, "checksum")
@@ -28,32 +31,86 @@ Query = Callable[[str, Mapping[str, str]], Awaitable[Any]]
 
 
 def query_on(connection: Any, schema: str) -> Query:
-    """Return a `Query` on a connection of psycopg or SQLAlchemy, sync or async, or on an SQLAlchemy session.
+    """Return a `Query` on a connection of psycopg, SQLAlchemy or Django, or on an SQLAlchemy session.
+
+    For the blocking client, it runs in the caller's thread: the connection may belong to that thread, and a wait for
+    another transaction must not stop the loop that all callers share.
 
     Raises:
-        InvalidOptionError: it is none of them.
+        InvalidOptionError: it is none of them, or cannot be used from this kind of client.
     """
-    is_psycopg = isinstance(connection, psycopg.Connection | psycopg.AsyncConnection)
-    if not is_psycopg and not any(one.__module__.startswith("sqlalchemy.") for one in type(connection).__mro__):
-        kinds = "a psycopg 3 connection, or an SQLAlchemy connection or session"
-        raise InvalidOptionError("RunOptions.connection", f"must be {kinds}, not {connection!r:.80}")
+    caller, execute = waiting_caller(), _executor_of(connection)
+    if caller is None and execute is _on_django:
+        raise InvalidOptionError("RunOptions.connection", "of Django needs osprotocol.start() or osprotocol.blocking()")
+    if caller is not None and (execute is _on_async_psycopg or _is_from("sqlalchemy.ext.asyncio", connection)):
+        raise InvalidOptionError("RunOptions.connection", "is async; use 'await workflow.start(...)' with it")
 
     async def query(query_name: str, values: Mapping[str, str]) -> Any:
         sql = _SQL[query_name].replace("{schema}", f'"{schema}"')
         for name in values:
-            sql = sql.replace(f"{{{name}}}", f"%({name})s" if is_psycopg else f":{name}")
-        if not is_psycopg:
-            from sqlalchemy import text
-
-            return (await _awaited(connection.execute(text(sql), values))).scalar()
-        # Our own cursor: the connection's default may return other row types, or take other placeholders.
-        kind: Any = psycopg.Cursor if isinstance(connection, psycopg.Connection) else psycopg.AsyncCursor
-        cursor = kind(connection, row_factory=tuple_row)
-        await _awaited(cursor.execute(sql, values))
-        row = await _awaited(cursor.fetchone())
-        return None if row is None else scalar([row])
+            sql = sql.replace(f"{{{name}}}", f":{name}" if execute is _on_sqlalchemy else f"%({name})s")
+        job = partial(execute, connection, sql, values)
+        return await _awaited(job()) if caller is None else await caller.run(job)
 
     return query
+
+
+def _executor_of(connection: Any) -> Callable[[Any, str, Mapping[str, str]], Any]:
+    if isinstance(connection, psycopg.Connection):
+        return _on_psycopg
+    if isinstance(connection, psycopg.AsyncConnection):
+        return _on_async_psycopg
+    if _is_from("sqlalchemy", connection):
+        return _on_sqlalchemy
+    if _is_from("django", connection):
+        return _on_django
+    kinds = "a psycopg 3 connection, or an SQLAlchemy connection or session, or a connection of Django"
+    raise InvalidOptionError("RunOptions.connection", f"must be {kinds}, not {connection!r:.80}")
+
+
+def _is_from(package: str, connection: Any) -> bool:
+    return any(one.__module__.startswith(f"{package}.") for one in type(connection).__mro__)
+
+
+def _on_psycopg(connection: psycopg.Connection, sql: str, values: Mapping[str, str]) -> Any:
+    # Our own cursor: the connection's default may return other row types, or take other placeholders.
+    return _first(psycopg.Cursor(connection, row_factory=tuple_row).execute(sql, values).fetchone())
+
+
+async def _on_async_psycopg(connection: psycopg.AsyncConnection, sql: str, values: Mapping[str, str]) -> Any:
+    cursor = await psycopg.AsyncCursor(connection, row_factory=tuple_row).execute(sql, values)
+    return _first(await cursor.fetchone())
+
+
+def _on_sqlalchemy(connection: Any, sql: str, values: Mapping[str, str]) -> Any:
+    from sqlalchemy import text
+
+    async def first_of(outcome: Awaitable[Any]) -> Any:
+        return (await outcome).scalar()
+
+    outcome = connection.execute(text(sql), values)
+    return first_of(outcome) if inspect.isawaitable(outcome) else outcome.scalar()
+
+
+def _on_django(connection: Any, sql: str, values: Mapping[str, str]) -> Any:
+    """Use Django's cursor, which works with psycopg2 as well."""
+    with connection.cursor() as cursor:
+        cursor.execute(sql, values)
+        return _first(cursor.fetchone())
+
+
+def _first(row: tuple[Any, ...] | None) -> Any:
+    return None if row is None else scalar([row])
+
+
+async def can_store_on(connection: Any, schema: str, readers: ReaderPool) -> bool:
+    """Return whether a connection leads to the database of the runs, and may start runs there.
+
+    The servers are asked, because URLs do not tell: host names differ, and poolers and replicas stand in between.
+    """
+    ours = await readers.read(lambda reader: scalar(reader.rows(_SQL["identity"], ())))
+    query = query_on(connection, schema)
+    return await query("identity", {}) == ours and bool(await query("may_start", {"given": schema}))
 
 
 async def _awaited(outcome: Any) -> Any:
@@ -64,6 +121,9 @@ async def store_start(query: Query, decision: Decision, channel: str) -> int | N
     """Store the decision of a start, with a notification that is sent when the caller commits.
 
     Return the key of the run, which may already have existed; None if the new key belongs to another run.
+
+    Raises:
+        IdempotencyConflictError: this transaction, or one that it has waited for, used the key with another input.
     """
     state, payload = decision.state, NotifyPayload()
     payload.note(state, 1)
@@ -76,7 +136,11 @@ async def store_start(query: Query, decision: Decision, channel: str) -> int | N
         "news": next(iter(payload.texts())),
     }
     inserted = await query("start", values)
-    key = inserted if inserted is not None else await query("known", {"id": json.dumps([state.id])})
+    if inserted is not None:
+        return int(inserted)
+    key = await query("known", {"id": json.dumps([state.id])})
+    if key is not None and not await query("has_input", {"given": json.dumps([int(key), state.input_digest])}):
+        raise IdempotencyConflictError(state.id, state.workflow, state.idempotency_key or "", "")
     return None if key is None else int(key)
 
 

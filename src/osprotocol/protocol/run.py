@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum
 from functools import cache, cached_property
-from typing import Any, Protocol, runtime_checkable
+from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
 
 from osprotocol import _compat, _limits
 from osprotocol._invisible import strip_invisible
@@ -44,22 +44,26 @@ class RunStatus(StrEnum):
         return self in FINAL_STATUSES
 
 
-@runtime_checkable
-class Connection(Protocol):
-    """A database connection of psycopg or SQLAlchemy."""
+if TYPE_CHECKING:
 
-    @property
-    def execute(self) -> Any:
-        """Executes SQL."""
+    class _Executes(Protocol):
+        @property
+        def execute(self) -> Any: ...
 
+    class _HasCursor(Protocol):
+        @property
+        def cursor(self) -> Any: ...
 
-@runtime_checkable
-class CursorConnection(Protocol):
-    """A database connection of Django or psycopg2."""
+    Connection: TypeAlias = _Executes | _HasCursor
+else:
 
-    @property
-    def cursor(self) -> Any:
-        """Returns a cursor."""
+    class _Connections(type):
+        def __instancecheck__(cls, value: object) -> bool:
+            # From Python 3.12, a `Protocol` does not see through `django.db.connection`, which is a proxy.
+            return hasattr(value, "execute") or hasattr(value, "cursor")
+
+    class Connection(metaclass=_Connections):
+        """A database connection of psycopg, SQLAlchemy or Django."""
 
 
 _UNSTORABLE = re.compile(r"[\x00\ud800-\udfff]")
@@ -87,8 +91,8 @@ class RunOptions(Options):
         limit: how many runs may be unfinished at the same time, or start within a period.
         head_start_ms: milliseconds, or a timedelta, that the run moves ahead in the line of its limit.
         budget: what the run may spend before it asks a person.
-        connection: a psycopg or SQLAlchemy connection to the PostgreSQL database of the runs. The run starts in its
-            current transaction, and exists when you commit it.
+        connection: a psycopg, SQLAlchemy or Django connection to the PostgreSQL database of the runs. The run starts
+            in its current transaction, and exists when you commit it.
         by: who starts the run: a name, or several. ``four_eyes`` excludes them. Default: the operating-system user.
             On a server, they count in addition to the person of the token.
     """

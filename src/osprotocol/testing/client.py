@@ -86,7 +86,10 @@ class VirtualClient(Client):
             self._folder = tempfile.TemporaryDirectory(prefix="osprotocol-test-")
             self._path = Path(self._folder.name) / "runs.db"
         settings = {**self._settings, "durability": "off", "clock": self.clock, "ids": self.ids}
-        return await connect_hooked(self._path, purpose="test", **settings)._open_engine()
+        inner = connect_hooked(self._path, purpose="test", **settings)
+        engine = await inner._open_engine()
+        self._target = inner._target
+        return engine
 
     async def open(self) -> Self:
         """Connect. ``async with`` does this for you."""

@@ -52,6 +52,8 @@ class Callbacks:
         self._serves = serves
         self._queues: dict[str, deque[Callable[[], Awaitable[Any]]]] = {}
         self._runners: dict[str, asyncio.Task[None]] = {}
+        self.off_the_loop: Callable[..., Awaitable[Any]] | None = None
+        """Calls the plain functions, for a client whose loop serves many callers."""
 
     def on_changes(self, changes: dict[int, Change]) -> None:
         """Queue the callbacks for committed changes."""
@@ -122,7 +124,9 @@ class Callbacks:
         state = self._attempts[key].state if key in self._attempts else run
         if state is not None:
             variables.run(callback_starters.set, parse_policy(state.policy).starters)
-        if django_connections.runs_callbacks_in_thread and not inspect.iscoroutinefunction(function):
+        if self.off_the_loop is not None and not inspect.iscoroutinefunction(function):
+            function = partial(self.off_the_loop, function)
+        elif django_connections.runs_callbacks_in_thread and not inspect.iscoroutinefunction(function):
             function = django_connections.off_the_loop(function)
         try:
             value = variables.run(function, *args)

@@ -19,6 +19,22 @@ SELECT key, pg_catalog.pg_notify({channel}, {news}) FROM made;
 -- name: known
 SELECT key FROM {schema}.runs WHERE id = CAST({id} AS json) ->> 0;
 
+-- name: has_input
+SELECT input_digest = g.given ->> 1 FROM {schema}.runs, (SELECT CAST({given} AS json) AS given) AS g
+WHERE key = CAST(g.given ->> 0 AS bigint);
+
+-- Tells one database from all others, also from its copies. No setting of the session changes it.
+-- name: identity
+SELECT pg_catalog.concat(EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()), ' ', oid)
+FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database();
+
+-- name: may_start
+SELECT pg_catalog.bool_and(pg_catalog.has_schema_privilege(n.oid, 'USAGE') AND CASE c.relkind
+  WHEN 'S' THEN pg_catalog.has_sequence_privilege(c.oid, 'USAGE, UPDATE')
+  ELSE pg_catalog.has_table_privilege(c.oid, 'INSERT') AND pg_catalog.has_table_privilege(c.oid, 'SELECT') END)
+FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
+WHERE n.nspname = CAST({given} AS text) AND c.relname IN ('runs', 'journal', 'journal_ids');
+
 -- As bytes, which no client_encoding changes.
 -- name: policy
 SELECT pg_catalog.convert_to(policy, 'UTF8') FROM {schema}.runs WHERE key = CAST(CAST({given} AS json) ->> 0 AS bigint);

@@ -1,0 +1,177 @@
+"""Starts of the blocking client that honour ``atomic()``: they join the transaction, or wait for its commit."""
+
+from __future__ import annotations
+
+import logging
+from contextlib import nullcontext
+from contextvars import copy_context
+from dataclasses import replace
+from typing import Any
+from weakref import WeakKeyDictionary
+
+from django.db import connections, transaction
+from django.db.backends.base.base import BaseDatabaseWrapper
+from django.utils.connection import ConnectionProxy
+
+from osprotocol import _limits
+from osprotocol._blocking import starts as all_starts
+from osprotocol._blocking.handles import BlockingExecution
+from osprotocol._blocking.starts import Handles, Starts
+from osprotocol._client.engine_access import engine_of
+from osprotocol._ids import derived_id, random_uuid
+from osprotocol.client import Client
+from osprotocol.django.isolation import keep_tests_away
+from osprotocol.errors import RunNotFoundError
+
+_log = logging.getLogger("osprotocol")
+_can_join: WeakKeyDictionary[Any, dict[tuple[str, ...], bool]] = WeakKeyDictionary()
+"""By engine, and by the settings of a connection."""
+
+
+def activate() -> None:
+    """Make the blocking client honour Django's transactions and tests. Call it once ``OSP_URL`` is set."""
+    all_starts.store = _store
+    keep_tests_away()
+
+
+def open_blocks(connection: Any) -> list[Any]:
+    """Return the open ``atomic()`` blocks of a connection, except those of a test, which never commit."""
+    return [block for block in connection.atomic_blocks if not block._from_testcase]
+
+
+def _store(starts: Starts) -> Handles:
+    given: Any = starts.options.connection
+    if given is None:
+        atomic = candidates = [one for one in connections.all(initialized_only=True) if open_blocks(one)]
+    elif isinstance(given, ConnectionProxy | BaseDatabaseWrapper):
+        chosen = connections[given.alias] if isinstance(given, ConnectionProxy) else given
+        starts, candidates = starts.with_options(connection=None), [chosen]
+        atomic = candidates if open_blocks(chosen) else []
+    else:
+        return starts.store()
+    if len(candidates) == 1 and _joins(starts, candidates[0]):
+        return _store_within(starts, candidates[0])
+    return _store_after(starts, atomic) if atomic else starts.store()
+
+
+# -------------------------------------------------------------------------------- in the transaction
+
+
+def _joins(starts: Starts, connection: Any) -> bool:
+    """Return whether the runs can be stored on a connection, with the same effect as elsewhere."""
+    limit = starts.options.limit or starts.runs[0].workflow.options.limit
+    if (
+        connection.vendor != "postgresql"
+        or open_blocks(connection) != connection.atomic_blocks
+        or starts.options.has_functions
+        or any(len(run._data) > _limits.PAYLOAD_BYTES for run in starts.runs)
+        or (starts.is_many and limit is not None and limit.when_full != "wait")
+    ):
+        return False
+    place = tuple(str(connection.settings_dict.get(name)) for name in ("HOST", "PORT", "NAME", "USER", "OPTIONS"))
+
+    async def ask(client: Client) -> bool:
+        engine: Any = engine_of(client)
+        if engine.name != "embedded" or engine.store.path is not None:
+            return False
+        from osprotocol._postgres.caller_transaction import can_store_on
+
+        known = _can_join.setdefault(engine, {})
+        if place not in known:
+            known[place] = await can_store_on(connection, engine.store.address.schema, engine.readers)
+        return known[place]
+
+    return starts.route.call(ask)
+
+
+def _store_within(starts: Starts, connection: Any) -> Handles:
+    joined = starts.with_options(connection=connection)
+    with transaction.atomic(connection.alias) if starts.is_many else nullcontext():  # all of them or none
+        return [handle for one in _singly(joined) for handle in one.store()]
+
+
+def _singly(starts: Starts) -> list[Starts]:
+    """Split the starts of `start_many` into single ones, each with its key."""
+    if not starts.is_many:
+        return [starts]
+    key = starts.options.idempotency_key
+    singles = [replace(starts, runs=[run], is_many=False) for run in starts.runs]
+    return singles if key is None else [one.with_options(idempotency_key=f"{key}/{n}") for n, one in enumerate(singles)]
+
+
+# ---------------------------------------------------------------------------------- after the commit
+
+
+def _store_after(starts: Starts, atomic: list[Any]) -> Handles:
+    """Return handles now, and store the runs when all these connections have committed.
+
+    A key determines the id of its run on every engine and server, so a start without a key gets a random one.
+    """
+    workflow, given_key = starts.runs[0].workflow, starts.options.idempotency_key
+    key = given_key or starts.route.call(lambda client: _new_key(engine_of(client)))
+    keys = [f"{key}/{number}" for number in range(len(starts.runs))] if starts.is_many else [key]
+    ids = [derived_id(workflow.name, one) for one in keys]
+    if starts.route.call(lambda client: _check(client, starts, None if given_key is None else ids)):
+        return starts.store()  # this starts nothing, and reports another input at once
+    handles: Handles = [BlockingExecution(starts.route, run_id, workflow) for run_id in ids]
+    waiting = _Waiting(starts.with_options(idempotency_key=key), handles, {one.alias for one in atomic})
+    for connection in atomic:
+        connection.on_commit(AfterCommit(waiting, connection.alias))
+    return handles
+
+
+async def _new_key(engine: Any) -> str:
+    return f"commit-{engine.ids.secret()[:26] if engine.name == 'embedded' else random_uuid()}"
+
+
+async def _check(client: Client, starts: Starts, ids: list[str] | None) -> bool:
+    """Raise now what the start would raise after the commit. Return whether runs with all these ids exist."""
+    engine: Any = engine_of(client)
+    inputs = [run._data for run in starts.runs]
+    await engine.check_start(starts.runs[0].workflow, inputs, starts.options, is_many=starts.is_many)
+    try:
+        for run_id in ids or ():
+            await engine.get(run_id)
+    except RunNotFoundError:
+        return False
+    return ids is not None
+
+
+class _Waiting:
+    """Starts that wait for the commits of some databases. After a rollback, Django forgets them."""
+
+    def __init__(self, starts: Starts, handles: Handles, aliases: set[str]) -> None:
+        self._starts = starts
+        self._handles = handles
+        self._aliases = aliases
+        self._variables = copy_context()  # they say who starts the runs
+
+    def on_commit(self, alias: str) -> None:
+        if alias not in self._aliases:
+            return
+        self._aliases.remove(alias)
+        if self._aliases:
+            return
+        try:
+            stored = self._variables.run(self._starts.store)
+        except Exception as error:  # noqa: BLE001 - it is logged, and the handles raise it
+            # Raising would make Django skip the later callbacks, and with them the other starts of the transaction.
+            name, ids = self._starts.runs[0].workflow.name, ", ".join(handle.id for handle in self._handles[:5])
+            _log.exception("the transaction is committed, but run %s of workflow %r was not started", ids, name)
+            for handle in self._handles:
+                handle._error = error
+        else:
+            for handle, found in zip(self._handles, stored, strict=True):
+                handle._id, handle._is_committed = found.id, True  # ``when_full="join"`` may have found another run
+
+
+class AfterCommit:
+    """The callback that Django gets. A second call has no effect."""
+
+    def __init__(self, waiting: _Waiting, alias: str) -> None:
+        self._waiting = waiting
+        self._alias = alias
+
+    def __call__(self) -> None:
+        """Store the runs, unless they wait for another database too."""
+        self._waiting.on_commit(self._alias)
