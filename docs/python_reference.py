@@ -42,6 +42,7 @@ _SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
         testing,
         ("verify", "Verifier", "connect", "VirtualClient", "VirtualClock", "People", "Person", "Given", "Message"),
     ),
+    ("The pytest fixture", testing, ("BlockingVirtualClient", "BlockingClock")),
 )
 _RETURNED = {"Client": Schedule}
 """A class without a public name, shown after the class whose method returns it."""
@@ -50,6 +51,10 @@ _OBJECTS = {
     "CurrentStep": "current_step()",
     "VirtualClient": "client",
     "VirtualClock": "clock",
+    "BlockingClient": "runs",
+    "BlockingExecution": "run",
+    "BlockingVirtualClient": "osp",
+    "BlockingClock": "osp.clock",
     "RunSnapshot": "snapshot",
 }
 """What the documents call an object, where that is not the name of its class in lower case."""

@@ -57,13 +57,17 @@ if TYPE_CHECKING:
     Connection: TypeAlias = _Executes | _HasCursor
 else:
 
-    class _Connections(type):
+    class _Connections(type(Protocol)):
         def __instancecheck__(cls, value: object) -> bool:
             # From Python 3.12, a `Protocol` does not see through `django.db.connection`, which is a proxy.
             return hasattr(value, "execute") or hasattr(value, "cursor")
 
-    class Connection(metaclass=_Connections):
+    class Connection(Protocol, metaclass=_Connections):
         """A database connection of psycopg, SQLAlchemy or Django."""
+
+        @property
+        def execute(self) -> Any:
+            """Executes SQL. Django's connection has a `cursor` instead."""
 
 
 _UNSTORABLE = re.compile(r"[\x00\ud800-\udfff]")

@@ -136,7 +136,14 @@ class People:
         self._person_by_name = {person.name: person for person in persons}
         self._acting: set[asyncio.Task[None]] = set()
         self._answering: list[str] = []
+        self._has_newcomers = False
         self.moves = 0
+
+    def add(self, person: Person) -> Person:
+        """Add a person, and return that person. With the fixture ``osp``, they also see the requests that are open."""
+        self._person_by_name[person.name] = person
+        self._has_newcomers = True
+        return person
 
     def __getitem__(self, name: str) -> Person:
         return self._person_by_name[name]
@@ -158,8 +165,15 @@ class People:
             if request.status == "open":
                 await self._show(client, clock, request)
 
+    async def _show_open(self, client: Client, clock: VirtualClock) -> None:
+        """Show the open requests to the people who were added since the last call."""
+        if self._has_newcomers:
+            self._has_newcomers = False
+            async for request in client.requests():
+                await self._show(client, clock, request)
+
     async def _show(self, client: Client, clock: VirtualClock, request: Request) -> None:
-        for person in self._person_by_name.values():
+        for person in list(self._person_by_name.values()):
             is_known = any((one.id, one.revision) == (request.id, request.revision) for one in person.shown)
             if is_known or not await is_for(engine_of(client), request, person.name):
                 continue

@@ -1,0 +1,223 @@
+"""The client of the pytest fixture ``osp``: the blocking client over `testing.connect`.
+
+Runs move only during its calls, and each call returns when they have come to rest. So a test never races with a step.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import threading
+import time
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import ExitStack, contextmanager, nullcontext
+from contextvars import Context
+from datetime import datetime, timedelta
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from osprotocol._runtime import django_connections
+from osprotocol.client import Client
+from osprotocol.testing.client import VirtualClient, connect
+from osprotocol.testing.clock import VirtualClock
+from osprotocol.testing.people import People
+from osprotocol.testing.turns import Turns
+
+from osprotocol._blocking.background import background
+from osprotocol._blocking.call import Call
+from osprotocol._blocking.client import BlockingClient
+from osprotocol._blocking.routes import ConnectedRoute, Route, route_by_client
+from osprotocol._client.current import connected
+from osprotocol.engine import callback_starters
+from osprotocol.workflow import running
+
+if TYPE_CHECKING:
+    from osprotocol.django.testing import Lender
+
+T = TypeVar("T")
+
+PATIENCE_S = 60.0
+"""How long, in real time, runs may take to come to rest."""
+
+
+class _RestingClock(VirtualClock):
+    """A clock whose `settle` also waits for the running steps."""
+
+    turns: Turns | None = None
+
+    async def settle(self) -> None:
+        until = time.monotonic() + PATIENCE_S
+        with self.hold():
+            await super().settle()
+            while not self._is_quiet or not (self.turns is None or self.turns.is_idle):
+                if time.monotonic() > until:
+                    raise AssertionError(
+                        f"a step is still running after {PATIENCE_S:g} s, and each call of the fixture 'osp' waits for "
+                        "the running steps; to control a run during a step, use 'async with testing.connect()'"
+                    )
+                await super().settle()
+
+
+class _TestRoute(ConnectedRoute):
+    """Lets runs move during a call, and waits until they rest. Create it on the loop, inside the client's task."""
+
+    def __init__(self, client: VirtualClient, clock: _RestingClock, lender: Lender | None) -> None:
+        known = connected()
+        assert known is not None
+        super().__init__(known)
+        self._client = client
+        self._clock = clock
+        self._lender = lender
+        self._is_behind = False
+
+    def for_start(self) -> Route:
+        return self
+
+    def call(self, function: Callable[[Client], Awaitable[T]], *, waits: bool = False) -> T:
+        turns = self._clock.turns
+        has_turn = turns is not None and turns.thread == threading.get_ident()
+
+        async def without_turn(client: Client) -> T:
+            assert turns is not None
+            async with turns.yielded():
+                return await function(client)
+
+        if has_turn or running.get() is not None or callback_starters.get():  # a step cannot wait for its own end
+            return super().call(without_turn if has_turn and waits else function)
+        if waits or self._lender is None or self._lender.can_lend:
+            return super().call(lambda client: self._moving(partial(function, client), waits))
+        self._is_behind = True
+        return super().call(function)
+
+    async def _moving(self, call: Callable[[], Awaitable[T]], waits: bool) -> T:
+        clock = self._clock
+        with nullcontext() if clock.turns is None else clock.turns.opened():
+            self._is_behind = False
+            await self._client.people._show_open(self._client, clock)
+            await clock.settle()
+            clock._holds -= waits  # time jumps only while the test waits for a run
+            try:
+                return await call()
+            finally:
+                clock._holds += waits
+                task = asyncio.current_task()
+                if task is not None and not task.cancelling():
+                    await clock.settle()
+
+    def catch_up(self) -> None:
+        """Let the runs move that had to wait for the test's connections."""
+        if self._is_behind:
+            self.call(lambda _: asyncio.sleep(0))
+
+
+class BlockingClock:
+    """The virtual clock of the fixture ``osp``. It jumps by itself only while the test waits for a run."""
+
+    def __init__(self, route: Route, clock: VirtualClock) -> None:
+        self._route = route
+        self._clock = clock
+
+    @property
+    def moment(self) -> datetime:
+        """The current virtual time, in UTC."""
+        return self._clock.moment
+
+    def advance(self, duration: float | timedelta) -> None:
+        """Move the time forward by seconds or a timedelta, and wait for everything that becomes due on the way."""
+        self._holding(lambda: self._clock.advance(duration))
+
+    def advance_to(self, moment: datetime) -> None:
+        """Move the time forward to a moment. See `advance`."""
+        self._holding(lambda: self._clock.advance_to(moment))
+
+    def set(self, moment: datetime) -> None:
+        """Set the clock, forward or back, like a change of the system time."""
+
+        async def change() -> None:
+            self._clock.set(moment)
+
+        self._holding(change)
+
+    def settle(self) -> None:
+        """Wait until all runs wait for time or for people."""
+        self._holding(self._clock.settle)
+
+    def _holding(self, move: Callable[[], Awaitable[None]]) -> None:
+        async def call(_: Client) -> None:
+            with self._clock.hold():
+                await move()
+
+        self._route.call(call, waits=True)
+
+
+class BlockingVirtualClient(BlockingClient):
+    """The value of the fixture ``osp``. It has the members of `BlockingClient`.
+
+    Attributes:
+        clock: the virtual clock.
+        people: the scripted people; add one with ``osp.people.add(Person(...))``.
+        path: the temporary database.
+    """
+
+    def __init__(self, route: Route, client: VirtualClient) -> None:
+        self._way = route
+        self.clock = BlockingClock(route, client.clock)
+        self.people: People = client.people
+        self.path: Path = client.path
+
+    @property
+    def _route(self) -> Route:
+        return self._way
+
+
+@contextmanager
+def connect_blocking() -> Iterator[BlockingVirtualClient]:
+    """Connect a test client on the background loop. All blocking calls of the process go to it meanwhile."""
+    lender, clock = None, _RestingClock(autojump=True)
+    if django_connections.is_set_up():
+        from osprotocol.django.testing import Lender
+
+        lender = Lender()
+    client, loop = connect(clock=clock), background().loop
+    clock._holds += 1
+
+    async def open_client() -> _TestRoute:
+        clock.turns = None if lender is None else Turns(lender.lent)
+        with nullcontext() if clock.turns is None else clock.turns.opened():  # for lifespans
+            await client.open()
+        return _TestRoute(client, clock, lender)
+
+    async def close_client() -> None:
+        if clock.turns is None:
+            await client.close()
+            return
+        try:
+            clock.turns.cancel()
+            with clock.turns.opened():
+                if not clock.turns.is_idle:
+                    await client.crash()
+                await client.close()
+        finally:
+            clock.turns.remove()
+
+    with ExitStack() as stack:
+        stack.callback(lambda: Call(loop, close_client, Context()).wait())
+        route = route_by_client[client] = Call(loop, open_client, Context()).wait()
+        stack.callback(route_by_client.pop, client)
+        stack.enter_context(_as_default(client.path))
+        if lender is not None:
+            stack.enter_context(lender.committing_blocks(route.catch_up))
+        yield BlockingVirtualClient(route, client)
+
+
+@contextmanager
+def _as_default(path: Path) -> Iterator[None]:
+    """Lead other processes, such as those of steps, to the test's database."""
+    before, os.environ["OSP_URL"] = os.environ.get("OSP_URL"), str(path)
+    try:
+        yield
+    finally:
+        os.environ.pop("OSP_URL", None)
+        if before is not None:
+            os.environ["OSP_URL"] = before
