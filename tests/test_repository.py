@@ -63,7 +63,7 @@ DOORS = {
     "joserfc": ("server/sso/",),
     "slack_sdk": ("server/channels/slack/",),
     "cryptography": ("server/outbound/push.py",),
-    "sqlalchemy": ("_runtime/receipts/with_sqlalchemy.py",),
+    "sqlalchemy": ("_runtime/receipts/with_sqlalchemy.py", "_postgres/caller_transaction.py"),
     "watchfiles": ("cli/reload.py",),
     "numpy": ("_values/",),
     "pandas": ("_values/",),

@@ -7,4 +7,16 @@ from osprotocol.testing.people import Given, People, Person
 from osprotocol.testing.script import Message
 from osprotocol.testing.verifier import Verifier, verify
 
-__all__ = ["BlockingClock", "BlockingVirtualClient", "Given", "Message", "People", "Person", "Verifier", "VirtualClient", "VirtualClock", "connect", "verify"]
+__all__ = [
+    "BlockingClock",
+    "BlockingVirtualClient",
+    "Given",
+    "Message",
+    "People",
+    "Person",
+    "Verifier",
+    "VirtualClient",
+    "VirtualClock",
+    "connect",
+    "verify",
+]

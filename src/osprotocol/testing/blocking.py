@@ -15,21 +15,20 @@ from contextvars import Context
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
-
-from osprotocol._runtime import django_connections
-from osprotocol.client import Client
-from osprotocol.testing.client import VirtualClient, connect
-from osprotocol.testing.clock import VirtualClock
-from osprotocol.testing.people import People
-from osprotocol.testing.turns import Turns
+from typing import TYPE_CHECKING, TypeVar
 
 from osprotocol._blocking.background import background
 from osprotocol._blocking.call import Call
 from osprotocol._blocking.client import BlockingClient
 from osprotocol._blocking.routes import ConnectedRoute, Route, route_by_client
 from osprotocol._client.current import connected
+from osprotocol._runtime import django_connections
+from osprotocol.client import Client
 from osprotocol.engine import callback_starters
+from osprotocol.testing.client import VirtualClient, connect
+from osprotocol.testing.clock import VirtualClock
+from osprotocol.testing.people import People
+from osprotocol.testing.turns import Turns
 from osprotocol.workflow import running
 
 if TYPE_CHECKING:
