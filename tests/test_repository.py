@@ -64,6 +64,14 @@ DOORS = {
     "slack_sdk": ("server/channels/slack/",),
     "cryptography": ("server/outbound/push.py",),
     "sqlalchemy": ("_runtime/receipts/with_sqlalchemy.py", "_postgres/caller_transaction.py"),
+    "django": (
+        "django/",
+        "cli/django_project.py",
+        "_runtime/django_connections.py",
+        "_runtime/processes/django_setup.py",
+        "_runtime/receipts/",
+    ),
+    "asgiref": ("django/", "_runtime/django_connections.py"),
     "watchfiles": ("cli/reload.py",),
     "numpy": ("_values/",),
     "pandas": ("_values/",),
@@ -256,7 +264,7 @@ def place(path: Path, node: ast.AST) -> str:
 def own_texts() -> Iterator[Path]:
     """Every text file of the project that a person wrote, except this one."""
     for top in sorted(ROOT.iterdir()):
-        if top.name in {".git", ".venv", ".agents", ".bench", ".hypothesis"} or top.name.endswith("_cache"):
+        if top.name in {".git", ".venv", ".agents", ".django", ".bench", ".hypothesis"} or top.name.endswith("_cache"):
             continue
         for path in [top] if top.is_file() else top.rglob("*"):
             ours = path != Path(__file__) and not NOT_OURS & set(path.relative_to(ROOT).parts)

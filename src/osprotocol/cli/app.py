@@ -78,7 +78,7 @@ def invoke(arguments: list[str]) -> int:
             return ExitCode.USAGE
     try:
         if process_exit.is_ours:
-            django_project.load_settings()
+            django_project.set_up(command_in(arguments))
         # Another program's process may run further commands, and keep what Typer has built.
         code = load(command_in(arguments) if process_exit.is_ours else None)(
             args=arguments, prog_name="osp", standalone_mode=False

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import difflib
 import importlib
 import importlib.util
 import sys
@@ -11,6 +12,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+from osprotocol.cli import django_project
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.errors import OSProtocolError
 from osprotocol.workflow import Workflow, known_workflows
@@ -24,6 +26,8 @@ def load_workflow(target: str) -> Workflow[..., Any]:
     Raises:
         CommandError: the module cannot be imported, or does not have it, or has several and none was named.
     """
+    if _is_name(target):
+        return known_workflows()[target]
     place, name = _split(target)
     module = _load(place)
     if name is not None:
@@ -50,7 +54,7 @@ def load_workflows(targets: Sequence[str]) -> list[Workflow[..., Any]]:
     found: dict[str, Workflow[..., Any]] = {}
     for target in targets:
         place, name = _split(target)
-        own = [load_workflow(target)] if name is not None else _own(_load(place))
+        own = [load_workflow(target)] if name is not None or _is_name(target) else _own(_load(place))
         if not own:
             raise CommandError(
                 f"{place} has no workflow; decorate one with @workflow or @task", _CODE, ExitCode.NOT_FOUND
@@ -67,6 +71,8 @@ def load_selection(targets: Sequence[str]) -> frozenset[str] | None:
     Raises:
         CommandError: a target has no workflow.
     """
+    if django_project.has_app() and django_project.APP not in targets:  # every app's workflows are imported already
+        return frozenset(one.name for one in load_workflows(targets))
     modules = [target for target in targets if _split(target)[1] is None]
     load_workflows(modules)
     if len(modules) == len(targets):
@@ -77,7 +83,16 @@ def load_selection(targets: Sequence[str]) -> frozenset[str] | None:
 
 def named_workflows(targets: Sequence[str]) -> list[Workflow[..., Any]]:
     """The workflows that targets name, without those that only their modules bring along."""
-    return [load_workflow(target) for target in targets if _split(target)[1] is not None]
+    return [load_workflow(target) for target in targets if _split(target)[1] is not None or _is_name(target)]
+
+
+def _is_name(target: str) -> bool:
+    """Whether a target is only the name of a workflow, which is enough in a Django project."""
+    return target in known_workflows() and django_project.has_app() and not _has_workflows(sys.modules.get(target))
+
+
+def _has_workflows(module: ModuleType | None) -> bool:
+    return module is not None and bool(_own(module))
 
 
 def _split(target: str) -> tuple[str, str | None]:
@@ -91,7 +106,11 @@ def _split(target: str) -> tuple[str, str | None]:
 
 def _own(module: ModuleType) -> list[Workflow[..., Any]]:
     """The workflows in a module: its own, else those that it imported."""
+    if module.__name__ == django_project.APP:
+        return list(known_workflows().values())
     there = {one.name: one for one in vars(module).values() if isinstance(one, Workflow)}
+    if django_project.has_app():  # the workflows of Django's own tasks are not members of their module
+        there |= {name: one for name, one in known_workflows().items() if one.function.__module__ == module.__name__}
     own = [one for one in there.values() if one.function.__module__ == module.__name__]
     return own or list(there.values())
 
@@ -107,12 +126,21 @@ def _load(place: str) -> ModuleType:
         raise
     except ModuleNotFoundError as error:
         if error.name is not None and place.startswith(error.name):
-            raise CommandError(f"module {place!r} does not exist", _CODE, ExitCode.NOT_FOUND) from None
+            raise CommandError(_missing(place), _CODE, ExitCode.NOT_FOUND) from None
         raise _broken(place, error) from None
     except KeyboardInterrupt:
         raise
     except BaseException as error:  # noqa: BLE001 - the user's module may raise anything, SystemExit too
         raise _broken(place, error) from None
+
+
+def _missing(place: str) -> str:
+    if not django_project.has_app():
+        return f"module {place!r} does not exist"
+    names = list(known_workflows())
+    close = [name for name in names if name.endswith(f".{place}")] or difflib.get_close_matches(place, names, 1)
+    advice = f"did you mean {close[0]}?" if close else "'manage.py osp workflows' lists the workflows"
+    return f"there is no workflow or module {place!r}; {advice}"
 
 
 def _broken(place: str, error: BaseException) -> CommandError:
@@ -124,6 +152,8 @@ def _broken(place: str, error: BaseException) -> CommandError:
     text = error.msg if isinstance(error, SyntaxError) else str(error)
     if isinstance(error, RuntimeError) and "asyncio.run()" in text:
         text = "it runs a program when it is imported; put that below 'if __name__ == \"__main__\":'"
+    if type(error).__name__ == "AppRegistryNotReady" or "settings are not configured" in text:
+        return CommandError(f"cannot import {place}: Django is not set up; {django_project.ADVICE}", _CODE)
     return CommandError(f"cannot import {place}: {type(error).__name__}: {text}{where}", _CODE)
 
 
@@ -138,6 +168,10 @@ def _import_file(path: Path) -> ModuleType:
     if not path.is_file():
         raise CommandError(f"file {path} does not exist", _CODE, ExitCode.NOT_FOUND)
     path = path.resolve()
+    if django_project.has_app():  # a second import would define the workflows of an app's module twice
+        for loaded_module in list(sys.modules.values()):
+            if getattr(loaded_module, "__dict__", {}).get("__file__") == str(path):
+                return loaded_module
     name = path.stem
     loaded = sys.modules.get(name)
     if loaded is not None:

@@ -5,12 +5,14 @@ from __future__ import annotations
 import sys
 
 from django.apps import AppConfig
+from django.conf import settings
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.core.signals import setting_changed
 from django.utils.module_loading import autodiscover_modules
 
 from osprotocol._runtime import django_connections
+from osprotocol.django import transactions
 from osprotocol.django.settings import CHECK_TAG, apply_setting, apply_settings, check_deployment, check_settings
 
 _COMMANDS_THAT_CHECK = (["check"], ["osp"])
@@ -38,5 +40,10 @@ class OSProtocolConfig(AppConfig):
             raise ImproperlyConfigured("\n".join(errors))
         apply_settings()
         setting_changed.connect(apply_setting)
+        transactions.activate()
         django_connections.runs_callbacks_in_thread = True
         autodiscover_modules("workflows", "tasks")
+        if any(one.get("BACKEND", "").startswith("osprotocol.") for one in getattr(settings, "TASKS", {}).values()):
+            from osprotocol.django.backend import define_imported_tasks
+
+            define_imported_tasks()

@@ -34,7 +34,7 @@ def apply_setting(setting: str, **_: Any) -> None:
     if setting not in _VARIABLES:
         return
     value = getattr(settings, setting, None)
-    if value:
+    if value and isinstance(value, str | os.PathLike):  # `check_settings` reports other types
         _replaced.setdefault(setting, os.environ.get(setting))
         os.environ[setting] = os.fspath(value)
     elif setting in _replaced:

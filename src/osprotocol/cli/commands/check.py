@@ -14,6 +14,7 @@ import typer
 
 from osprotocol._clock import SystemClock
 from osprotocol._extras import require_extra
+from osprotocol.cli.django_project import or_project
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, to_json, write
 from osprotocol.cli.registry import command
@@ -31,7 +32,9 @@ _MAX_LISTED_PROBLEMS = 20
 @command("check")
 async def check(
     session: Session,
-    targets: Annotated[list[str], typer.Argument(metavar="TARGET...", help="Modules or files with the new code.")],
+    targets: Annotated[
+        list[str] | None, typer.Argument(metavar="[TARGET]...", help="Modules or files with the new code.")
+    ] = None,
     workflow: Annotated[
         str | None, typer.Option("--workflow", "-w", metavar="NAME", help="Only runs of this workflow.")
     ] = None,
@@ -45,6 +48,9 @@ async def check(
 
     if session.is_remote:
         raise NotSupportedError("check", session.scheme, "use --db on the server's machine, or with a backup")
+    targets = or_project(targets)
+    if not targets:
+        raise CommandError("no TARGET; use a module or file with the new code, such as: osp check flow.py")
     found: dict[str, list[ReplayResult]] = defaultdict(list)
     async with _database_file(session) as path:
         load_workflows(targets)

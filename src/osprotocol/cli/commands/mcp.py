@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from osprotocol._extras import require_extra
 from osprotocol._tasks import cancel_all
 from osprotocol.cli.commands.workers import Concurrency, Targets
+from osprotocol.cli.django_project import or_project
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.log_output import show_warnings
@@ -40,8 +41,9 @@ async def mcp(session: Session, targets: Targets = None, queue: Queues = None, c
     if session.interactive:
         say("waiting for an MCP client, which should start this command itself; press Ctrl-C to stop")
     input_fd, output_fd = _reserve_stdio()
-    selected = load_selection(targets or [])
-    queues = served_by(targets or [], selected, queue).queues
+    targets = [] if session.is_remote else or_project(targets)
+    selected = load_selection(targets)
+    queues = served_by(targets, selected, queue).queues
     import_module("osprotocol.server.agents.mcp")  # before the worker starts: the import would block its runs
     show_warnings()
     with Interrupts() as interrupts:

@@ -47,7 +47,7 @@ async def run(
     target: Annotated[
         str,
         typer.Argument(
-            metavar="TARGET", help="module:workflow or file.py:workflow. With a server: the workflow's name."
+            metavar="TARGET", help="module:workflow or file.py:workflow. With a server or Django: the workflow's name."
         ),
     ],
     words: Annotated[

@@ -23,6 +23,7 @@ from osprotocol.cli.commands.sso import (
     sso_settings,
 )
 from osprotocol.cli.commands.workers import DEFAULT_GRACE, Concurrency, Grace
+from osprotocol.cli.django_project import or_project
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.log_output import show_warnings
@@ -111,11 +112,12 @@ async def serve(
             f"{session.address!r} is a server, not a database; choose a database with --db, or unset OSP_URL"
         )
     grace_s = duration(grace, "--grace").total_seconds()
+    targets = or_project(targets)
     if reload and not is_supervised():
         return supervise(targets)
     share_memory()
-    selected = load_selection(targets or [])
-    served = served_by(targets or [], selected, queue)
+    selected = load_selection(targets)
+    served = served_by(targets, selected, queue)
     worker_options: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
     path = session.database()
     if path is not None and not path.exists():

@@ -7,6 +7,7 @@ from typing import Annotated, Any
 import typer
 
 from osprotocol import _limits
+from osprotocol.cli.django_project import has_app, or_project
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.log_output import show_warnings
@@ -58,6 +59,9 @@ async def worker(
     """
     if session.is_remote:
         raise NotSupportedError("worker", "http", "start 'osp serve' with the workflows on the server's machine")
+    targets = or_project(targets)
+    if not targets and has_app():
+        raise CommandError("no app has a workflow or task; define them in its workflows.py or tasks.py", "input")
     if not targets:
         raise CommandError("no TARGET; use a module or file with workflows, such as: osp worker flow.py", "input")
     grace_s = duration(grace, "--grace").total_seconds()
@@ -143,6 +147,7 @@ async def workflows(
     targets: Targets = None,
 ) -> None:
     """List the workflows of modules, files or a server."""
+    targets = targets if session.is_remote else or_project(targets)
     if targets:
         infos = [one.info for one in load_workflows(targets)]
     elif session.is_remote:

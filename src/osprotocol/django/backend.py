@@ -1,0 +1,238 @@
+"""`Backend`: executes the tasks of `django.tasks`, each as a workflow of one step."""
+
+from __future__ import annotations
+
+import inspect
+import json
+import sys
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any, cast
+
+from asgiref.sync import sync_to_async
+from django.apps import apps
+from django.core.exceptions import ImproperlyConfigured
+from django.db import connections
+from django.utils import timezone
+
+import osprotocol
+from osprotocol._clock import to_datetime
+from osprotocol._definition.queues import queue_name
+from osprotocol._runtime.core.running_steps import RunningStep
+from osprotocol._values.json import decode
+from osprotocol.context import current_step
+from osprotocol.django import task_results, tasks_api
+from osprotocol.django.transactions import open_blocks
+from osprotocol.errors import AmbiguousRunIdError, OSProtocolError, RunNotFoundError
+from osprotocol.protocol.run import RunStatus
+from osprotocol.task import task as define_task
+from osprotocol.workflow import Workflow, find_workflow
+
+_BACKEND_LABEL = "task-backend"
+_SETTINGS = ("BACKEND", "QUEUES", "OPTIONS")
+
+_task_by_workflow: dict[str, Any] = {}
+"""Filled when a task is defined. The database only has the key, so nothing but imported code is ever executed."""
+
+
+class Backend(tasks_api.BaseTaskBackend):
+    """The backend for ``TASKS``. `manage.py osp worker` executes its tasks.
+
+    Survives a crash: an enqueued task. One that was interrupted runs again; one that raised does not.
+    """
+
+    supports_defer = True
+    supports_async_task = True
+    supports_get_result = True
+    supports_priority = False
+
+    def __init__(self, alias: str, params: dict[str, Any]) -> None:
+        where = f"TASKS[{alias!r}]"
+        if not apps.is_installed("osprotocol.django"):
+            raise ImproperlyConfigured(f"{where} needs 'osprotocol.django' in INSTALLED_APPS")
+        if unknown := [*(name for name in params if name not in _SETTINGS), *params.get("OPTIONS", ())]:
+            raise ImproperlyConfigured(f"{where} has no option {unknown[0]!r}; it takes only BACKEND and QUEUES")
+        if isinstance(params.get("QUEUES"), str):
+            raise ImproperlyConfigured(f"{where}['QUEUES'] must be a list of names")
+        super().__init__(alias, params)
+        try:
+            for name in self.queues:
+                queue_name(name)
+        except OSProtocolError as error:
+            raise ImproperlyConfigured(f"{where}['QUEUES']: {error}") from None
+
+    def validate_task(self, task: Any) -> None:
+        """Check a task, and define its workflows. Django calls this for ``@task`` and for ``using()``."""
+        super().validate_task(task)
+        self._workflow_of(task)
+
+    def define(self, declared: Any) -> str:
+        """Define a workflow for each queue that ``using()`` may choose for a task. Return the name of its own."""
+        name: str = declared.module_path.encode("ascii", "backslashreplace").decode().replace("\\", "-")
+        for queue in {declared.queue_name, *self.queues}:
+            variant = name if queue == declared.queue_name else f"{name}:{queue}"
+            if getattr(_task_by_workflow.get(variant), "func", None) is not declared.func:
+                _define_workflow(variant, declared, queue)
+        return name
+
+    def _workflow_of(self, task: Any) -> Workflow[..., Any]:
+        declared = _declared(task)
+        name = self.define(declared)
+        if task.queue_name == declared.queue_name:
+            return find_workflow(name)
+        if task.queue_name not in self.queues:
+            raise tasks_api.InvalidTask(f"Workers do not know queue {task.queue_name!r}; list it in QUEUES.")
+        return find_workflow(f"{name}:{task.queue_name}")
+
+    def enqueue(self, task: Any, args: Sequence[Any], kwargs: dict[str, Any]) -> Any:
+        """Start the task's run. In ``atomic()``, it starts with the commit."""
+        super().validate_task(task)
+        workflow, start_at = self._workflow_of(task), task.run_after
+        if start_at is not None and timezone.is_naive(start_at):
+            start_at = timezone.make_aware(start_at, timezone.get_default_timezone())
+        is_declared = self.alias == _task_by_workflow[workflow.name].backend
+        workflow = workflow.with_options(
+            start_at=start_at, labels=None if is_declared else {_BACKEND_LABEL: self.alias}
+        )
+        args, kwargs = _as_json(args), _as_json(kwargs)
+        run = osprotocol.blocking().start(workflow, args, kwargs)
+        result = task_results.new_result(task, run.id, args, kwargs, timezone.now())
+        for connection in filter(open_blocks, connections.all(initialized_only=True)):
+            connection.on_commit(_Uncommitted(result))
+        tasks_api.signals.task_enqueued.send(type(self), task_result=result)
+        return result
+
+    def get_result(self, result_id: str) -> Any:
+        """Return the result with exactly this id.
+
+        Raises:
+            TaskResultDoesNotExist: there is no such run, or it is not one of a task that this process has imported.
+        """
+        missing = tasks_api.exceptions.TaskResultDoesNotExist
+        try:
+            run = osprotocol.blocking().get(str(result_id))
+        except (RunNotFoundError, AmbiguousRunIdError):
+            for connection in connections.all(initialized_only=True):
+                for _, callback, _ in connection.run_on_commit:
+                    if isinstance(callback, _Uncommitted) and callback.result.id == result_id:
+                        return replace(callback.result)
+            raise missing(result_id) from None
+        snapshot = run.snapshot
+        if snapshot.id != result_id:
+            raise missing(result_id)  # only its first characters
+        if snapshot.workflow not in _task_by_workflow:
+            raise missing(f"{result_id} is a run of {snapshot.workflow!r}, which is not a task of this process")
+        events = []
+        for event in run.events():
+            events.append(event)
+            if event.number >= snapshot.event:
+                break
+        given = events[0].data["input"] if events[0].large is None else run.read_value(events[0].large)
+        value = run.result() if snapshot.status is RunStatus.COMPLETED else None
+        task = _task_of(snapshot.workflow, snapshot.labels)
+        return task_results.stored_result(task, snapshot, events, given, value)
+
+
+def _as_json(value: Any) -> Any:
+    """Return a value after the round trip through JSON that Django specifies: a key such as 1 becomes "1"."""
+    return json.loads(json.dumps(tasks_api.normalize_json(value), allow_nan=False))
+
+
+class _Uncommitted:
+    """Keeps a result among the callbacks of its transaction, so it can be read until the commit or a rollback."""
+
+    def __init__(self, result: Any) -> None:
+        self.result = result
+
+    def __call__(self) -> None:
+        pass
+
+
+def _declared(task: Any) -> Any:
+    """Return a task as its decorator made it, before any ``using()``."""
+    found = getattr(sys.modules.get(task.func.__module__), task.func.__name__, None)
+    if isinstance(found, tasks_api.base.Task) and found.func is task.func:
+        return found
+    # It is being defined, or has another name than its function: then the first that we saw counts.
+    return next((one for one in _task_by_workflow.values() if one.func is task.func), task)
+
+
+def _task_of(workflow: str, labels: dict[str, str]) -> Any:
+    """Return the task as it was enqueued."""
+    declared = _task_by_workflow[workflow]
+    backend = labels.get(_BACKEND_LABEL, declared.backend)
+    return replace(declared, queue_name=find_workflow(workflow).queue, backend=backend, priority=0)
+
+
+def _define_workflow(name: str, declared: Any, queue: str) -> None:
+    def execute(args: list[Any] = [], kwargs: dict[str, Any] = {}) -> Any:  # noqa: B006 - they are only read
+        call = _Call(args, kwargs)
+        try:
+            value = _as_json(call.function())
+        except BaseException as error:
+            call.fail(error)
+            raise
+        call.succeed(value)
+        return value
+
+    async def execute_async(args: list[Any] = [], kwargs: dict[str, Any] = {}) -> Any:  # noqa: B006
+        call = await sync_to_async(_Call)(args, kwargs)  # receivers of signals may use the ORM
+        try:
+            value = _as_json(await call.function())
+        except (Exception, SystemExit) as error:
+            await sync_to_async(call.fail)(error)
+            raise
+        await sync_to_async(call.succeed)(value)
+        return value
+
+    function: Any = execute_async if inspect.iscoroutinefunction(declared.func) else execute
+    for attribute in ("__module__", "__name__", "__qualname__", "__doc__"):
+        setattr(function, attribute, getattr(declared.func, attribute))
+    define_task(name=name, queue=queue, raises=(Exception,))(function)
+    _task_by_workflow[name] = declared
+
+
+class _Call:
+    """One attempt of a task, in its step. Sends the signals.
+
+    Attributes:
+        function: the task's function, with its arguments.
+    """
+
+    def __init__(self, args: list[Any], kwargs: dict[str, Any]) -> None:
+        attempt = cast(RunningStep, current_step()).run
+        state, self._clock = attempt.state, attempt.worker.clock
+        task = _task_of(state.workflow, decode(state.labels))
+        self._sender = type(task.get_backend())
+        if state.epoch == 1:  # the first worker, which need not read what others did
+            result = task_results.new_result(task, state.id, args, kwargs, to_datetime(state.created_at))
+            task_results.mark_started(result, str(state.owner), to_datetime(state.started_at or state.created_at))
+        else:
+            result = task.get_backend().get_result(state.id)
+        self._result = result
+        context = [tasks_api.base.TaskContext(task_result=result)] if task.takes_context else []
+        self.function = partial(task.func, *context, *args, **kwargs)
+        tasks_api.signals.task_started.send(self._sender, task_result=result)
+
+    def succeed(self, value: Any) -> None:
+        task_results.mark_successful(self._result, value, to_datetime(self._clock.now()))
+        self._finish()
+
+    def fail(self, error: BaseException) -> None:
+        task_results.mark_raised(self._result, error, to_datetime(self._clock.now()))
+        self._finish()
+
+    def _finish(self) -> None:
+        # Django logs a receiver's exception, which must not change the outcome of a task that has had its effect.
+        tasks_api.signals.task_finished.send_robust(self._sender, task_result=self._result)
+
+
+def define_imported_tasks() -> None:
+    """Check ``TASKS``, and define the workflows of the apps' tasks that ``using(backend=...)`` may send here."""
+    modules = [sys.modules.get(f"{app.name}.tasks") for app in apps.get_app_configs()]
+    members = [member for module in modules if module is not None for member in vars(module).values()]
+    for backend in (tasks_api.backends[alias] for alias in tasks_api.backends):
+        for member in members if isinstance(backend, Backend) else ():
+            if issubclass(type(member), tasks_api.base.Task):
+                backend.define(_declared(member))

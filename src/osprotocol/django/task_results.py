@@ -1,0 +1,115 @@
+"""A run as the `TaskResult` of Django's tasks framework."""
+
+from __future__ import annotations
+
+import traceback
+from collections.abc import Sequence
+from datetime import datetime
+from typing import Any
+
+from django.conf import settings
+from django.utils import timezone
+
+from osprotocol._values.type_tags import name_of, subclass_named
+from osprotocol.django import tasks_api
+from osprotocol.errors import RunCancelledError, RunFailedError
+from osprotocol.protocol.events import Event
+from osprotocol.protocol.run import RunStatus
+from osprotocol.protocol.snapshot import RunSnapshot
+
+Status = tasks_api.base.TaskResultStatus
+
+
+class StoredError(tasks_api.TaskError):
+    """A `TaskError` that never imports the path which the database gave it."""
+
+    __slots__ = ()
+
+    @property
+    def exception_class(self) -> type[BaseException]:
+        """The class of the exception.
+
+        Raises:
+            ValueError: this process has not imported it.
+        """
+        found: type[BaseException] | None = subclass_named(self.exception_class_path, BaseException)
+        if found is None:
+            raise ValueError(f"{self.exception_class_path!r} is not an exception that this process has imported")
+        return found
+
+
+def new_result(task: Any, id: str, args: Sequence[Any], kwargs: dict[str, Any], enqueued_at: datetime) -> Any:
+    """Return the result of a task that has not started."""
+    return tasks_api.base.TaskResult(
+        task=task,
+        id=id,
+        status=Status.READY,
+        enqueued_at=_as_django(enqueued_at),
+        started_at=None,
+        last_attempted_at=None,
+        finished_at=None,
+        args=args,
+        kwargs=kwargs,
+        backend=task.backend,
+        errors=[],
+        worker_ids=[],
+    )
+
+
+def stored_result(task: Any, snapshot: RunSnapshot, events: Sequence[Event], given: Any, value: Any) -> Any:
+    """Return the result of a run, from its events, its input `given` and, if it has completed, its `value`."""
+    result = new_result(task, snapshot.id, given.get("args", ()), given.get("kwargs", {}), snapshot.created_at)
+    for event in events:
+        if event.type == "run.claimed":
+            mark_started(result, str(event.data["worker"]), event.at)
+    if snapshot.status is RunStatus.COMPLETED:
+        mark_successful(result, value, snapshot.ended_at)
+    elif snapshot.status in (RunStatus.FAILED, RunStatus.CANCELLED):
+        _mark_failed(result, _stored_error(snapshot, events), snapshot.ended_at)
+    elif snapshot.worker is None:
+        _set(result, status=Status.READY)  # it is paused, or its worker has stopped
+    return result
+
+
+def mark_started(result: Any, worker: str, at: datetime) -> None:
+    """Add an attempt."""
+    result.worker_ids.append(worker)
+    moment = _as_django(at)
+    _set(result, status=Status.RUNNING, started_at=result.started_at or moment, last_attempted_at=moment)
+
+
+def mark_successful(result: Any, value: Any, at: datetime | None) -> None:
+    """End a result with the task's return value."""
+    _set(result, status=Status.SUCCESSFUL, _return_value=value, finished_at=_as_django(at))
+
+
+def mark_raised(result: Any, error: BaseException, at: datetime) -> None:
+    """End a result with the task's exception."""
+    text = "".join(traceback.format_exception(error))
+    _mark_failed(result, StoredError(exception_class_path=name_of(type(error)), traceback=text), at)
+
+
+def _mark_failed(result: Any, error: StoredError, at: datetime | None) -> None:
+    _set(result, status=Status.FAILED, errors=[error], finished_at=_as_django(at))
+
+
+def _stored_error(snapshot: RunSnapshot, events: Sequence[Event]) -> StoredError:
+    if snapshot.error is None or snapshot.status is RunStatus.CANCELLED:
+        text = f"run {snapshot.id} was cancelled" + (f": {snapshot.cancel_reason}" if snapshot.cancel_reason else "")
+        return StoredError(exception_class_path=name_of(RunCancelledError), traceback=f"{text}\n")
+    failure: Any = next((event.data for event in reversed(events) if event.type == "step.failed"), {})
+    path = failure["raises"][0] if "raises" in failure else name_of(RunFailedError)
+    text = failure.get("traceback") or f"{snapshot.error.type}: {snapshot.error.message}"
+    return StoredError(exception_class_path=path, traceback=f"{text}\n")
+
+
+def _as_django(moment: datetime | None) -> datetime | None:
+    """Return an instant as ``timezone.now()`` would give it."""
+    if moment is None or settings.USE_TZ or timezone.is_naive(moment):
+        return moment
+    return timezone.make_naive(moment, timezone.get_default_timezone())
+
+
+def _set(result: Any, **values: Any) -> None:
+    for name, value in values.items():
+        object.__setattr__(result, name, value)  # it is frozen; Django's own backends do the same

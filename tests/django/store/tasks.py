@@ -1,0 +1,68 @@
+import asyncio
+from importlib import import_module
+
+from django.conf import settings
+
+api = import_module(settings.TASKS_PACKAGE)
+
+
+class OutOfStockError(Exception):
+    def __init__(self, item):
+        super().__init__(f"no {item} left")
+
+
+@api.task
+def add(a, b=0):
+    return a + b
+
+
+@api.task
+def echo(*args, **kwargs):
+    return args, kwargs
+
+
+@api.task
+def by_number():
+    return {1: "one"}
+
+
+@api.task
+def nothing():
+    pass
+
+
+@api.task
+def fail(item):
+    raise OutOfStockError(item)
+
+
+@api.task
+def not_json():
+    return {1, 2}
+
+
+@api.task
+async def add_later(a, b):
+    await asyncio.sleep(0)
+    return a + b
+
+
+@api.task
+async def fail_later():
+    raise KeyError("later")
+
+
+@api.task(takes_context=True)
+def look_around(context, word):
+    result = context.task_result
+    return [word, context.attempt, str(result.status), result.args, result.task.name, result.started_at is not None]
+
+
+@api.task(queue_name="mail")
+def send():
+    return "sent"
+
+
+@api.task(backend="immediate")
+def elsewhere():
+    return "moved"
