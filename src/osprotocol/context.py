@@ -214,6 +214,19 @@ class Context(ABC):
             InvalidOptionError: the workflow has an idempotency key, which child runs cannot have.
         """
 
+    async def start(self, workflow: Workflow[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> str:
+        """Start a run of a workflow or task and return its id, without waiting for it.
+
+        It is not a child run: it continues whatever becomes of this run. It has the options of the workflow, also
+        those of ``with_options``, and the starters of this run.
+
+        Survives a crash: the run and its id. It does not start twice, also not in a retry of this run.
+
+        Raises:
+            IdempotencyConflictError: the workflow's idempotency key was already used with another input.
+        """
+        raise NotImplementedError
+
     async def continue_with(self, *args: Any, **kwargs: Any) -> NoReturn:
         """End this chapter of the run: the workflow begins again from its first line with these arguments.
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 from unittest import mock
 
-from osprotocol import Context, Execution, current_step, step, workflow
+from osprotocol import Context, Execution, current_step, step, task, workflow
 from osprotocol._ids import Ids
 from osprotocol.errors import OSProtocolError, RunFailedError
 from osprotocol.workflow import known_workflows
@@ -90,7 +90,7 @@ def work(case: Case, database: str, history: History) -> History:
         is_down=lambda: not history.is_retried,
         recover=shift.recover,
         isolates=True,
-        names={"step": step, "workflow": workflow, "Context": Context},
+        names={"step": step, "task": task, "workflow": workflow, "Context": Context},
     )
     with (
         mock.patch.dict(known_workflows(), clear=True),

@@ -36,6 +36,7 @@ FOCUSES = {
     "retries": Focus((*_STEPS, "gather", "loop", "wait"), ("collected", "collected", "collected", "raised")),
     "sets": Focus(("map_set", "map_set", "step", "result", "child", "sleep"), ("none", "none", "raised", "collected")),
     "races": Focus(("step", *_WAITS, "race", "race", "loop", "gather", "child", "tenant"), ("none",)),
+    "tasks": Focus(("task", "start", "start", "step", "gather", "loop", "sleep"), ("none", "raised", "collected")),
 }
 
 _REPORT = "async def report(at, seen):\n    effect('report', at, *seen)"

@@ -25,6 +25,8 @@ from tests.oracle.world import HOST, TENANT, Answer, World
 
 _branch: contextvars.ContextVar[tuple[int, ...]] = contextvars.ContextVar("branch", default=())
 _attempt: contextvars.ContextVar[int] = contextvars.ContextVar("attempt", default=1)
+_STARTED = (-1,)
+"""The branch of the runs that `ctx.start` starts. Their effects come in no certain order."""
 
 
 @dataclass
@@ -58,7 +60,7 @@ def expected_of(case: Case) -> Expected:
             result, ledger = _call(case.program, name, is_down=False)
             effects |= Counter(entry for _, entry in ledger)
         else:
-            for branch in {branch for branch, _ in ledger}:
+            for branch in {branch for branch, _ in ledger if branch != _STARTED}:
                 expected.chains.append([entry for at, entry in ledger if at == branch[: len(at)]])
         assert result is not None
         expected.results.append(result)
@@ -77,7 +79,12 @@ def _call(program: Program, name: str, *, is_down: bool) -> tuple[str | None, li
         is_down=lambda: is_down,
         recover=lambda: None,
         isolates=False,
-        names={"step": _decorator(_Step), "workflow": _decorator(_Workflow), "Context": PlainContext},
+        names={
+            "step": _decorator(_Step),
+            "task": _decorator(_task),
+            "workflow": _decorator(_Workflow),
+            "Context": PlainContext,
+        },
     )
 
     async def call(module: Any) -> str | None:
@@ -120,8 +127,8 @@ class _VirtualLoop(asyncio.SelectorEventLoop):
         return []
 
 
-def _decorator(kind: type) -> Callable[..., Any]:
-    """`@step` or `@workflow`. Of all options, only the retries of a step change what a call does."""
+def _decorator(kind: Callable[..., Any]) -> Callable[..., Any]:
+    """`@step`, `@task` or `@workflow`. Of all options, only the retries of a step change what a call does."""
 
     def decorate(function: Any = None, /, *, retry: int = 0, **options: Any) -> Any:
         return partial(kind, retry=retry) if function is None else kind(function, retry)
@@ -160,6 +167,10 @@ class _Workflow:
     retry: int
 
 
+def _task(function: Callable[..., Any], retry: int) -> _Workflow:
+    return _Workflow(lambda ctx, *args, **kwargs: _Step(function, retry)(*args, **kwargs), 0)
+
+
 class _NextChapter(BaseException):
     pass
 
@@ -181,17 +192,23 @@ class PlainContext:
     async def step(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         return await _awaited(function(*args, **kwargs))
 
-    async def run(self, workflow: _Workflow, /, *args: Any) -> Any:
+    async def run(self, workflow: _Workflow, /, *args: Any, **kwargs: Any) -> Any:
         """Call a workflow. Each run and each chapter begins with the context variables of the host."""
         outer = TENANT.get()
         while True:
             TENANT.set(HOST)
             try:
-                return await workflow.function(self, *args)
+                return await workflow.function(self, *args, **kwargs)
             except _NextChapter as chapter:
                 args = chapter.args
             finally:
                 TENANT.set(outer)
+
+    async def start(self, workflow: _Workflow, /, *args: Any, **kwargs: Any) -> str:
+        outer = _branch.set(_STARTED)
+        await self.run(workflow, *args, **kwargs)
+        _branch.reset(outer)
+        return "id"
 
     async def continue_with(self, *args: Any) -> NoReturn:
         raise _NextChapter(*args)

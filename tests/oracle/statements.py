@@ -198,6 +198,30 @@ class StatementWriter(CallWriter):
         lines = _caught([f"await {call}"]) if way == "fail" else self._keep(scope, returned, call)
         return [f"{variable} = {self.pick(given.variants)}", *lines, f"seen.append(describe({variable}))"]
 
+    def task(self, scope: Scope) -> Lines:
+        """A task with every kind of parameter, as a child run."""
+        returned = self.kept()
+        return self._keep(scope, returned, f"ctx.run({self._task(scope, returned, may_fail=scope.may_fail)})")
+
+    def start(self, scope: Scope) -> Lines:
+        """A task as a run of its own."""
+        return [f"seen.append(type(await ctx.start({self._task(scope, self.kept(), may_fail=False)})).__name__)"]
+
+    def _task(self, scope: Scope, returned: Kind, *, may_fail: bool) -> str:
+        """Define a task, and return the arguments of a call."""
+        name, given, is_flaky = self.name("task"), self.kept(), not may_fail and self.chance(4)
+        parameters = (
+            f"at: str, /, given: {given.annotation}, size: int = 3, *rest: int, loud: bool = False, **more: str"
+        )
+        down = ", down=[at]" * (may_fail and self.chance(2))
+        body = [f"effect({name!r}, at, given, size, rest, loud, more, attempt(){down})", "change(given)"]
+        body += ["if attempt() == 1:", "    raise TimeoutError('busy')"] * is_flaky
+        head = f"{'async ' * self.chance(2)}def {name}({parameters}) -> {returned.annotation}:"
+        lines = [f"@task{'(retry=1)' * is_flaky}", head, *indented([*body, f"return {self.pick(returned.variants)}"])]
+        self.definitions.append("\n".join(lines))
+        call = self.pick(("{}", "given={}", "{}, 1, 2, 3", "{}, loud=True, at='x'", "size=0, given={}, other='y'"))
+        return f"{name}, {self._label(scope)}, {call.format(self.pick(given.variants))}"
+
     def workflow(self, name: str, parameters: str, returns: str, body: Lines, options: str = "") -> None:
         """Define a workflow."""
         head = f"async def {name}(ctx: Context, at: str{parameters}) -> {returns}:"

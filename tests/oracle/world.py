@@ -53,7 +53,7 @@ class World:
         recover: ends it. The code of a workflow that retries by itself calls this; else the person who retries does.
         isolates: whether what a step or a child changes stays there. This is where an engine departs from plain Python,
             so in the reference they change nothing.
-        names: `step`, `workflow` and `Context`.
+        names: `step`, `task`, `workflow` and `Context`.
     """
 
     record: Callable[[str], None]

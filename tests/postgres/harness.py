@@ -64,7 +64,7 @@ class SharedClient(VirtualClient):
 
     async def _open_engine_here(self) -> Engine:
         settings = {**self._settings, "durability": "off", "clock": self.clock, "ids": self.ids}
-        engine = await connect_hooked(self.url, **settings)._open_engine()
+        engine = await connect_hooked(self.url, purpose="test", **settings)._open_engine()
         if isinstance(self.clock, SharedClock):
             self.clock.engines.append(engine)
         return engine
@@ -132,7 +132,7 @@ class ApartHarness(PostgresHarness):
     def _client(self, **settings: Any) -> VirtualClient:
         if settings.get("worker") is False:
             return super()._client(**settings)
-        client = self._made(ApartClient, **settings, worker=False)
-        for_worker = {name: settings[name] for name in ("log_level", "concurrency") if name in settings}
+        client = self._made(ApartClient, **{**settings, "queues": None}, worker=False)
+        for_worker = {name: settings[name] for name in ("log_level", "concurrency", "queues") if name in settings}
         client.worker = self._made(SharedClient, beside=client, **{"log_level": logging.INFO, **for_worker})
         return client

@@ -15,6 +15,8 @@ MISSED = 1_000
 """Ticks that nobody could start are counted as far as this."""
 LABEL, TICK = "schedule", "scheduled-at"
 """The labels of a schedule's runs: its name, and the tick in ISO 8601 with milliseconds."""
+DECLARED = "schedule:declared"
+"""Who has set a schedule that a workflow declares. Setting it by hand makes it that person's."""
 
 
 class Tick(NamedTuple):

@@ -260,6 +260,8 @@ TITLE = ""
 """No label has this name, so the title of a run can be among them: it is searched, copied and kept as they are."""
 QUEUE = "=queue"
 """Nor this one. It has the queue that the starter's code named, for messages; the code of the workers decides."""
+START_STEP = "start "
+"""With the name of a workflow, the name of the step that records a `ctx.start`. No other step's name has a space."""
 OWN_LIMIT = "start"
 """The source of a limit that was given with the start of a run."""
 _new = object.__new__

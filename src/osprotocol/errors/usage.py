@@ -138,14 +138,12 @@ class ForeignAwaitError(UsageError):
     """A strict workflow awaited something other than a context operation."""
 
     code = "foreign-await"
-    _text = (
-        "workflow {workflow!r} awaits {what} at {where}, which is not durable; "
-        "use ctx.sleep or ctx.gather, or move it into a step"
-    )
+    _text = "workflow {workflow!r} awaits {what} at {where}, which is not durable; {advice}"
 
-    def __init__(self, workflow: str, where: str, what: str) -> None:
-        super().__init__(workflow, where, what)
+    def __init__(self, workflow: str, where: str, what: str, advice: str | None = None) -> None:
+        super().__init__(workflow, where, what, *(() if advice is None else (advice,)))
         self.workflow, self.where, self.what = workflow, where, what
+        self.advice = advice or "use ctx.sleep or ctx.gather, or move it into a step"
 
 
 class InvalidNameError(UsageError):

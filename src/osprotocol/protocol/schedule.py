@@ -30,6 +30,7 @@ class ScheduleInfo(Wire):
         overdue_since: the oldest start time that passed more than five seconds ago and that no worker has handled.
         problem: why it starts no runs, as the rest of a sentence that begins with its name; None if nothing is wrong.
         is_blocked: it skipped two or more runs in a row, and the run `skipped_for` has still not ended.
+        is_declared: it comes from ``schedule=`` in the decorator of its workflow.
         paused_at: when it was paused; None if it is not paused.
         paused_by: who paused it.
     """
@@ -49,6 +50,7 @@ class ScheduleInfo(Wire):
     overdue_since: Instant | None = None
     problem: str | None = None
     is_blocked: bool = False
+    is_declared: bool = False
     paused_at: Instant | None = None
     paused_by: str | None = None
     created_at: Instant

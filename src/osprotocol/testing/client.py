@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import logging
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any, Self
 
@@ -190,11 +190,14 @@ def connect(
     beside: VirtualClient | None = None,
     seed: int = 0,
     worker: bool = True,
+    queues: str | Iterable[str] | None = None,
     concurrency: int = 100,
     log_level: int = logging.INFO,
     linger_ms: int = FOR_GOOD_MS,
 ) -> VirtualClient:
     """Return a client with a temporary database, virtual time and repeatable ids. Use it with ``async with``.
+
+    It stores none of the schedules that decorators declare.
 
     Args:
         people: people who answer requests by script. Default: nobody.
@@ -207,6 +210,7 @@ def connect(
         beside: share the database, clock and ids of this client, like a second process.
         seed: the seed of the ids.
         worker: see `osprotocol.connect`.
+        queues: see `osprotocol.connect`. Default: all queues.
         concurrency: see `osprotocol.connect`.
         log_level: see `osprotocol.connect`.
         linger_ms: how many milliseconds, in real time, a worker holds a waiting run. Default: until the client closes.
@@ -218,6 +222,7 @@ def connect(
     linger_ms = _compat.default_for_none(linger_ms, _limits.LINGER_MS, "testing.connect", "linger_ms")
     settings = {
         "worker": worker,
+        "queues": queues,
         "concurrency": concurrency,
         "log_level": log_level,
         "linger_ms": 0 if always_park else linger_ms,

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from osprotocol._clock import US_PER_S
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._ids import Ids
-from osprotocol._lifecycle.state import Event, RequestState, RunState
+from osprotocol._lifecycle.state import START_STEP, Event, RequestState, RunState
 from osprotocol._run import Run
 from osprotocol._runtime.replay import COMPLETIONS
 from osprotocol._sqlite.backend import SqliteBackend
@@ -223,6 +223,11 @@ class Trial:
         for key, (state, events) in group.changes.items():
             self.states[key] = state
             self.events.setdefault(key, []).extend(events)
+            for event in events:
+                if event.type == "step.started" and (event.name or "").startswith(START_STEP):
+                    run_id = decode(event.value)["runId"]
+                    if run_id not in self.notes.runs:
+                        self.notes.starts.setdefault(run_id, f"{self.notes.runs[state.id]}/{event.position}")
         self.commits += any(events for _, events in group.changes.values())
         self.engine._on_commit(group)
 

@@ -65,6 +65,7 @@ class Notes:
     Attributes:
         stand_ins: what is called in place of a step's function.
         variables: is told of all code that runs; None if nobody wants to know.
+        starts: by the id of a run that `ctx.start` has started, the place of that call.
         unrecorded: steps that ran in a process that crashed before it stored their results.
         repeated: those of them that were executed again.
         failed: where a try of a step has raised.
@@ -78,6 +79,7 @@ class Notes:
     calls: dict[Spot, StepCall] = field(default_factory=dict)
     places: dict[Spot, str] = field(default_factory=dict)
     runs: dict[str, str] = field(default_factory=dict)
+    starts: dict[str, str] = field(default_factory=dict)
     endings: list[Ending] = field(default_factory=list)
     unrecorded: dict[Spot, StepCall] = field(default_factory=dict)
     repeated: dict[Spot, StepCall] = field(default_factory=dict)
@@ -139,7 +141,8 @@ class Watched(Placed):
     def start(self, code: Coroutine[Any, Any, Any]) -> None:
         """Name the run, whose journal has been read now."""
         state, runs = self.state, self._notes.runs
-        above = "" if state.parent_id is None else f"{runs[state.parent_id]}/{state.position}"
+        started_at = self._notes.starts.get(state.id, "")
+        above = started_at if state.parent_id is None else f"{runs[state.parent_id]}/{state.position}"
         self.run = runs[state.id] = f"{above}@{self.replay.chapter}"
         super().start(code)
 

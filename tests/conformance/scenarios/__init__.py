@@ -32,6 +32,7 @@ _FILES = (
     "maps",
     "first",
     "hosting",
+    "starting",
     "statuses",
     "pause",
     "paused_time",

@@ -19,6 +19,7 @@ from osprotocol.execution import Execution
 from osprotocol.protocol.events import Event
 from osprotocol.protocol.http import ROLES
 from osprotocol.protocol.run import RunOptions, RunStatus
+from osprotocol.task import task
 from osprotocol.workflow import Workflow, known_workflows, register
 from tests.protocol.event_samples import check_event
 
@@ -169,6 +170,12 @@ class Harness(ABC):
         # Any function may replace another. To forget that one first would let a commit's thread find neither.
         with mock.patch.object(sys.modules[register.__module__], "_origin", return_value=name):
             return register(Workflow(function, name=name, **settings))
+
+    def task(self, function: Callable[..., Any], **settings: Any) -> Workflow[..., Any]:
+        """Define a task for this scenario, with settings of `@task`."""
+        name = "-".join(function.__qualname__.split(".<locals>."))
+        self._defined.add(name)
+        return task(name=name, **settings)(function)
 
     def forget(self, workflow: Workflow[..., Any]) -> None:
         """No process knows the workflow any more."""

@@ -291,7 +291,12 @@ def _entries(records: Iterable[Recorded]) -> tuple[c.Entry, ...]:
 
 
 def _entries_of(one: Recorded) -> Iterator[tuple[int, c.Entry]]:
-    if one.begun is not None and one.kind == "step" and one.completed is None:
+    if one.begun is not None and one.kind == "step" and one.run_id is not None:
+        yield (
+            one.begun.number,
+            c.Entry("step.started", one.position, one.name, one.marked_digest, value=one.begun.value),
+        )
+    elif one.begun is not None and one.kind == "step" and one.completed is None:
         value = None if one.key is None else encode({KEY: one.key})
         yield one.begun.number, c.Entry("step.started", one.position, one.name, one.marked_digest, value=value)
     elif one.begun is not None and one.kind != "step":

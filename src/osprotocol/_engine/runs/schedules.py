@@ -16,7 +16,7 @@ from osprotocol._error_log import ErrorLog, describe
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle import schedules
 from osprotocol._lifecycle.policy import parse_policy, text_of, with_starters
-from osprotocol._lifecycle.schedules import LABEL, TICK, Schedule, Tick, tick_of
+from osprotocol._lifecycle.schedules import DECLARED, LABEL, TICK, Schedule, Tick, tick_of
 from osprotocol._lifecycle.state import OWN_LIMIT, RunState
 from osprotocol._lifecycle.ticks import check_rule, ticks_between
 from osprotocol._store.reader import Rows
@@ -107,7 +107,10 @@ def _advance(
 def _command(starts: StartCommands, schedule: Schedule, tick: int) -> c.Start:
     """Return the command that starts the run of a tick."""
     options = RunOptions.from_json(schedule.options)
-    start = starts.build(find_workflow(schedule.workflow), schedule.input.encode(), options, schedule.set_by)
+    workflow = find_workflow(schedule.workflow)
+    # A declared schedule passes no arguments, so each run gets the defaults that the code has now.
+    data = workflow.parameters.dump((), {}) if schedule.set_by == DECLARED else schedule.input.encode()
+    start = starts.build(workflow, data, options, schedule.set_by)
     labels = {**decode(start.labels), LABEL: schedule.name, TICK: to_iso(tick)}
     return start._replace(id=Tick(schedule.name, tick).run_id, labels=encode(labels))
 

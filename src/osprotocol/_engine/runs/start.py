@@ -175,17 +175,22 @@ async def check_same_input(
     readers: ReaderPool, workflow: Workflow[..., Any], start: c.Start, existing: RunState
 ) -> None:
     """Reject a key that was used with another input. The current type decodes both, so a new default is no conflict."""
-    digest, problem = existing.input_digest, ""
+    digest = existing.input_digest
     if existing.idempotency_key != start.idempotency_key:
         digest = await readers.read_small(lambda reader: digest_under_key(reader.rows, start, existing))
-    if digest == start.input_digest:
-        return
-    try:
+    if digest != start.input_digest:
         # For a start that joined a run with another input, only the digest is stored.
-        is_stored, given = digest == existing.input_digest, expanded(start.input or "")
+        is_stored = digest == existing.input_digest
         first = await readers.read(lambda reader: read_input(reader.rows, existing.key)) if is_stored else None
+        compare_inputs(workflow, start, existing, first)
+
+
+def compare_inputs(workflow: Workflow[..., Any], start: c.Start, existing: RunState, first: bytes | None) -> None:
+    """Reject a start whose input has another digest than the `first` one of its key, unless they decode alike."""
+    given, problem = expanded(start.input or ""), ""
+    try:
         data = given if isinstance(given, bytes) else given.encode()
-        if first is not None and workflow.parameters.is_same(first, digest, data):
+        if first is not None and workflow.parameters.is_same(first, existing.input_digest, data):
             return
     except InvalidValueError as error:
         problem = "; ".join(f"{path} {message}" for path, message in error.problems[:1])

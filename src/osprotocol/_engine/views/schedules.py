@@ -7,7 +7,7 @@ from typing import cast
 
 from osprotocol._clock import US_PER_S, to_datetime
 from osprotocol._error_log import describe
-from osprotocol._lifecycle.schedules import Schedule
+from osprotocol._lifecycle.schedules import DECLARED, Schedule
 from osprotocol._runtime.versions import Peer, codes_in
 from osprotocol._store.reader import Reader
 from osprotocol._values.json import decode
@@ -49,6 +49,7 @@ def info_of(reader: Reader, schedule: Schedule, now: int) -> ScheduleInfo:
         overdue_since=None if overdue_at is None else to_datetime(overdue_at),
         problem=problem,
         is_blocked=problem is None and not schedule.paused_at and _is_blocked(reader, schedule),
+        is_declared=schedule.set_by == DECLARED,
         paused_at=None if schedule.paused_at is None else to_datetime(schedule.paused_at),
         paused_by=schedule.paused_by,
         created_at=to_datetime(schedule.created_at),

@@ -8,7 +8,7 @@ from typing import Any
 from osprotocol._clock import to_datetime
 from osprotocol._engine.runs import admission, deadlocks
 from osprotocol._engine.views.events import shown_event, waiting_below
-from osprotocol._engine.views.workers import has_worker, unserved_queue
+from osprotocol._engine.views.workers import describe_unserved, has_worker, unserved_queue
 from osprotocol._lifecycle.snapshot import damaged_request, damaged_run, request_of, snapshot_of
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._store.interface import Reader
@@ -138,10 +138,7 @@ def _stuck(reader: Reader, state: RunState) -> str | None:
         return None
     name, queue = state.workflow, unserved_queue(reader, state)
     if queue is not None:
-        return (
-            f"no running worker serves queue {queue!r} for workflow {name!r}; "
-            f"start one with 'osp worker TARGET --queue {queue}'"
-        )
+        return describe_unserved(queue, name)
     return (
         f"no running worker has workflow {name!r}; start one with 'osp worker'. If you renamed the function, "
         f"add @workflow(name={name!r})"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from osprotocol import _limits
@@ -21,7 +22,10 @@ def has_worker(reader: Reader, run: RunState) -> bool:
 
 
 def unserved_queue(reader: Reader, run: RunState) -> str | None:
-    """For a run without a worker, return its queue; None if the queue is not the reason, or only the default one."""
+    """For a run without a worker, return its queue if that is the reason.
+
+    The newest worker that has imported the workflow knows its queue. Without one, it is the queue of the start.
+    """
     peers = map(Peer._make, reversed(reader.rows_for_display("living_workers")))
     known = [one for peer in peers if (one := known_in(peer.accepts).get(run.workflow)) is not None]
     if not known:
@@ -29,6 +33,18 @@ def unserved_queue(reader: Reader, run: RunState) -> str | None:
         return queue
     is_reason = known[0].queue != DEFAULT_QUEUE or not any(one.is_served for one in known)
     return known[0].queue if is_reason else None
+
+
+def describe_unserved(queue: str, workflow: str) -> str:
+    """Return why a run is stuck whose queue has no worker."""
+    advice = f"start one with 'osp worker TARGET --queue {queue}'"
+    return f"no running worker serves queue {queue!r} for workflow {workflow!r}; {advice}"
+
+
+def queue_named_in(stuck: str | None) -> str | None:
+    """Return the queue in a text of `describe_unserved`; None for any other text."""
+    found = re.match(r"no running worker serves queue '([^']+)'", stuck or "")
+    return None if found is None else found[1]
 
 
 def worker_info(row: tuple[Any, ...], now: int) -> WorkerInfo:

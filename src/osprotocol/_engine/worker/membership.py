@@ -11,6 +11,7 @@ from typing import Any
 
 from osprotocol import _limits
 from osprotocol._clock import US_PER_MS, US_PER_S, Clock
+from osprotocol._engine.worker.declared_schedules import DeclaredSchedules
 from osprotocol._engine.worker.deployed_limits import DeployedLimits
 from osprotocol._engine.worker.versions import columns_for, own_definitions, reconsider
 from osprotocol._engine.worker.worker import Worker
@@ -65,6 +66,7 @@ class Membership:
         self._revision: int | None = None
         self._is_checking = False
         self._limits = DeployedLimits(writer)
+        self._schedules = DeclaredSchedules(worker)
         self._stopped = False
         worker.claimer.on_evicted = self._evicted
 
@@ -168,6 +170,9 @@ class Membership:
             self._revision = revision
         if self._worker.key is not None and not self._stopped:
             await self._limits.update(self._worker.key, [(peer.key, peer.workflows) for peer in self._living])
+            living = [(peer.key, peer.accepts) for peer in self._living]
+            if await self._schedules.update(self._definitions, living) and self._worker.accepts:
+                self._worker.on_joined()  # sets the timer for the next tick
 
     def _update_peers(self, living: list[Peer]) -> None:
         self._living, now = living, self._clock.now()

@@ -13,8 +13,9 @@ from typing import Any
 from osprotocol import _limits
 from osprotocol._clock import Clock
 from osprotocol._engine.runs import overflow
+from osprotocol._engine.runs.detached import store_detached
 from osprotocol._engine.runs.start import StartCommands, existing_run, start_child
-from osprotocol._engine.worker.callbacks import Callbacks
+from osprotocol._engine.worker.callbacks import Callbacks, reject_functions
 from osprotocol._engine.worker.catch_up import catch_up
 from osprotocol._engine.worker.claimer import Claimer
 from osprotocol._engine.worker.completer import Completer
@@ -343,6 +344,20 @@ class Worker:
             self.loop.call_soon_threadsafe(function, *args)
 
     # ------------------------------------------------------ services for attempts
+
+    def start_detached(
+        self, transaction: Transaction, workflow: Workflow[..., Any], start: c.Start, starter: RunState
+    ) -> str:
+        """Start a run without a parent for the code of `starter`, and return its id."""
+        run_id, is_new = store_detached(transaction, workflow, start, starter)
+        if is_new:
+            self.callbacks.remember_options(run_id, workflow.run_options)
+        return run_id
+
+    def check_options(self, workflow: Workflow[..., Any]) -> None:
+        """Reject the functions in a start's options that only a worker of another queue could call."""
+        if not self.serves(workflow):
+            reject_functions(workflow.run_options, workflow.queue)
 
     def report_progress(self, attempt: Attempt, current: int, total: int, message: str | None) -> None:
         """Store the progress of a run."""

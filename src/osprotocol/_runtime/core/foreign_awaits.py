@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import types
 import warnings
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._runtime.failures import is_users
@@ -13,6 +14,8 @@ from osprotocol.errors import ForeignAwaitError
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
 
+_STARTS = frozenset(("Workflow.start", "Run.start", "Client.start", "Client.start_many"))
+
 
 def foreign_await(attempt: Attempt, coroutine: Any, awaited: Any) -> Exception | None:
     """Warn of a foreign await, once for each location. For a strict workflow, return the error instead."""
@@ -20,6 +23,9 @@ def foreign_await(attempt: Attempt, coroutine: Any, awaited: Any) -> Exception |
         return None
     location, what = await_location(coroutine), name_of(awaited)
     error = ForeignAwaitError(attempt.workflow.name, location, what)
+    if _is_starting_a_run(coroutine):
+        advice = "every replay starts another run. Use 'await ctx.start(workflow, ...)', or ctx.run for its result"
+        error = ForeignAwaitError(attempt.workflow.name, location, "the start of a run", advice)
     if attempt.workflow.strict:
         return error
     if location not in attempt.warned_locations:
@@ -39,13 +45,22 @@ def name_of(awaited: Any) -> str:
 
 def await_location(coroutine: Any) -> str:
     """Return the file and line at which the user's code in a suspended coroutine waits."""
-    location = "unknown"
+    places = [
+        f"{one.f_code.co_filename}:{one.f_lineno}" for one in _frames(coroutine) if is_users(one.f_code.co_filename)
+    ]
+    return places[-1] if places else "unknown"
+
+
+def _is_starting_a_run(coroutine: Any) -> bool:
+    return any(one.f_code.co_qualname in _STARTS and not is_users(one.f_code.co_filename) for one in _frames(coroutine))
+
+
+def _frames(coroutine: Any) -> Iterator[types.FrameType]:
+    """Yield the frames of a suspended coroutine, from the outermost."""
     while coroutine is not None:
         frame = getattr(coroutine, "cr_frame", None) or getattr(coroutine, "gi_frame", None)
         if frame is None:
             break
-        if is_users(frame.f_code.co_filename):
-            location = f"{frame.f_code.co_filename}:{frame.f_lineno}"
+        yield frame
         following = getattr(coroutine, "cr_await", None) or getattr(coroutine, "gi_yieldfrom", None)
         coroutine = following if isinstance(following, types.CoroutineType | types.GeneratorType) else None
-    return location

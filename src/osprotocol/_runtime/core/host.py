@@ -109,7 +109,7 @@ class Host(Protocol):
     async def call_back(self, key: int, name: str, function: Callable[..., Any], *args: Any) -> Any:
         """Call a user's function. An exception from it does not affect the run."""
 
-    # Child runs.
+    # Runs that the code starts.
 
     def start_command(self, workflow: Workflow[..., Any], data: bytes, options: RunOptions | None) -> c.Start:
         """Return the command that starts a run."""
@@ -118,6 +118,14 @@ class Host(Protocol):
         self, transaction: Transaction, start: c.Start, parent: RunState, position: str, before: str | None
     ) -> RunState:
         """Start a child run, which may continue the run `before`."""
+
+    def start_detached(
+        self, transaction: Transaction, workflow: Workflow[..., Any], start: c.Start, starter: RunState
+    ) -> str:
+        """Start a run without a parent for the code of `starter`, and return its id."""
+
+    def check_options(self, workflow: Workflow[..., Any]) -> None:
+        """Reject the functions in a start's options that only a worker of another queue could call."""
 
     def remember_options(self, run_id: str, options: RunOptions | None) -> None:
         """Keep options with functions for as long as this process lives."""

@@ -164,9 +164,9 @@ def old_child_digest(data: bytes) -> str:
 
 
 def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any], data: bytes) -> bool:
-    """Return whether a recorded child run has this input, when the current types decode both."""
-    begun = recorded.begun if recorded.kind == "child" else None
-    stored = begun and attempt.read(_input_of, attempt.worker.store, decode(begun.value)["runId"])
+    """Return whether the run that a record names has this input, when the current types decode both."""
+    run_id = recorded.run_id
+    stored = None if run_id is None else attempt.read(_input_of, attempt.worker.store, run_id)
     with suppress(InvalidValueError):
         return bool(stored and workflow.parameters.is_same(*stored, data, exactly=MARK in (recorded.digest or "")))
     return False
@@ -204,6 +204,8 @@ async def run_child(
         return _outcome(child, reusable.completed.value, reusable)
     if recorded is None and reusable is None:  # a child run that an earlier release started is not checked again
         workflow.output.check()
+        if workflow.run_options.has_functions:
+            attempt.worker.check_options(workflow)
         if losses:
             report_losses(attempt, workflow.parameters.what, list(losses), is_input=True, strict=workflow.strict)
     try:

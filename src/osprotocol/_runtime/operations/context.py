@@ -39,6 +39,7 @@ from osprotocol._runtime.operations.requests import ask_approval, ask_input, ask
 from osprotocol._runtime.operations.reuse import take_reusable
 from osprotocol._runtime.operations.run_input import load_input
 from osprotocol._runtime.operations.set_order import journal_order
+from osprotocol._runtime.operations.starts import start_run
 from osprotocol._runtime.operations.steps import execute_step
 from osprotocol._runtime.replay import PATCH
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
@@ -335,6 +336,9 @@ class EmbeddedContext(Context):
         if workflow is _compat.MISSING or kwargs or len(args) != len(workflow.parameters._names):
             workflow, args, kwargs = _compat.child_arguments(workflow, args, kwargs)
         return ContextOperation(self._attempt, "ctx.run", run_child, workflow, args, kwargs)
+
+    def start(self, workflow: Workflow[..., Any], /, *args: Any, **kwargs: Any) -> ContextOperation:
+        return ContextOperation(self._attempt, "ctx.start", start_run, workflow, args, kwargs)
 
     # -------------------------------------------------------------- chapters
 

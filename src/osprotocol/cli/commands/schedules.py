@@ -7,6 +7,7 @@ from typing import Annotated, Any
 
 import typer
 
+from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._lifecycle.ticks import zone_for_display, zone_named
 from osprotocol._schedule import Schedule
 from osprotocol.cli.commands.requests import By
@@ -89,7 +90,8 @@ async def schedule_add(
         alive = [one for one in await client.workers() if one.status == "alive"]
     session.write(schedule.info, f"{name} starts {schedule.info.workflow} {_next_run_text(schedule.info)}")
     if not session.json and not any(workflow.name in one.workflows for one in alive):
-        say(f"to start and execute its runs, start a worker: osp worker {shlex.quote(clean(target))}")
+        options = "" if workflow.queue == DEFAULT_QUEUE else f" --queue {workflow.queue}"
+        say(f"to start and execute its runs, start a worker: osp worker {shlex.quote(clean(target))}{options}")
 
 
 @command("list", schedules)
@@ -137,6 +139,7 @@ async def schedule_show(session: Session, name: Name) -> None:
             "Input": None if info.input == {} else short(to_json(info.input), 200),
             "Overlap": _TEXT_BY_OVERLAP[info.overlap],
             "Paused": f"{instant(info.paused_at)} by {info.paused_by}" if info.paused_at else None,
+            "Declared": "in the decorator of its workflow" if info.is_declared else None,
             "Problem": info.warning,
             "Skipped": skipped,
             "Missed": info.missed or None,
@@ -181,6 +184,8 @@ async def _change(session: Session, name: str, new_state: str, by: str | None) -
         }
         await action_by_state[new_state](by=by)
     session.write(schedule.info, f"{name} {new_state}")
+    if new_state == "deleted" and schedule.info.is_declared and not session.json:
+        say("a worker whose code declares it will store it again; remove schedule= from the decorator, or pause it")
 
 
 @command("backfill", schedules)

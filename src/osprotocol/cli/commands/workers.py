@@ -94,15 +94,15 @@ async def workers(session: Session) -> None:
         found = await client.workers()
     session.write_list(
         found,
-        ("WORKER", "NAME", "STATUS", "RUNS", "SEEN", "QUEUES", "WORKFLOWS"),
+        ("WORKER", "NAME", "STATUS", "RUNS", "SEEN", "WORKFLOWS", "QUEUES"),
         lambda one: (
             one.id,
             one.name,
             one.status,
             one.runs,
             when(one.seen_at),
-            ", ".join(one.queues),
             ", ".join(one.workflows),
+            ", ".join(one.queues),
         ),
         "no workers yet",
     )

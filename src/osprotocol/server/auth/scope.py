@@ -13,6 +13,7 @@ from typing import Any, Final, TypeVar
 from pydantic import BaseModel
 
 from osprotocol._engine.runs import deadlocks
+from osprotocol._lifecycle.state import START_STEP
 from osprotocol.engine import Engine, EventHead
 from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.events import Event, StepRecord
@@ -27,12 +28,14 @@ _OTHER_ERROR: Final = {"type": "ChildFailedError", "message": _OTHER_FAILURE}
 _CHILD_FAILURE: Final = re.compile(r"child run \S+ of workflow '([^']+)' ")
 """The start of the message of `ChildFailedError`, which continues with the child's error."""
 _NAMED_AFTER_CHILD: Final = ("child.started", "child.completed")
+_OF_STARTS: Final = ("step.started", "step.completed", "step.failed")
+"""The events that record a `ctx.start`, among other steps."""
 _FAILURES: Final = ("run.failed", "run.retrying", "run.cancelled")
 
 
 def may_reference_other_runs(event_type: str) -> bool:
     """Return whether events of a type can contain data of another run."""
-    return event_type.startswith("child.") or event_type in _FAILURES
+    return event_type.startswith("child.") or event_type in _FAILURES or event_type in _OF_STARTS
 
 
 class Scope:
@@ -79,12 +82,17 @@ class Scope:
 
     def step(self, step: StepRecord) -> StepRecord:
         """Filter a step record like `event`."""
+        if self._starts_hidden_run(step.name):
+            return step.model_copy(update={"name": START_STEP + OTHER_WORKFLOW, "result": None, "error": None})
         if step.kind != "child" or self._who.sees(step.name):
             error = self.without_child_errors(step.error)
             return step if error is step.error else step.model_copy(update={"error": error})
         error = None if step.error is None else ErrorInfo.model_validate(_OTHER_ERROR)
         changes = {"name": OTHER_WORKFLOW, "title": None, "result": None, "large": None, "error": error}
         return step.model_copy(update=changes)
+
+    def _starts_hidden_run(self, step: str | None) -> bool:
+        return step is not None and step.startswith(START_STEP) and not self._who.sees(step.removeprefix(START_STEP))
 
     def without_child_errors(self, value: V) -> V:
         """Replace each string in a value that quotes the error or traceback of a child in a hidden workflow."""
@@ -106,6 +114,8 @@ class Scope:
 
     async def _name_and_data(self, event: Event | EventHead) -> tuple[str | None, Any]:
         name, data = event.name, event.data
+        if self._is_limited and event.type in _OF_STARTS:
+            return (START_STEP + OTHER_WORKFLOW, None) if self._starts_hidden_run(name) else (name, data)
         if not self._is_limited or not may_reference_other_runs(event.type) or not isinstance(data, dict):
             return name, data
         if event.type in _NAMED_AFTER_CHILD and not self._who.sees(name or ""):

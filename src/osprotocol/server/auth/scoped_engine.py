@@ -277,12 +277,14 @@ class ScopedEngine:
         if self._who.workflows is None:
             return workers
         runs = await self._engine.readers.read(lambda reading: count_owned(reading, sees))
-        names = ("workflows", "child_workflows")
+        names, own = ("workflows", "child_workflows"), {info.queue for info in self.workflows()}
         limited = (
             one.model_copy(update={name: tuple(filter(sees, getattr(one, name))) for name in names}) for one in workers
         )
         return [
-            one.model_copy(update={"runs": runs[one.id]}) for one in limited if one.workflows or one.child_workflows
+            one.model_copy(update={"runs": runs[one.id], "queues": tuple(filter(own.__contains__, one.queues))})
+            for one in limited
+            if one.workflows or one.child_workflows
         ]
 
     async def schedules(self) -> list[ScheduleInfo]:

@@ -13,6 +13,7 @@ from fastapi.responses import HTMLResponse, Response
 
 from osprotocol import _limits
 from osprotocol._engine.runs.deadlocks import describe_cycle
+from osprotocol._engine.views.workers import queue_named_in
 from osprotocol._text.status import error_line
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.errors import RunNotFoundError
@@ -84,9 +85,11 @@ async def today_page(request: Request, here: Here, who: Reader) -> HTMLResponse:
     deadlocks = [
         cycle for cycle in await here.services.diagnostics.deadlocks() if all(who.sees(one.workflow) for one in cycle)
     ]
+    orphans = await _orphans(here, statistics, living) if living else {}
     overview = Overview(
         workers=len(living),
-        orphans=await _orphans(here, statistics, living) if living else {},
+        orphans=orphans,
+        queue_by_orphan=await _queues_of(here, list(orphans)),
         unhealthy=[worker for worker in living if worker.problem is not None],
         deadlocks=len(deadlocks),
         period=period.words,
@@ -132,6 +135,16 @@ async def _orphans(here: ScopedState, statistics: Statistics, living: list[Worke
         has_stuck = any(run.stuck for run in page.items)
         orphans[name] = orphans[name] - sum(not run.stuck for run in page.items) if has_stuck else 0
     return {name: runs for name, runs in orphans.items() if runs > 0}
+
+
+async def _queues_of(here: ScopedState, workflows: list[str]) -> dict[str, str]:
+    """By workflow, the queue whose lack of workers keeps its runs waiting."""
+    queues: dict[str, str] = {}
+    for name in workflows:
+        page = await here.client.runs(workflow=name, status=_WAITING, children=None)
+        if queue := next(filter(None, (queue_named_in(run.stuck) for run in page.items)), None):
+            queues[name] = queue
+    return queues
 
 
 def _address(start: datetime, end: datetime) -> str:

@@ -20,6 +20,7 @@ class Overview:
     Attributes:
         workers: the number of running workers.
         orphans: by workflow, the number of runs that cannot continue because no running worker has that workflow.
+        queue_by_orphan: the queues of those of these workflows whose queue has no worker.
         deadlocks: the number of cycles of runs that wait for each other's concurrency slots.
         period: the period that `ended` and `failed` cover, as text: ``24 hours``.
         ended: the number of runs that ended.
@@ -37,6 +38,7 @@ class Overview:
 
     workers: int = 1
     orphans: Mapping[str, int] = field(default_factory=dict)
+    queue_by_orphan: Mapping[str, str] = field(default_factory=dict)
     deadlocks: int = 0
     period: str = "24 hours"
     ended: int = 0
@@ -93,9 +95,14 @@ def _outage_sentences(overview: Overview) -> Iterable[str]:
     if not overview.workers:
         yield "No worker is running, so no run continues. Start one with 'osp worker'."
     elif overview.orphans:
-        names, runs = tuple(overview.orphans), count(sum(overview.orphans.values()), "run")
-        whose = f"{'workflow' if len(names) == 1 else 'workflows'} {listed(names)}"
-        yield f"No running worker has {whose}, so {runs} cannot continue."
+        queues = overview.queue_by_orphan
+        unknown = [name for name in overview.orphans if name not in queues]
+        for verb, noun, workflows in (("serves", "queue", list(queues)), ("has", "workflow", unknown)):
+            if workflows:
+                names = tuple(dict.fromkeys(queues.get(name, name) for name in workflows))
+                runs = count(sum(overview.orphans[name] for name in workflows), "run")
+                whose = f"{noun}{'s' * (len(names) > 1)} {listed(names)}"
+                yield f"No running worker {verb} {whose}, so {runs} cannot continue."
     if overview.deadlocks:
         yield f"Runs wait for each other's places in {count(overview.deadlocks, 'deadlock')}."
     if len(overview.unhealthy) == 1:

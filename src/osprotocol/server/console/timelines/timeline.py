@@ -47,7 +47,7 @@ class Bar:
         is_superseded: whether a later attempt of the run repeats it.
         is_inherited: whether it was copied from the run that this one retries or forks.
         event: the number of the event that holds its result or its request.
-        run_id: the id of the child run.
+        run_id: the id of the child run, or of the run that `ctx.start` started.
         by: who closed the request.
         progress: the progress that a running step reports.
         title: the step's title, if its function provides one.
@@ -307,7 +307,7 @@ class Timeline:
         self.running_steps.pop(key, None)
         bar.event = event.number
         bar.title = data.get("title")
-        bar.run_id = data.get("runId") if event.type == "child.started" else bar.run_id
+        bar.run_id = data.get("runId") if phase == "started" else bar.run_id
         if phase in ("retrying", "failed"):
             bar.arguments = data.get("arguments", bar.arguments)
         if phase == "retrying":

@@ -1,0 +1,135 @@
+"""`ctx.start`: starts a run that has no parent, once for a position of the code.
+
+The journal has it as a step. Its `step.started` is committed together with the new run and holds that run's id, so
+neither a crash nor a retry leaves any doubt about it.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.state import START_STEP
+from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.driver import Wait
+from osprotocol._runtime.core.mismatch import OperationCall, check_recorded
+from osprotocol._runtime.failures import error_info
+from osprotocol._runtime.operations.children import child_digest, has_input
+from osprotocol._runtime.operations.losses import report_losses
+from osprotocol._runtime.operations.reuse import take_reusable
+from osprotocol._values.json import decode, digest, encode
+from osprotocol.errors import FencedError, IdempotencyConflictError, InvalidOptionError
+from osprotocol.protocol.run import refuse_connection
+from osprotocol.workflow import Workflow
+
+if TYPE_CHECKING:
+    from osprotocol._lifecycle.state import Event
+    from osprotocol._runtime.replay import Recorded
+    from osprotocol._store.transaction import Operation, Transaction
+
+_KEY_MARK = "/"
+_KEY_CHARACTERS = 12
+
+
+class _StartCall(OperationCall):
+    """One call of `ctx.start`. Its digest covers the input and the idempotency key."""
+
+    __slots__ = ("attempt", "data", "key_digest", "position", "workflow")
+
+    def __init__(self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes) -> None:
+        key = workflow.run_options.idempotency_key
+        self.key_digest = "" if key is None else digest(encode(key).encode())[:_KEY_CHARACTERS]
+        super().__init__("step", START_STEP + workflow.name, child_digest(workflow, data) + _KEY_MARK + self.key_digest)
+        self.attempt = attempt
+        self.position = position
+        self.workflow = workflow
+        self.data = data
+
+    def differing(self, recorded: Recorded) -> dict[str, Any] | None:
+        if recorded.digest == self.digest:
+            return None
+        if (recorded.digest or "").rpartition(_KEY_MARK)[2] != self.key_digest:
+            return {"key": self.workflow.run_options.idempotency_key}
+        return None if has_input(self.attempt, recorded, self.workflow, self.data) else self.show()
+
+    def show(self) -> dict[str, Any]:
+        return {"input": decode(self.data)}
+
+    def load(self, outcome: str) -> object:
+        if not isinstance(run_id := decode(outcome), str):
+            raise TypeError("it is not the id of a run")
+        return run_id
+
+    def entry(self, type: str, value: Any) -> c.Entry:
+        return c.Entry(type, self.position, self.name, self.digest, None, encode(value))
+
+    def result_of(self, outcome: Event | c.Entry) -> str:
+        """Return the id in the record of its outcome, or raise its error."""
+        value = decode(outcome.value)
+        if outcome.type == "step.completed":
+            return str(value)
+        error = IdempotencyConflictError(*value["facts"])
+        vars(error).update(__osp_position__=self.position, __osp_terminal__=False)
+        raise error
+
+
+async def start_run(
+    attempt: Attempt, branch: Branch, workflow: Workflow[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> str:
+    """Start a run at the next position of a branch, and return its id."""
+    if not isinstance(workflow, Workflow):
+        raise InvalidOptionError("ctx.start", f"needs a @workflow or a @task, not {workflow!r:.60}")
+    data, losses = workflow.parameters.dump_with_losses(args, kwargs)
+    refuse_connection(workflow.run_options)
+    call = _StartCall(attempt, branch.next_position(), workflow, data)
+    recorded = check_recorded(attempt, call.position, call)
+    if recorded is not None and recorded.completed is not None:
+        if not attempt.replayed(branch, call.position):
+            await attempt.outcome(branch, call.position)
+        return call.result_of(recorded.completed)
+    recorded = recorded or await take_reusable(attempt, branch, call.position, call)
+    if recorded is not None and recorded.completed is not None:
+        return call.result_of(recorded.completed)
+    if recorded is None:
+        workflow.output.check()
+        attempt.worker.check_options(workflow)
+        if losses:
+            report_losses(attempt, workflow.parameters.what, list(losses), is_input=True, strict=workflow.strict)
+    await attempt.pass_boundary(branch, durable=False)
+    run_id = None if recorded is None else recorded.run_id
+    outcome = await _commit(call, branch) if run_id is None else call.entry("step.completed", run_id)
+    await attempt.conclude(branch, outcome)
+    return call.result_of(outcome)
+
+
+async def _commit(call: _StartCall, branch: Branch) -> c.Entry:
+    """Store the run together with the record of its id, and return the record of the call's outcome."""
+    attempt, options = call.attempt, call.workflow.run_options
+    start, wait = attempt.worker.start_command(call.workflow, call.data, options), Wait(loop=attempt.loop)
+
+    def begin(transaction: Transaction) -> c.Entry:
+        starter = transaction.state(attempt.key)
+        if not starter.is_owned(attempt.epoch):
+            raise FencedError(attempt.id)
+        try:
+            run_id = attempt.worker.start_detached(transaction, call.workflow, start, starter)
+        except IdempotencyConflictError as error:
+            return call.entry("step.failed", {**error_info(error), "attempts": 1, "facts": error.args})
+        transaction.apply(attempt.key, c.Record(attempt.epoch, (call.entry("step.started", {"runId": run_id}),)))
+        return call.entry("step.completed", run_id)
+
+    def on_committed(operation: Operation) -> None:
+        if operation.error is not None:
+            attempt.on_write_rejected(operation.error)
+        else:
+            attempt.resolve(wait, operation.result)
+
+    attempt.activate()
+    attempt.out.transact(begin, on_committed)
+    attempt.busy += 1
+    try:
+        outcome: c.Entry = await attempt.wait_on(branch, wait)
+    finally:
+        attempt.busy -= 1
+    return outcome

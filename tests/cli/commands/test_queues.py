@@ -1,0 +1,61 @@
+"""Queues from the terminal."""
+
+import pytest
+
+from tests.cli.conftest import Osp
+from tests.cli.terminal import OnTerminal
+
+pytestmark = pytest.mark.slow
+
+TASKS = """
+from osprotocol import task, workflow
+
+@task(queue="video")
+def transcode(pk: int) -> str:
+    return f"video {pk}"
+
+@task(schedule="@yearly")
+def clean_up() -> None: ...
+
+@workflow
+async def upload(ctx) -> str:
+    return await ctx.run(transcode, 7)
+"""
+
+
+@pytest.fixture(autouse=True)
+def _tasks(folder):
+    (folder / "shop.py").write_text(TASKS)
+
+
+@pytest.mark.parametrize(
+    ("line", "text"),
+    [
+        ("worker shop.py --queue default,vidoe", "did you mean 'video'?"),
+        ("worker shop.py:transcode", "is in queue 'video'; add --queue video"),
+        ("serve shop.py --queue mail", "The queues are: default, video"),
+        ("run shop.py:transcode 1 --detach --queue video", "leave it out"),
+    ],
+)
+def test_a_wrong_queue_is_an_error_at_start_up(osp: Osp, line: str, text: str) -> None:
+    said = osp(*line.split())
+    assert (said.code, text in said.err) == (2, True), said.err
+
+
+def test_osp_run_executes_the_queue_that_it_is_given_and_leaves_no_schedule(osp: Osp) -> None:
+    assert "video 1" in osp("run", "shop.py:transcode", "1", "--queue", "video").out
+    assert osp("schedule", "list", "--json").lines == []
+    assert osp("workers").out.rstrip().split("\t")[-1] == "video"
+
+
+def test_a_detached_run_and_the_doctor_name_the_queue(osp: Osp) -> None:
+    assert "osp worker shop.py:transcode --queue video" in osp("run", "shop.py:transcode", "1", "--detach").err
+    assert "no running worker serves queue 'video'" in osp("doctor").out
+
+
+def test_osp_run_says_that_a_child_waits_for_a_queue_until_its_worker_comes(folder) -> None:
+    with OnTerminal(folder, "run", "shop.py:upload") as following:
+        following.expect("no running worker serves queue 'video'")
+        with OnTerminal(folder, "worker", "shop.py", "--queue", "video") as worker:
+            worker.expect("executing runs of transcode;")
+            following.expect("video 7")
