@@ -48,7 +48,7 @@ async def test_no_path_lets_a_worker_claim_a_run_of_another_queue():
         await let_a_video_worker_continue(execution)
         await execution.approve(by="ann")
         await let_a_video_worker_continue(execution)
-        await web.clock.advance(1)
+        await web.clock.advance(60)
         await let_a_video_worker_continue(execution)
         again = await execution.retry()
         await let_a_video_worker_continue(again)
