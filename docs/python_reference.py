@@ -17,7 +17,7 @@ from osprotocol._schedule import Schedule
 from osprotocol.protocol._options import Options
 
 _SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
-    ("Define workflows and steps", osprotocol, ("workflow", "step", "task", "Workflow", "Step", "Task", "Run")),
+    ("Define workflows and steps", osprotocol, ("workflow", "step", "task", "lifespan", "Workflow", "Step", "Task", "Run")),
     ("Inside a workflow", osprotocol, ("current_context", "Context")),
     ("Inside a step", osprotocol, ("current_step", "CurrentStep", "StepCodec")),
     ("Connect", osprotocol, ("connect", "run")),
