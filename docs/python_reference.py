@@ -92,7 +92,7 @@ def _table(rows: list[tuple[str, str]]) -> list[str]:
 def _function(module: ModuleType, name: str, found: Any) -> tuple[str, str]:
     if not callable(found):
         return name, f"`{found!r}` in this version."
-    before = "await " if inspect.iscoroutinefunction(found) else "@" if name in ("workflow", "step") else ""
+    before = "await " if inspect.iscoroutinefunction(found) else "@" if name in ("workflow", "step", "task", "lifespan") else ""
     before += "" if module is osprotocol else f"{module.__name__.rpartition('.')[2]}."
     return f"{before}{name}{_call(found)}", _summary(found)
 

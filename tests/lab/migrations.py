@@ -37,7 +37,7 @@ STATEMENTS = 176
 """How many statements the opening of a file of version 1 has; a test counts them."""
 _STARTERS = 6
 _PATIENCE_S = 60.0
-_OLD_SCHEMA = Path(__file__).parents[1] / "store" / "schema-1.sql"
+_OLD_SCHEMA = Path(__file__).parents[1] / "sqlite" / "schema-1.sql"
 _WAITING = "waiting for an approval"
 _MOST_STEPS = 40
 """Calls of SQLite's progress handler, each after a few instructions, among which a kill is placed."""
