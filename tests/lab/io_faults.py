@@ -24,7 +24,7 @@ from tests.lab.io_plays import PLAYS
 from tests.lab.io_process import JumpingLoop, error_log, on_disk, run_on
 from tests.lab.io_trial import Play, Trial, count_case
 
-_OLD_SCHEMA = Path(__file__).parents[1] / "store" / "schema-1.sql"
+_OLD_SCHEMA = Path(__file__).parents[1] / "sqlite" / "schema-1.sql"
 
 
 def shared_memory() -> str | None:

@@ -45,7 +45,7 @@ from tests.store.stores import insert_old
 
 DATABASE = "home/runs.db"
 BACKUP = "home/backup.db"
-_OLD_SCHEMA = Path(__file__).parents[2] / "store" / "schema-1.sql"
+_OLD_SCHEMA = Path(__file__).parents[2] / "sqlite" / "schema-1.sql"
 _MOST_MOVES = 2_000
 _CHILDLESS = ("steps", "waiting", "people", "attempts")
 
