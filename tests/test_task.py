@@ -59,6 +59,17 @@ async def test_a_default_of_none_needs_no_optional_type():
         assert await (await greet.start()).result
 
 
+async def test_a_default_that_cannot_be_stored_comes_from_the_code():
+    missing = object()
+
+    @task
+    def look_up(key: str, default=missing, convert=lambda text: text.upper()) -> tuple[str, bool]:
+        return convert(key), default is missing
+
+    async with testing.connect():
+        assert await (await look_up.start("a")).result == ("A", True)
+
+
 def test_a_call_that_the_function_would_reject_starts_nothing():
     @task
     def resize(path: str, *, width: int) -> None: ...

@@ -13,7 +13,7 @@ from osprotocol._definition.callables import is_in_class
 from osprotocol._definition.options import StepOptions, task_settings
 from osprotocol._values.annotations import Annotations, parameters_of
 from osprotocol.context import Context
-from osprotocol.errors import DirectCallError, WorkflowDefinitionError
+from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.workflow import OwnCode, StepDefinition, Workflow, mark_step, register, running
 
 if TYPE_CHECKING:
@@ -89,12 +89,14 @@ class Task(Workflow[P, R], Generic[P, R, C]):
         """Call the function here and now, without a run and without the options.
 
         Raises:
-            DirectCallError: a workflow called it; every replay would call it again.
+            WorkflowDefinitionError: a workflow called it; every replay would call it again.
         """
         __tracebackhide__ = True
         is_workflow_call = bool(args) and isinstance(args[0], Context)
         if not is_workflow_call and isinstance(own := running.get(), OwnCode):
-            raise own.misused(DirectCallError(getattr(self, "__name__", self.name), "task"))
+            advice = f"write 'await ctx.run({self.function.__name__}, ...)', or use ctx.start"
+            problem = f"it was called directly, so every replay would run it again; {advice}"
+            raise own.misused(WorkflowDefinitionError(self.name, problem))
         function: Callable[..., Any] = self.function if is_workflow_call else self._step.function
         result: C = function(*args, **kwargs)
         return result
@@ -112,13 +114,13 @@ class Task(Workflow[P, R], Generic[P, R, C]):
 
 class _Decorator(Protocol):
     @overload
-    def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R, Coroutine[Any, Any, R]]: ...
+    def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R, Coroutine[None, None, R]]: ...
     @overload
     def __call__(self, function: Callable[P, R], /) -> Task[P, R, R]: ...
 
 
 @overload
-def task(function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R, Coroutine[Any, Any, R]]: ...
+def task(function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R, Coroutine[None, None, R]]: ...
 @overload
 def task(function: Callable[P, R], /) -> Task[P, R, R]: ...
 @overload

@@ -175,7 +175,7 @@ class _Shift:
             await worker.rest()
             if await self._deliver(worker):
                 continue
-            if all([(await run.refresh()).status.is_final for run in runs]):
+            if all([(await run.refresh()).status.is_final for run in runs]) and not await _has_started_runs(worker):
                 if not history.is_retried:
                     history.failed = [run.id for run in runs if "outage" in (await _ending(worker, run)).text]
                 if not any(run.id in history.failed for run in runs):
@@ -238,6 +238,11 @@ class _Shift:
             await client.send("note", answer.value, key=name, id=name)
         del due[name]
         return True
+
+
+async def _has_started_runs(process: Process) -> bool:
+    """Whether a run that `ctx.start` has started is unfinished."""
+    return bool(await process.client.runs(status=("pending", "in-progress"), children=False, limit=1))
 
 
 async def _ending(process: Process, run: Execution[Any]) -> Ending:

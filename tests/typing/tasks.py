@@ -28,7 +28,7 @@ async def publish(ctx: Context) -> None:
     assert_type(await ctx.run(resize, "a.png", width=1), bytes)
     assert_type(await ctx.map(transcode, [1, 2]), list[str])
     assert_type(await ctx.start(transcode.with_options(key="a"), 1), str)
-    await ctx.start(transcode, "one")  # type: ignore[arg-type]  # pyright: ignore[reportArgumentType]
+    await ctx.start(transcode, "one")  # type: ignore[arg-type]
 
 
 async def outside() -> Workflow[[int], str]:

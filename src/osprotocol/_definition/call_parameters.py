@@ -30,7 +30,11 @@ class CallParameters(Parameters):
         self._signature = Signature(parameters)
 
     def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any], report: Report | None = None) -> bytes:
-        return super().dump((), self._values((args, kwargs)), report)
+        values = self._values((args, kwargs))
+        try:
+            return super().dump((), values, report)
+        except InvalidValueError:  # a default such as a sentinel need not be stored: the worker's code has it
+            return self._codec.dump(values, report or self._warn)[0]
 
     def _values(self, arguments: Arguments) -> dict[str, Any]:
         try:

@@ -119,31 +119,34 @@ class NotAwaitedError(UsageError):
 
 
 class DirectCallError(UsageError):
-    """The workflow called a step or a task directly instead of with `ctx.step` or `ctx.run`."""
+    """The workflow called a step directly instead of with `ctx.step`."""
 
     code = "direct-call"
+    _text = (
+        "step {function!r} was called directly, so every replay would run it again; "
+        "write 'await ctx.step({function}, ...)'"
+    )
 
-    def __init__(self, function: str, kind: str = "step") -> None:
-        super().__init__(function, *(() if kind == "step" else (kind,)))
-        self.function, self.kind = function, kind
-
-    def __str__(self) -> str:
-        return (
-            f"{self.kind} {self.function!r} was called directly, so every replay would run it again; "
-            f"write 'await ctx.{'step' if self.kind == 'step' else 'run'}({self.function}, ...)'"
-        )
+    def __init__(self, function: str) -> None:
+        super().__init__(function)
+        self.function = function
 
 
 class ForeignAwaitError(UsageError):
     """A strict workflow awaited something other than a context operation."""
 
     code = "foreign-await"
-    _text = "workflow {workflow!r} awaits {what} at {where}, which is not durable; {advice}"
+    _START = "the start of a run"
 
-    def __init__(self, workflow: str, where: str, what: str, advice: str | None = None) -> None:
-        super().__init__(workflow, where, what, *(() if advice is None else (advice,)))
+    def __init__(self, workflow: str, where: str, what: str) -> None:
+        super().__init__(workflow, where, what)
         self.workflow, self.where, self.what = workflow, where, what
-        self.advice = advice or "use ctx.sleep or ctx.gather, or move it into a step"
+
+    def __str__(self) -> str:
+        advice = "use ctx.sleep or ctx.gather, or move it into a step"
+        if self.what == self._START:
+            advice = "every replay starts another run. Use 'await ctx.start(workflow, ...)', or ctx.run for its result"
+        return f"workflow {self.workflow!r} awaits {self.what} at {self.where}, which is not durable; {advice}"
 
 
 class InvalidNameError(UsageError):

@@ -21,11 +21,9 @@ def foreign_await(attempt: Attempt, coroutine: Any, awaited: Any) -> Exception |
     """Warn of a foreign await, once for each location. For a strict workflow, return the error instead."""
     if attempt.unwinding:
         return None
-    location, what = await_location(coroutine), name_of(awaited)
+    location = await_location(coroutine)
+    what = ForeignAwaitError._START if _is_starting_a_run(coroutine) else name_of(awaited)
     error = ForeignAwaitError(attempt.workflow.name, location, what)
-    if _is_starting_a_run(coroutine):
-        advice = "every replay starts another run. Use 'await ctx.start(workflow, ...)', or ctx.run for its result"
-        error = ForeignAwaitError(attempt.workflow.name, location, "the start of a run", advice)
     if attempt.workflow.strict:
         return error
     if location not in attempt.warned_locations:

@@ -79,6 +79,9 @@ UPDATE workers SET limits = ?2 WHERE key = ?1 AND coalesce(limits, '') <> ?2;
 -- name: limits_of_workers
 SELECT status, coalesce(accepts, workflows), limits FROM workers WHERE limits IS NOT NULL ORDER BY key;
 
+-- name: code_of_workers
+SELECT status, accepts FROM workers ORDER BY key;
+
 -- name: deployed_limits
 SELECT name, value FROM settings WHERE substr(name, 1, 6) = 'limit ';
 

@@ -448,9 +448,6 @@ SELECT {schedules} FROM schedules ORDER BY name;
 -- name: schedules_set_by
 SELECT name FROM schedules WHERE set_by = ?;
 
--- name: code_of_workers
-SELECT status, accepts FROM workers ORDER BY key;
-
 -- name: put_schedule
 INSERT INTO schedules ({schedules}) VALUES ({schedules_values}) ON CONFLICT (name) DO UPDATE SET {schedules_taken};
 
