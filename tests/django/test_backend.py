@@ -32,6 +32,10 @@ def test_a_result_changes_when_it_is_refreshed(facts):
     assert facts["refreshed"] == ["READY", 42, "READY", "SUCCESSFUL", 42]
 
 
+def test_a_task_that_was_interrupted_has_its_second_attempt_on_the_next_worker(facts):
+    assert facts["interrupted"] == ["RUNNING", 2, 2]
+
+
 def test_async_code_enqueues_and_reads(facts):
     assert facts["async"] == [2, "SUCCESSFUL"]
 

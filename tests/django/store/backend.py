@@ -114,6 +114,18 @@ def without_a_worker():
         facts["atomic"].append(error_of(result.refresh))
 
 
+async def with_two_workers():
+    async with osprotocol.connect(grace=0):
+        result = await tasks.interrupted.aenqueue()
+        await tasks.has_begun.wait()
+        await result.arefresh()
+        facts["interrupted"] = [result.status]
+    async with osprotocol.connect() as client:
+        await (await client.get(result.id)).wait()
+        await result.arefresh()
+        facts["interrupted"] += [result.return_value, len(set(result.worker_ids))]
+
+
 async def with_a_worker():
     async with osprotocol.connect(queues=["default", "mail"]) as client:
         await asyncio.to_thread(compare)
@@ -129,4 +141,5 @@ runs = osprotocol.blocking()
 early = tasks.add.enqueue(20, 22)
 without_a_worker()
 asyncio.run(with_a_worker())
+asyncio.run(with_two_workers())
 sys.stdout.write(json.dumps(facts))

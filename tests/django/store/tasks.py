@@ -58,6 +58,17 @@ def look_around(context, word):
     return [word, context.attempt, str(result.status), result.args, result.task.name, result.started_at is not None]
 
 
+has_begun = asyncio.Event()
+
+
+@api.task(takes_context=True)
+async def interrupted(context):
+    if context.attempt == 1:
+        has_begun.set()
+        await asyncio.Event().wait()
+    return context.attempt
+
+
 @api.task(queue_name="mail")
 def send():
     return "sent"
