@@ -27,7 +27,7 @@ PORT ?= 8321
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help setup check test test-slow test-all test-long test-postgres test-agents test-agents-newest test-sign-in chaos-postgres test-wheel add-release lab lab-long publish-lab run serve bench bench-server bench-growth bench-many bench-processes bench-agents docs pictures format lock clean
+.PHONY: help setup check test test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-sign-in chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses bench bench-server bench-growth bench-many bench-processes bench-agents docs pictures format lock clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' Makefile
@@ -91,6 +91,9 @@ test-agents: setup ## Test with agent frameworks, which it installs, and with th
 test-agents-newest: setup ## Test with the newest releases of the agent frameworks, in an environment of its own
 	@PYTHON=$(BIN)/python bash .ci/newest-agents $(PYTEST_ARGS)
 
+test-django-newest: ## Test with the newest Django, in an environment of its own (needs Python 3.12 or micromamba)
+	@bash .ci/newest-django $(PYTEST_ARGS)
+
 test-sign-in: setup ## Test single sign-on in a browser, with an identity provider from npm
 	$(BIN)/python -m tests.npm oidc-provider@9.16.1
 	$(BIN)/pytest -m provider tests/browser
@@ -110,6 +113,9 @@ run: setup ## Run the release notes example: make run [REPO=path/to/a/git/reposi
 serve: setup ## Start the console with sample runs: make serve [PORT=8321]
 	@$(BIN)/python examples/console_samples.py
 	@exec $(BIN)/osp serve --db .osp/console/runs.db --port $(PORT) examples/console_samples.py examples/release_notes.py
+
+expenses: setup ## Start the Django example, with a worker and sample users: make expenses [PORT=8000]
+	@exec $(BIN)/python examples/expenses/manage.py demo $(if $(filter file,$(origin PORT)),,--port $(PORT))
 
 bench: setup ## Measure beside peers and at two sizes (13 minutes), and write docs/performance.md
 	$(BIN)/python benchmarks/run.py --write $(BENCH_ARGS)
@@ -143,5 +149,5 @@ lock: ## Write constraints.txt again, from the newest versions
 	@bash .ci/lock
 
 clean: ## Remove the environment, caches and built packages
-	rm -rf $(VENV) .lab .agents build dist .hypothesis .mypy_cache .pytest_cache .ruff_cache .import_linter_cache
+	rm -rf $(VENV) .lab .agents .django build dist .hypothesis .mypy_cache .pytest_cache .ruff_cache .import_linter_cache
 	find src tests examples benchmarks -name __pycache__ -type d -prune -exec rm -rf {} + 2>/dev/null || true
