@@ -17,7 +17,11 @@ from osprotocol._schedule import Schedule
 from osprotocol.protocol._options import Options
 
 _SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
-    ("Define workflows and steps", osprotocol, ("workflow", "step", "task", "lifespan", "Workflow", "Step", "Task", "Run")),
+    (
+        "Define workflows and steps",
+        osprotocol,
+        ("workflow", "step", "task", "lifespan", "Workflow", "Step", "Task", "Run"),
+    ),
     ("Inside a workflow", osprotocol, ("current_context", "Context")),
     ("Inside a step", osprotocol, ("current_step", "CurrentStep", "StepCodec")),
     ("Connect", osprotocol, ("connect", "run")),
@@ -92,7 +96,13 @@ def _table(rows: list[tuple[str, str]]) -> list[str]:
 def _function(module: ModuleType, name: str, found: Any) -> tuple[str, str]:
     if not callable(found):
         return name, f"`{found!r}` in this version."
-    before = "await " if inspect.iscoroutinefunction(found) else "@" if name in ("workflow", "step", "task", "lifespan") else ""
+    before = (
+        "await "
+        if inspect.iscoroutinefunction(found)
+        else "@"
+        if name in ("workflow", "step", "task", "lifespan")
+        else ""
+    )
     before += "" if module is osprotocol else f"{module.__name__.rpartition('.')[2]}."
     return f"{before}{name}{_call(found)}", _summary(found)
 
