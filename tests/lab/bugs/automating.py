@@ -14,7 +14,7 @@ BUGS = (
         "B5",
         _SCHEDULES,
         "id=Tick(schedule.name, tick).run_id",
-        "id=worker.ids.run_id(tick)",
+        "id=starts._ids.run_id(tick)",
         Node(f"{_CONFORMANCE}[a_backfill_starts_each_tick_once-lingering]"),
         r"assert .* in \[",
     ),

@@ -27,7 +27,7 @@ BUGS = (
         '{"full": "FULL", ',
         '{"full": "NORMAL", ',
         Cases("power_loss", 40),
-        r"at full, .*lost is what was told",
+        r"at full, .*(?:lost is what was told|had to last)",
     ),
     Bug(
         "at normal no decision waits for the disk",
@@ -149,7 +149,7 @@ BUGS = (
         "self._audit.extend(self._staged_audit)",
         "pass",
         Node("tests/services/test_audit.py::test_what_a_signed_in_person_does_is_written_down"),
-        r"\[entry\] = await books.audit\(\)",
+        r"\[entry\] = await services.audit_log.entries\(\)",
     ),
     Bug(
         "an audit record is outside of the commit",
