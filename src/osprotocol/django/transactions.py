@@ -18,10 +18,11 @@ from osprotocol._blocking import starts as all_starts
 from osprotocol._blocking.handles import BlockingExecution
 from osprotocol._blocking.starts import Handles, Starts
 from osprotocol._client.engine_access import engine_of
+from osprotocol._definition.parameters import digest_of_input
 from osprotocol._ids import derived_id, random_uuid
 from osprotocol.client import Client
 from osprotocol.django.isolation import keep_tests_away
-from osprotocol.errors import RunNotFoundError
+from osprotocol.errors import IdempotencyConflictError, RunNotFoundError
 
 _log = logging.getLogger("osprotocol")
 _can_join: WeakKeyDictionary[Any, dict[tuple[str, ...], bool]] = WeakKeyDictionary()
@@ -113,11 +114,23 @@ def _store_after(starts: Starts, atomic: list[Any]) -> Handles:
     ids = [derived_id(workflow.name, one) for one in keys]
     if starts.route.call(lambda client: _check(client, starts, None if given_key is None else ids)):
         return starts.store()  # this starts nothing, and reports another input at once
+    digest_by_id = {run_id: digest_of_input(run._data) for run_id, run in zip(ids, starts.runs, strict=True)}
+    if given_key is not None:
+        _check_waiting(atomic[0], workflow.name, keys, digest_by_id)
     handles: Handles = [BlockingExecution(starts.route, run_id, workflow) for run_id in ids]
-    waiting = _Waiting(starts.with_options(idempotency_key=key), handles, {one.alias for one in atomic})
+    waiting = _Waiting(starts.with_options(idempotency_key=key), handles, {one.alias for one in atomic}, digest_by_id)
     for connection in atomic:
         connection.on_commit(AfterCommit(waiting, connection.alias))
     return handles
+
+
+def _check_waiting(connection: Any, name: str, keys: list[str], digest_by_id: dict[str, str]) -> None:
+    """Reject a key that an earlier start of this transaction has with another input."""
+    for _, callback, _ in connection.run_on_commit:
+        if isinstance(callback, AfterCommit) and not callback.waiting.digest_by_id.keys().isdisjoint(digest_by_id):
+            for (run_id, digest), key in zip(digest_by_id.items(), keys, strict=True):
+                if callback.waiting.digest_by_id.get(run_id, digest) != digest:
+                    raise IdempotencyConflictError(run_id, name, key, "")
 
 
 async def _new_key(engine: Any) -> str:
@@ -140,7 +153,8 @@ async def _check(client: Client, starts: Starts, ids: list[str] | None) -> bool:
 class _Waiting:
     """Starts that wait for the commits of some databases. After a rollback, Django forgets them."""
 
-    def __init__(self, starts: Starts, handles: Handles, aliases: set[str]) -> None:
+    def __init__(self, starts: Starts, handles: Handles, aliases: set[str], digest_by_id: dict[str, str]) -> None:
+        self.digest_by_id = digest_by_id
         self._starts = starts
         self._handles = handles
         self._aliases = aliases
@@ -169,9 +183,9 @@ class AfterCommit:
     """The callback that Django gets. A second call has no effect."""
 
     def __init__(self, waiting: _Waiting, alias: str) -> None:
-        self._waiting = waiting
+        self.waiting = waiting
         self._alias = alias
 
     def __call__(self) -> None:
         """Store the runs, unless they wait for another database too."""
-        self._waiting.on_commit(self._alias)
+        self.waiting.on_commit(self._alias)

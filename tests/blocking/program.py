@@ -1,0 +1,80 @@
+"""A program that uses the blocking client under threads, forks and gevent, and then ends. It reads ``OSP_URL``.
+
+The argument says when gevent patches it: ``never``, ``first``, or ``preloaded``, in a child as gunicorn does.
+"""
+
+import atexit
+import os
+import sys
+
+MODE = sys.argv[1]
+if MODE == "first":
+    from gevent import monkey
+
+    monkey.patch_all()
+atexit.register(lambda: print("at exit", bool(osprotocol.start(doubled, 0))))
+
+import threading  # noqa: E402
+
+import osprotocol  # noqa: E402
+from tests.blocking.flows import doubled  # noqa: E402
+
+runs = osprotocol.blocking()
+
+
+def in_child(work) -> int:
+    sys.stdout.flush()
+    if pid := os.fork():
+        return os.waitpid(pid, 0)[1]
+    work()
+    sys.exit(0)  # with all that Python does at its exit
+
+
+def forks() -> None:
+    inherited, stop, started = runs.start(doubled, 1), threading.Event(), []
+
+    def keep_starting() -> None:
+        while not stop.is_set():
+            started.append(osprotocol.start(doubled, 1))
+
+    def use() -> None:
+        assert runs.get(osprotocol.start(doubled, 2)).status == inherited.status == "pending"
+
+    threads = [threading.Thread(target=keep_starting) for _ in range(2)]
+    for thread in threads:
+        thread.start()
+    print("children", [in_child(use) for _ in range(int(os.environ.get("FORKS", "3")))])
+    stop.set()
+    for thread in threads:
+        thread.join()
+    print("all stored", {run.id for run in runs.runs()} >= {*started, osprotocol.start(doubled, 3)})
+    # The main thread ends first.
+    threading.Thread(target=lambda: (threading.main_thread().join(), print("late", bool(runs.start(doubled, 4))))).start()
+
+
+def greenlets() -> None:
+    import gevent
+    from gevent import monkey
+
+    if MODE == "preloaded":
+        monkey.patch_all(ssl=False)
+    from django.utils.asyncio import async_unsafe  # what guards the ORM
+
+    run = runs.start(doubled, 1)
+    waiting = gevent.spawn(run.wait)
+    views = [gevent.spawn(async_unsafe(osprotocol.start), doubled, number) for number in range(24)]
+    gevent.joinall(views, raise_error=True)
+    with gevent.Timeout(0.01, False):
+        run.result()
+    run.cancel()
+    print("greenlets", len({view.value for view in views}), waiting.get())
+
+
+if MODE == "never":
+    forks()
+elif MODE == "first":
+    greenlets()
+    print("child", in_child(greenlets))
+else:
+    osprotocol.start(doubled, 1)
+    print("child", in_child(greenlets))
