@@ -22,34 +22,44 @@ from tests.blocking.flows import doubled  # noqa: E402
 runs = osprotocol.blocking()
 
 
-def in_child(work) -> int:
+def in_child(work, after_fork=lambda: None) -> int:
     sys.stdout.flush()
     if pid := os.fork():
+        after_fork()
         return os.waitpid(pid, 0)[1]
     work()
     sys.exit(0)  # with all that Python does at its exit
 
 
-def forks() -> None:
-    inherited, stop, started = runs.start(doubled, 1), threading.Event(), []
+def fork_during_calls(started: list) -> int:
+    """The first time, the other thread is still connecting."""
+    begun, stop, inherited = threading.Event(), threading.Event(), started[-1:]
 
     def keep_starting() -> None:
+        begun.set()
         while not stop.is_set():
-            started.append(osprotocol.start(doubled, 1))
+            started.append(runs.start(doubled, 1))
 
     def use() -> None:
-        assert runs.get(osprotocol.start(doubled, 2)).status == inherited.status == "pending"
+        assert {run.status for run in [*inherited, runs.get(osprotocol.start(doubled, 2))]} == {"pending"}
 
-    threads = [threading.Thread(target=keep_starting) for _ in range(2)]
-    for thread in threads:
-        thread.start()
-    print("children", [in_child(use) for _ in range(int(os.environ.get("FORKS", "3")))])
-    stop.set()
-    for thread in threads:
-        thread.join()
-    print("all stored", {run.id for run in runs.runs()} >= {*started, osprotocol.start(doubled, 3)})
-    # The main thread ends first.
-    threading.Thread(target=lambda: (threading.main_thread().join(), print("late", bool(runs.start(doubled, 4))))).start()
+    thread = threading.Thread(target=keep_starting)
+    thread.start()
+    begun.wait()
+    return in_child(use, lambda: (stop.set(), thread.join()))
+
+
+def start_late() -> None:
+    threading.main_thread().join()
+    print("late", bool(runs.start(doubled, 4)))
+
+
+def forks() -> None:
+    started = []
+    print("children", [fork_during_calls(started) for _ in range(int(os.environ.get("FORKS", "3")))])
+    started.append(runs.start(doubled, 3))
+    print("all stored", {run.id for run in runs.runs()} >= {run.id for run in started})
+    threading.Thread(target=start_late).start()
 
 
 def greenlets() -> None:

@@ -75,39 +75,30 @@ def test_threads_share_one_connection() -> None:
     assert len(background()._unclosed) == 1
 
 
-def test_a_start_takes_a_fifth_of_the_calls_of_connecting_for_it() -> None:
-    """Counted are calls of Python functions, in the caller's thread and on the loop."""
-    count = 0
+def test_a_start_opens_nothing_and_takes_few_calls() -> None:
+    """Counted are calls of Python functions, in the caller's thread and on the loop. Measured: 320."""
+    names: list[str] = []
 
     def called(frame: Any, event: str, _: Any) -> None:
-        nonlocal count
-        count += event == "call"
+        if event == "call":
+            names.append(frame.f_code.co_qualname)
 
-    async def connect_and_start() -> None:
-        async with osprotocol.connect(worker=False) as client:
-            await client.start(doubled, 1)
+    def calls_of_a_start() -> int:
+        before = len(names)
+        osprotocol.start(doubled, 1)
+        return len(names) - before
 
-    def calls_of(start: Any) -> int:
-        start()
-        before = count
-        sys.setprofile(called)
-        try:
-            for _ in range(5):
-                start()
-        finally:
-            sys.setprofile(None)
-        return count - before
-
-    connecting = calls_of(lambda: asyncio.run(connect_and_start()))
-    loop = background().loop
     osprotocol.start(doubled, 1)
-    loop.call_soon_threadsafe(sys.setprofile, called)
+    background().loop.call_soon_threadsafe(sys.setprofile, called)
+    sys.setprofile(called)
     try:
-        kept = calls_of(lambda: osprotocol.start(doubled, 1))
+        counts = sorted(calls_of_a_start() for _ in range(21))
     finally:
-        loop.call_soon_threadsafe(sys.setprofile, None)
-    print(kept, connecting)
-    assert 5 * kept <= connecting
+        sys.setprofile(None)
+        background().loop.call_soon_threadsafe(sys.setprofile, None)
+    assert "EmbeddedEngine.start" in names
+    assert "EmbeddedEngine.__init__" not in names
+    assert counts[5] <= 400  # timers of the loop may add to some of them
 
 
 def test_it_follows_the_url_and_handles_stay_with_their_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

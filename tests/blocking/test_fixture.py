@@ -52,9 +52,15 @@ def test_requests_are_answered_without_await(osp: BlockingVirtualClient) -> None
     run, request = osp.find_request(second.requests[0].id)
     request.reject(by="bob")
     assert first.result() == "ann"
+    assert run.result() == "bob"
+
+
+def test_a_retry_returns_a_blocking_handle(osp: BlockingVirtualClient) -> None:
+    run = osp.start(sleeping, 1)
+    run.cancel()
     with pytest.raises(RunCancelledError):
         run.result()
-    assert run.retry().id != run.id
+    assert run.retry().result() == 1
 
 
 def test_attend_asks_in_the_thread_of_the_caller(osp: BlockingVirtualClient) -> None:

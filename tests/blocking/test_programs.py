@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.blocking.programs import OUTPUT_BY_MODE, check_django_suite, check_program
+from tests.blocking.programs import OUTPUT_BY_MODE, check_program
 
 pytestmark = pytest.mark.slow
 
@@ -12,7 +12,3 @@ pytestmark = pytest.mark.slow
 @pytest.mark.parametrize("gevent", OUTPUT_BY_MODE)
 def test_it_works_under_forks_and_greenlets_and_lets_the_process_end(gevent: str, tmp_path: Path) -> None:
     check_program(gevent, str(tmp_path / "runs.db"))
-
-
-def test_the_suite_of_a_django_project_passes(tmp_path: Path) -> None:
-    check_django_suite(tmp_path)

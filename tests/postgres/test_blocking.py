@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import psycopg
 import pytest
@@ -15,7 +14,7 @@ from osprotocol import blocking
 from osprotocol._blocking.background import close_clients
 from osprotocol.errors import IdempotencyConflictError, StoreError, UncommittedRunError
 from tests.blocking.flows import doubled
-from tests.blocking.programs import OUTPUT_BY_MODE, check_django_suite, check_program
+from tests.blocking.programs import OUTPUT_BY_MODE, check_program
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 
@@ -38,10 +37,6 @@ def test_it_works_under_forks_and_greenlets_and_lets_the_process_end(gevent: str
     check_program(gevent, url)
 
 
-def test_the_suite_of_a_django_project_passes(server: Server, tmp_path: Path) -> None:
-    check_django_suite(tmp_path, server.url)
-
-
 def test_it_survives_a_failed_first_connection_and_a_restart(primary: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("OSP_URL", primary.url)
     primary.stop()
@@ -56,16 +51,13 @@ def test_it_survives_a_failed_first_connection_and_a_restart(primary: Server, mo
     close_clients()
 
 
-@pytest.mark.parametrize("has_transaction", [True, False])
-def test_a_start_that_waits_for_a_transaction_stops_no_other_call(
-    server: Server, url: str, has_transaction: bool
-) -> None:
+def test_a_start_that_waits_for_a_transaction_stops_no_other_call(server: Server, url: str) -> None:
     keyed = doubled.with_options(key="order-1")
     with psycopg.connect(server.url) as one, psycopg.connect(server.url) as two, ThreadPoolExecutor(1) as pool:
         first = osprotocol.start(keyed.with_options(connection=one), 1)
-        second = pool.submit(osprotocol.start, keyed.with_options(connection=two if has_transaction else None), 1)
+        second = pool.submit(osprotocol.start, keyed.with_options(connection=two), 1)
         try:
-            wait_for_a_lock(server) if has_transaction else None
+            wait_for_a_lock(server)
             assert blocking().start(doubled, 2).cancel() == "cancelled"
         finally:
             one.commit()

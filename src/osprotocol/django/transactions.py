@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from contextlib import nullcontext
 from contextvars import copy_context
@@ -27,6 +28,8 @@ from osprotocol.errors import IdempotencyConflictError, RunNotFoundError
 _log = logging.getLogger("osprotocol")
 _can_join: WeakKeyDictionary[Any, dict[tuple[str, ...], bool]] = WeakKeyDictionary()
 """By engine, and by the settings of a connection."""
+_joined_aliases: list[str] = []
+"""The databases in whose transactions this process has started runs with keys."""
 
 
 def activate() -> None:
@@ -44,6 +47,9 @@ def _store(starts: Starts) -> Handles:
     given: Any = starts.options.connection
     if given is None:
         atomic = candidates = [one for one in connections.all(initialized_only=True) if open_blocks(one)]
+        if not atomic and starts.options.idempotency_key is not None and asyncio._get_running_loop() is None:
+            # Another thread's transaction may hold this key, and the writer that all share must not wait for it.
+            candidates = [one for one in map(connections.__getitem__, _joined_aliases[:1]) if _commits_at_once(one)]
     elif isinstance(given, ConnectionProxy | BaseDatabaseWrapper):
         chosen = connections[given.alias] if isinstance(given, ConnectionProxy) else given
         starts, candidates = starts.with_options(connection=None), [chosen]
@@ -85,7 +91,13 @@ def _joins(starts: Starts, connection: Any) -> bool:
     return starts.route.call(ask)
 
 
+def _commits_at_once(connection: Any) -> bool:
+    return bool(connection.settings_dict["AUTOCOMMIT"] if connection.connection is None else connection.autocommit)
+
+
 def _store_within(starts: Starts, connection: Any) -> Handles:
+    if starts.options.idempotency_key is not None and connection.alias not in _joined_aliases:
+        _joined_aliases.append(connection.alias)
     joined = starts.with_options(connection=connection)
     with transaction.atomic(connection.alias) if starts.is_many else nullcontext():  # all of them or none
         return [handle for one in _singly(joined) for handle in one.store()]

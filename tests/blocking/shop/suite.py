@@ -1,7 +1,8 @@
 """The tests of a Django project. `programs.check_django_suite` runs them in a process of their own."""
 
 import os
-from contextlib import suppress
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
 from datetime import timedelta
 
 import pytest
@@ -21,6 +22,7 @@ from tests.blocking.shop.models import Order
 from tests.blocking.shop.workflows import booking, counting, misbehaving, pack, refund, ship
 
 POSTGRES = os.environ["SHOP_POSTGRES"]
+WAITING = "SELECT 1 FROM pg_locks, pg_sleep(0.01) WHERE NOT granted"
 runs = blocking()
 
 
@@ -182,6 +184,22 @@ def test_a_start_needs_the_commit_of_every_alias(place, undone):
         assert not ids()
         transaction.set_rollback(undone == "default")
     assert ids() == (set() if undone else {run_id})
+
+
+@really_commits
+def test_a_key_that_a_transaction_holds_stops_no_other_call(place):
+    keyed = pack.with_options(key="order-1")
+
+    def start_elsewhere():
+        with closing(connections["default"]):
+            return osprotocol.start(keyed, 1)
+
+    with ThreadPoolExecutor(1) as pool, transaction.atomic():
+        first, second = osprotocol.start(keyed, 1), pool.submit(start_elsewhere)
+        while place == "same" and not connection.cursor().execute(WAITING).fetchone():
+            assert not second.done()
+        assert runs.send("paid", key="order-1") == 0
+    assert ids() == {first} == {second.result()}
 
 
 @really_commits
