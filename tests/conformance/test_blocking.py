@@ -1,15 +1,28 @@
 """The blocking client keeps the contract."""
 
+from zlib import crc32
+
 import pytest
 
 from tests.conformance.scenarios import SCENARIOS, Scenario
 from tests.conformance.scenarios.blocking import BlockingHarness
 
-POSSIBLE = SCENARIOS
+# A thread cannot be interrupted, so `attend` does not withdraw a question.
+NOT_BLOCKING = {"a_question_that_somebody_else_answers_is_withdrawn", "a_question_that_expires_is_withdrawn"}
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("scenario", POSSIBLE, ids=[scenario.name for scenario in POSSIBLE])
+def fits(scenario: Scenario) -> bool:
+    """A scenario with tasks of its own relies on their order in the loop, which threads do not have."""
+    return scenario.name not in NOT_BLOCKING and "asyncio" not in scenario.check.__code__.co_names
+
+
+def chosen(scenario: Scenario) -> object:
+    """An eighth of them are among the slow tests, and the others among the long ones."""
+    mark = pytest.mark.long if crc32(scenario.name.encode()) % 8 else pytest.mark.slow
+    return pytest.param(scenario, marks=mark, id=scenario.name)
+
+
+@pytest.mark.parametrize("scenario", [chosen(scenario) for scenario in SCENARIOS if fits(scenario)])
 async def test_the_blocking_client_keeps_the_sentence(scenario: Scenario) -> None:
     """What the scenario's sentence says is true through the blocking client."""
     async with BlockingHarness() as harness:

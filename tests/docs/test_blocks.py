@@ -89,7 +89,8 @@ SHELL = [block for block in all_blocks() if block.language == "sh" and block.mar
 def test_a_python_block_runs_and_prints_what_is_shown(block: Block, tmp_path: Path) -> None:
     """A block runs in an empty folder without an error, and its output is what the document shows."""
     script = tmp_path / "block.py"
-    script.write_text(block.code, encoding="utf-8")
+    for name, code in {**block.files, script.name: block.code}.items():
+        (tmp_path / name).write_text(code, encoding="utf-8")
     done = subprocess.run(
         [sys.executable, "-W", "error", str(RUNNER), str(script)],
         cwd=tmp_path, capture_output=True, text=True, check=False, timeout=PATIENCE_S, stdin=subprocess.DEVNULL,

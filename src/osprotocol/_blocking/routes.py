@@ -134,7 +134,7 @@ def current_route() -> Route:
 def reject_workflow_code() -> None:
     """Reject a call in a workflow's own code, which every replay would make again."""
     if isinstance(own := running.get(), OwnCode):
-        advice = "use ctx.start(...) or ctx.run(...), or move the call into a step without 'async'"
+        advice = "use 'await ctx.start(...)' or 'await ctx.run(...)', or move the call into a step without 'async'"
         raise own.misused(BlockingCallError("in workflow code, because every replay would repeat the call", advice))
 
 

@@ -14,12 +14,14 @@ from osprotocol import BlockingClient, BlockingExecution
 from osprotocol._blocking.handles import BlockingRequest, BlockingSchedule
 from osprotocol._blocking.routes import ConnectedRoute, Route
 from osprotocol._client.current import _connected_by_client
+from osprotocol._tasks import cancel_all
 from osprotocol.client import Client
 from osprotocol.protocol.events import Page
 from tests.conformance.scenarios.embedded import EmbeddedHarness
 
 _NOT_MIRRORED = ("open", "close", "crash")
 _END = object()
+_asking: set[Any] = set()
 
 
 class _OfClient(BlockingClient):
@@ -69,7 +71,11 @@ class _Awaiting:
         loop = asyncio.get_running_loop()
 
         async def asked(request: Any) -> None:
-            await ask(self._wrapped(request))
+            _asking.add(task := asyncio.current_task())
+            try:
+                await ask(self._wrapped(request))
+            finally:
+                _asking.discard(task)
 
         return await self._call("attend", lambda one: asyncio.run_coroutine_threadsafe(asked(one), loop).result())
 
@@ -136,5 +142,6 @@ class BlockingHarness(EmbeddedHarness):
 
     async def end(self) -> None:
         """Close the clients, which ends the calls that still wait."""
+        await cancel_all(*_asking)
         await super().end()
         await asyncio.to_thread(self._threads.shutdown)
