@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import os
 import sys
-from _thread import RLock
 from functools import cache
 from typing import TYPE_CHECKING, Any, ParamSpec
 
+from osprotocol._blocking.forks import no_fork
 from osprotocol.errors import UnsupportedPlatformError
 from osprotocol.workflow import Workflow
 
@@ -15,15 +14,6 @@ if TYPE_CHECKING:
     from osprotocol._blocking.client import BlockingClient
 
 P = ParamSpec("P")
-
-_importing = RLock()
-"""A child that is forked during an import would wait for that import for ever."""
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(
-        before=_importing.acquire,
-        after_in_parent=_importing.release,
-        after_in_child=_importing._at_fork_reinit,  # type: ignore[attr-defined]
-    )
 
 
 def blocking() -> BlockingClient:
@@ -33,7 +23,7 @@ def blocking() -> BlockingClient:
     Otherwise it goes to ``OSP_URL``, else to the default of `connect`, and a worker must execute the runs. Threads,
     greenlets and forked processes can share it, and you need not close it.
     """
-    with _importing:
+    with no_fork():
         return _shared_client()
 
 

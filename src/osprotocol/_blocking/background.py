@@ -14,7 +14,8 @@ from typing import Any, Final
 
 import osprotocol._engine.signals
 import osprotocol._sqlite.locks  # noqa: F401 - see `register_at_fork` below
-from osprotocol._blocking.call import has_green_threads, unpatched
+from osprotocol._blocking.call import has_green_threads
+from osprotocol._blocking.forks import held_lock, unpatched
 from osprotocol._client import current
 from osprotocol._client.current import Target
 from osprotocol._client.engine_access import engine_of
@@ -101,7 +102,7 @@ class Background:
         self._unclosed: set[_Shared] = set()
         self._closing: set[asyncio.Task[None]] = set()
         self._errors = ErrorLog()
-        ready, made = _held_lock(), list[Any]()
+        ready, made = held_lock(), list[Any]()
         unpatched("start_new_thread")(self._work, (ready, made))
         ready.acquire()
         if isinstance(made[0], Exception):
@@ -158,7 +159,7 @@ class Background:
 
     def close(self) -> None:
         """Close the clients. A later call connects again."""
-        closed = _held_lock()
+        closed = held_lock()
 
         async def close_all() -> None:
             self._shared_by_target = {}
@@ -172,7 +173,7 @@ class Background:
 
     def pause(self) -> Any:
         """Stop the loop while it holds no lock of SQLite or of an import. Release the returned lock to resume it."""
-        paused, resumed = _held_lock(), _held_lock()
+        paused, resumed = held_lock(), held_lock()
 
         def stop_when_idle() -> None:
             if resumed.locked() and (self._closing or any(one.is_in_sqlite for one in self._unclosed)):
@@ -185,12 +186,6 @@ class Background:
             self.loop.call_soon_threadsafe(stop_when_idle, context=Context())
             paused.acquire(timeout=_PAUSE_S)
         return resumed
-
-
-def _held_lock() -> Any:
-    lock = unpatched("allocate_lock")()
-    lock.acquire()
-    return lock
 
 
 _starting = unpatched("RLock")()

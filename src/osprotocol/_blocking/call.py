@@ -11,6 +11,7 @@ from contextlib import suppress
 from contextvars import Context, ContextVar
 from typing import Any, Final, Generic, TypeVar
 
+from osprotocol._blocking.forks import held_lock
 from osprotocol._client.caller import current_caller
 from osprotocol._client.responder import current_prompt
 from osprotocol.engine import acting, callback_starters
@@ -157,12 +158,6 @@ def reject_own_loop(thread: int | None, whose: str) -> None:
         raise BlockingCallError(f"on the event loop of {whose}", "use the async client here, or asyncio.to_thread(...)")
 
 
-def unpatched(name: str) -> Any:
-    """Return a member of `_thread` that works with real threads, also after gevent has patched that module."""
-    monkey = sys.modules.get("gevent.monkey")
-    return getattr(sys.modules["_thread"], name) if monkey is None else monkey.get_original("_thread", name)
-
-
 def has_green_threads() -> bool:
     """Whether gevent has replaced threads with greenlets."""
     monkey = sys.modules.get("gevent.monkey")
@@ -178,8 +173,7 @@ class _ThreadWakeup:
     """Wakes the thread that waits. Only the loop sets it."""
 
     def __init__(self) -> None:
-        self._lock = unpatched("allocate_lock")()
-        self._lock.acquire()
+        self._lock = held_lock()
 
     def set(self) -> None:
         if self._lock.locked():

@@ -7,6 +7,7 @@ from datetime import timedelta
 from typing import Any, Generic, ParamSpec, TypeVar
 
 from osprotocol._blocking import starts
+from osprotocol._blocking.forks import no_fork
 from osprotocol._blocking.handles import BlockingExecution, BlockingSchedule
 from osprotocol._blocking.mirrors import ClientMirror
 from osprotocol._blocking.routes import Route, current_route
@@ -40,7 +41,8 @@ class BlockingClient(ClientMirror):
         """Create a run without starting it. Start it with ``run.start()``, or pass it to `schedule`."""
         if not isinstance(workflow, Workflow):
             raise InvalidOptionError("workflow", f"must be a function with @workflow or @task, not {workflow!r:.80}")
-        return BlockingRun(self, workflow.create_run(*args, **kwargs))
+        with no_fork():
+            return BlockingRun(self, workflow.create_run(*args, **kwargs))
 
     def start(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> BlockingExecution[R]:
         """Start a run with these arguments, and return its handle.
@@ -51,7 +53,8 @@ class BlockingClient(ClientMirror):
 
     def start_many(self, workflow: OneArgument[T, Any], inputs: Iterable[T]) -> list[str]:
         """Start one run for each input and return the run ids in order. See `Client.start_many`."""
-        runs = create_runs(workflow, inputs)
+        with no_fork():
+            runs = create_runs(workflow, inputs)
         return [handle.id for handle in self._store(runs, is_many=True)] if runs else []
 
     def _store(self, runs: list[Run[Any]], *, is_many: bool) -> starts.Handles:

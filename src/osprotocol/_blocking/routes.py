@@ -12,6 +12,7 @@ from typing import Any, Final, TypeVar
 
 from osprotocol._blocking.background import background
 from osprotocol._blocking.call import Call, LoopBlockedError, reject_own_loop
+from osprotocol._blocking.forks import no_fork
 from osprotocol._client.current import Connected, Target, connected
 from osprotocol.client import Client
 from osprotocol.connect import target_of
@@ -127,7 +128,8 @@ def current_route() -> Route:
             return route_by_client.get(known.client) or ConnectedRoute(known)
         if known.target is not None:  # inherited through a fork, or between two `run_until_complete`
             return OwnRoute(known.target)
-    target = target_of(None, None)
+    with no_fork():
+        target = target_of(None, None)
     return OwnRoute(target if redirect is None else redirect(target))
 
 
