@@ -119,7 +119,7 @@ class ReaderPool:
 
     def _is_abandoned(self) -> bool:
         """Return whether nothing awaits this thread's current read any more."""
-        future = getattr(self._own, "answer", None)
+        future = getattr(self._own, "future", None)
         return future is not None and future.done()
 
     def _resolve(self, future: asyncio.Future[Any], found: Any, error: Exception | None) -> None:
