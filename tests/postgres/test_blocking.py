@@ -14,7 +14,7 @@ from osprotocol import blocking
 from osprotocol._blocking.background import close_clients
 from osprotocol.errors import IdempotencyConflictError, StoreError, UncommittedRunError
 from tests.blocking.flows import doubled
-from tests.blocking.programs import OUTPUT_BY_MODE, check_program
+from tests.blocking.programs import check_program
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 
@@ -32,7 +32,7 @@ def wait_for_a_lock(server: Server) -> None:
             pass
 
 
-@pytest.mark.parametrize("gevent", OUTPUT_BY_MODE)
+@pytest.mark.parametrize("gevent", ["never", "preloaded"])
 def test_it_works_under_forks_and_greenlets_and_lets_the_process_end(gevent: str, url: str) -> None:
     check_program(gevent, url)
 
