@@ -12,7 +12,13 @@ if MODE == "first":
     from gevent import monkey
 
     monkey.patch_all()
-atexit.register(lambda: print("at exit", bool(osprotocol.start(doubled, 0))))
+
+
+@atexit.register  # before osprotocol's own, so it is called after the client has closed
+def at_exit() -> None:
+    was_closed = all(thread.name != "osprotocol-database" for thread in threading.enumerate())
+    print("at exit", was_closed and bool(osprotocol.start(doubled, 0)))
+
 
 import threading  # noqa: E402
 

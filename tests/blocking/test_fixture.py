@@ -11,7 +11,7 @@ from datetime import timedelta
 import pytest
 
 import osprotocol
-from osprotocol import Context, RunStatus, workflow
+from osprotocol import Context, RunStatus, step, workflow
 from osprotocol.errors import RunCancelledError
 from osprotocol.testing import BlockingVirtualClient, Person
 from osprotocol.testing import blocking as fixture
@@ -85,6 +85,21 @@ def test_schedules_are_controlled_without_await(osp: BlockingVirtualClient) -> N
     schedule.pause()
     osp.clock.advance(timedelta(days=2))
     assert (len(osp.runs().items), osp.schedules()[0].info.name) == (2, "daily")
+
+
+@step(process=True)
+def start_in_process() -> str:
+    return osprotocol.start(doubled, 5)
+
+
+@workflow(name="blocking.in-process")
+async def in_process(ctx: Context) -> str:
+    return await ctx.step(start_in_process)
+
+
+@pytest.mark.slow
+def test_a_start_in_a_step_process_goes_to_the_fixture(osp: BlockingVirtualClient) -> None:
+    assert osp.get(osp.start(in_process).result()).result() == 10
 
 
 def test_a_step_that_never_ends_fails_the_test(osp: BlockingVirtualClient, monkeypatch: pytest.MonkeyPatch) -> None:

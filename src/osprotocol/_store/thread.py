@@ -59,7 +59,8 @@ class DatabaseThread:
 
     async def close(self) -> None:
         """Finish the queued jobs, and end the threads."""
-        self._stop()
+        if self._stop.detach() is not None:  # calling it would do nothing while the process exits
+            self._jobs.put(None)
         for thread, ended in self._threads:
             await asyncio.shield(ended)
             thread.join()
