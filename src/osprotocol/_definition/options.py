@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
 from datetime import timedelta
-from difflib import get_close_matches
 from functools import cache
 from inspect import Parameter
 from typing import Any
@@ -186,6 +185,8 @@ def approval_config(config: ApprovalConfig | None, call: str, **given: Any) -> A
 def _reject_unknown(owner: str, given: dict[str, Any], known: tuple[str, ...]) -> None:
     for name in given:
         if name not in known:
+            from difflib import get_close_matches  # only for errors, and slow to import
+
             similar = get_close_matches(name, known, 1)
             advice = f"; did you mean {similar[0]!r}?" if similar else f"; options are {', '.join(known)}"
             raise InvalidOptionError(f"{owner}.{name[:40]}", f"is not a known option{advice}")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from difflib import get_close_matches
 from typing import Any
 
 from osprotocol._ids import check_name
@@ -41,6 +40,8 @@ def chosen_queues(given: object, existing: Collection[str], option: str) -> froz
     names, known = [name.strip() for text in texts for name in text.split(",")], sorted({DEFAULT_QUEUE, *existing})
     for name in names:
         if name not in known:
+            from difflib import get_close_matches  # only for errors, and slow to import
+
             similar = get_close_matches(name.lower(), known, 1)
             advice = f"did you mean {similar[0]!r}?" if similar else "import the module that defines it first."
             problem = f"no workflow of this process has the queue {name[:60]!r}"
