@@ -32,7 +32,16 @@ def test_importing_loads_no_other_package(loaded: set[str]) -> None:
 
 def test_importing_leaves_out_what_only_some_programs_need(loaded: set[str]) -> None:
     """Parts of the standard library that are long to import too."""
-    assert not loaded & {"email", "http", "importlib.metadata", "logging.config", "multiprocessing", "sqlite3"}
+    assert not loaded & {
+        "difflib",
+        "email",
+        "http",
+        "importlib.metadata",
+        "logging.config",
+        "multiprocessing",
+        "sqlite3",
+        "uuid",
+    }
 
 
 def test_every_public_name_is_there() -> None:

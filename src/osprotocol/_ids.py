@@ -5,10 +5,13 @@ from __future__ import annotations
 import hashlib
 import random
 import re
-from uuid import UUID, uuid4
+from typing import TYPE_CHECKING
 
 from osprotocol import _limits
 from osprotocol.errors import InvalidNameError
+
+if TYPE_CHECKING:
+    from uuid import UUID
 
 _ALPHABET = "0123456789abcdefghjkmnpqrstvwxyz"
 _TIME_CHARACTERS = 9
@@ -75,6 +78,8 @@ class Ids:
 
 def random_uuid() -> str:
     """An id that no other pass or process has, also under a seed."""
+    from uuid import uuid4  # slow to import, since it loads `platform`
+
     return str(uuid4())
 
 
@@ -86,6 +91,8 @@ def derived_id(*parts: str) -> str:
 
 def derived_uuid(seed: str, position: str) -> UUID:
     """The version 4 UUID that a run's seed gives at a position of its code."""
+    from uuid import UUID
+
     digest = hashlib.sha256(f"uuid\x00{seed}\x00{position}".encode()).digest()
     return UUID(bytes=digest[:16], version=4)
 

@@ -7,7 +7,6 @@ from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Literal, NoReturn, ParamSpec, Protocol, TypeVar, overload
-from uuid import UUID
 
 from osprotocol._definition import transactions
 from osprotocol.errors import InvalidOptionError, NoClientError
@@ -16,6 +15,7 @@ from osprotocol.workflow import OwnCode, Workflow, running
 
 if TYPE_CHECKING:
     from decimal import Decimal
+    from uuid import UUID
 
     from pydantic import TypeAdapter
 
