@@ -26,7 +26,7 @@ def test_every_story_leaves_its_rows(library, url, tmp_path):
 
 
 async def test_an_engine_without_transactions_is_rejected(url):
-    sessions = sessionmaker(create_engine(url, isolation_level="AUTOCOMMIT", poolclass=NullPool))
+    sessions = sessionmaker(create_engine(url, connect_args={"autocommit": True}, poolclass=NullPool))
     assert "without AUTOCOMMIT" in await error_of(step(transaction=sessions, name="book")(lambda: None))
 
 

@@ -6,7 +6,7 @@ from decimal import Decimal
 
 import pytest
 from sqlalchemy import NullPool, create_engine, event, text
-from sqlalchemy.ext.asyncio import async_sessionmaker
+from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scoped_session, sessionmaker
 
 from osprotocol import Retry, current_step, step, testing, workflow
@@ -128,6 +128,31 @@ async def test_a_commit_inside_names_the_step_and_flush(engine):
     assert "step 'book': it must not commit" in await error_of(book)
 
 
+async def test_a_commit_of_the_connection_leaves_no_rows_and_no_open_transaction(engine):
+    def book() -> None:
+        connection = current_step().transaction.connection()
+        connection.execute(text("INSERT INTO entries DEFAULT VALUES"))
+        connection.commit()
+
+    pooled = create_engine(engine.url)
+    assert "must not commit" in await error_of(step(transaction=sessionmaker(pooled))(book))
+    assert rows(pooled) == rows(pooled, "osp_receipts") == 0
+    pooled.dispose()
+
+
+async def test_a_commit_of_the_async_connection_leaves_no_rows(engine):
+    async def book() -> None:
+        connection = await current_step().transaction.connection()
+        await connection.execute(text("INSERT INTO entries DEFAULT VALUES"))
+        await connection.commit()
+
+    sessions = async_sessionmaker(
+        create_async_engine(engine.url.set(drivername="sqlite+aiosqlite"), poolclass=NullPool)
+    )
+    assert "must not commit" in await error_of(step(transaction=sessions)(book))
+    assert rows(engine) == 0
+
+
 async def test_rows_after_a_rollback_inside_are_not_committed(engine):
     def book() -> None:
         current_step().transaction.rollback()
@@ -138,7 +163,7 @@ async def test_rows_after_a_rollback_inside_are_not_committed(engine):
 
 
 async def test_an_engine_without_transactions_is_rejected_before_the_function(engine):
-    sessions = sessionmaker(engine.execution_options(isolation_level="AUTOCOMMIT"))
+    sessions = sessionmaker(create_engine(engine.url, connect_args={"isolation_level": None}, poolclass=NullPool))
     assert "without AUTOCOMMIT" in await error_of(step(transaction=sessions)(add_entry))
     assert rows(engine) == 0
 
@@ -183,7 +208,17 @@ def test_a_wrong_transaction_is_an_error_at_the_definition(function, options, wo
 
 @pytest.mark.parametrize(
     ("source", "words"),
-    [(sessionmaker(), "without an engine"), (lambda: 7, "makes objects of int"), ("default", "Django is not set up")],
+    [
+        (sessionmaker(), "without an engine"),
+        (lambda: 7, "makes objects of int"),
+        ("default", "Django is not set up"),
+        (sessionmaker(create_engine("sqlite://", isolation_level="AUTOCOMMIT")), "without AUTOCOMMIT"),
+        (
+            sessionmaker(create_engine("sqlite://").execution_options(isolation_level="AUTOCOMMIT")),
+            "without AUTOCOMMIT",
+        ),
+        (sessionmaker(create_engine("postgresql+psycopg://", isolation_level="AUTOCOMMIT")), "without AUTOCOMMIT"),
+    ],
 )
 def test_what_the_definition_cannot_know_is_an_error_when_osp_starts(source, words):
     step(transaction=source)(add_entry)

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
-from sqlalchemy import Connection, event, text
+from sqlalchemy import Connection, Engine, event, text
 from sqlalchemy.exc import DBAPIError, UnboundExecutionError
 from sqlalchemy.orm import Session
 
@@ -20,16 +20,31 @@ def new_session(step: str, factory: Callable[[], Any], *, is_async: bool) -> Any
     """Return a new session, without connecting.
 
     Raises:
-        InvalidOptionError: it is of the wrong kind, has no database, or has one that is not supported.
+        InvalidOptionError: it is of the wrong kind, has no database, or has one without the transactions that we need.
     """
     session = factory()
     check_session_class(step, type(session), is_async=is_async)
     try:
-        check_dialect(step, session.get_bind().dialect.name)
+        bind = session.get_bind()
     except UnboundExecutionError:
         advice = "pass one to the sessionmaker, or configure it in an @osprotocol.lifespan"
         raise InvalidOptionError(OPTION, f"of {step!r} makes sessions without an engine; {advice}") from None
+    check_dialect(step, bind.dialect.name)
+    if _is_set_to_autocommit(bind):
+        raise _has_no_transactions(step)
     return session
+
+
+def _is_set_to_autocommit(bind: Engine | Connection) -> bool:
+    """Return what the options say. `_check_isolation` asks the driver, which needs a connection."""
+    if bind.dialect.name == "sqlite" and bind.dispatch.begin:  # the application may send BEGIN itself
+        return False
+    of_create_engine = getattr(bind.dialect, "_on_connect_isolation_level", None)
+    return str(bind.get_execution_options().get("isolation_level", of_create_engine)).upper() == "AUTOCOMMIT"
+
+
+def _has_no_transactions(step: str) -> InvalidOptionError:
+    return InvalidOptionError(OPTION, f"of {step!r} has no transactions; use an engine without AUTOCOMMIT")
 
 
 def call(factory: Callable[[], Any], receipt: Receipt, function: Callable[[Any], Any]) -> Any:
@@ -80,22 +95,30 @@ def _check_isolation(connection: Connection, receipt: Receipt) -> None:
         is_manual = is_autocommit or getattr(driver, "isolation_level", "") is None
         is_autocommit = is_manual and not getattr(connection.connection.driver_connection, "in_transaction", False)
     if is_autocommit:
-        raise InvalidOptionError(OPTION, f"of {receipt.step!r} has no transactions; use an engine without AUTOCOMMIT")
+        raise _has_no_transactions(receipt.step)
 
 
 @contextmanager
 def _without_commits(session: Session, receipt: Receipt) -> Iterator[None]:
     """Reject a commit by the function: the receipt must be committed with all rows, and with the result."""
+    problem = "it must not commit, because its transaction commits when it returns; use flush()"
+    connection = session.connection()
 
     def reject(_: Session) -> None:
         if not session.in_nested_transaction():  # releasing a savepoint is no commit
-            raise receipt.misuse("it must not commit, because its transaction commits when it returns; use flush()")
+            raise receipt.misuse(problem)
+
+    def reject_on_connection(_: Connection) -> None:
+        connection.connection.rollback()  # after a failed commit, SQLAlchemy would return it to the pool as it is
+        raise receipt.misuse(problem)
 
     event.listen(session, "before_commit", reject)
+    event.listen(connection, "commit", reject_on_connection)
     try:
         yield
     finally:
         event.remove(session, "before_commit", reject)
+        event.remove(connection, "commit", reject_on_connection)
 
 
 def _commit(session: Session, receipt: Receipt, value: Any) -> Any:
