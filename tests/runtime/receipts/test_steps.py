@@ -9,7 +9,7 @@ from sqlalchemy import NullPool, create_engine, event, text
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scoped_session, sessionmaker
 
-from osprotocol import Retry, current_step, step, testing, workflow
+from osprotocol import Retry, connect, current_step, step, testing, workflow
 from osprotocol._definition import transactions
 from osprotocol._runtime.operations.transactional import check_declared_transactions
 from osprotocol.errors import InvalidOptionError, RunFailedError
@@ -224,3 +224,17 @@ def test_what_the_definition_cannot_know_is_an_error_when_osp_starts(source, wor
     step(transaction=source)(add_entry)
     with pytest.raises(InvalidOptionError, match=words):
         check_declared_transactions()
+
+
+async def test_the_file_of_the_runs_is_an_error_when_osp_starts(tmp_path):
+    path = tmp_path / "my runs.db"
+    step(transaction=sessionmaker(create_engine(f"sqlite:///{path}")))(add_entry)
+    async with connect(path, worker=False):
+        with pytest.raises(InvalidOptionError, match="give the runs a file of their own"):
+            check_declared_transactions()
+
+
+def test_the_check_at_the_start_creates_no_database(tmp_path):
+    step(transaction=sessionmaker(create_engine(f"sqlite:///{tmp_path}/app.db")))(add_entry)
+    check_declared_transactions()
+    assert not (tmp_path / "app.db").exists()

@@ -7,7 +7,9 @@ do: a run that is deleted and started again with the same key has the same id, a
 from __future__ import annotations
 
 import functools
+from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 from osprotocol._definition import transactions
@@ -19,6 +21,7 @@ from osprotocol._values.losses import check_losses
 from osprotocol._values.roundtrip import Loss
 from osprotocol._values.streams import is_single_use
 from osprotocol.context import current_step
+from osprotocol.errors import InvalidOptionError, SecondLibraryError
 from osprotocol.workflow import StepDefinition
 
 _RANDOM_PART = "#"
@@ -82,8 +85,24 @@ def check_declared_transactions() -> None:
         if isinstance(source, str):
             from osprotocol._runtime.receipts import with_django
 
-            with_django.connection_of(step, source)
+            connection = with_django.connection_of(step, source)
+            if connection.vendor == "sqlite":
+                _check_file(step, connection.settings_dict["NAME"])
         else:
             from osprotocol._runtime.receipts import with_sqlalchemy
 
-            with_sqlalchemy.new_session(step, source, is_async=is_async)
+            engine = with_sqlalchemy.new_session(step, source, is_async=is_async).get_bind().engine
+            if engine.driver in ("pysqlite", "aiosqlite") and engine.url.database:
+                _check_file(step, engine.url.database)
+
+
+def _check_file(step: str, path: str | Path) -> None:
+    """Reject the SQLite file of the runs, which `sqlite3` may not open. This neither creates nor reads a file."""
+    import sqlite3
+
+    try:
+        with suppress(sqlite3.Error):
+            sqlite3.connect(f"{Path(path).absolute().as_uri()}?mode=ro", uri=True).close()
+    except SecondLibraryError:
+        problem = f"of {step!r} is {path}, the SQLite file of the runs; give the runs a file of their own"
+        raise InvalidOptionError(transactions.OPTION, problem) from None
