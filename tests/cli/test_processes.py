@@ -250,6 +250,16 @@ def test_an_unexpected_error_is_one_line(folder: Path) -> None:
     assert "Traceback" in said.stderr
 
 
+def test_an_error_of_the_system_without_a_file_is_named_by_its_type(osp: Osp, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Such as that of a lifespan whose server is down."""
+
+    def refuse(*_: object) -> None:
+        raise ConnectionRefusedError(111, "Connection refused")
+
+    monkeypatch.setattr("osprotocol.cli.commands.workers.load_workflows", refuse)
+    assert "osp: ConnectionRefusedError: Connection refused" in osp("workflows", "x").err
+
+
 def test_help_is_there_for_every_command(osp: Osp) -> None:
     """`osp` alone shows it too, with exit code 2."""
     assert osp("--help").code == 0

@@ -103,7 +103,8 @@ def invoke(arguments: list[str]) -> int:
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return ExitCode.PIPE_CLOSED
     except OSError as error:
-        _tell("operating-system", clean(f"{error.filename or 'osp'}: {error.strerror or error}"), as_json)
+        subject = error.filename or type(error).__name__
+        _tell("operating-system", clean(f"{subject}: {error.strerror or error}"), as_json)
         return ExitCode.ENGINE
     except Exception as error:
         if os.environ.get("OSP_TRACEBACK") == "1":
