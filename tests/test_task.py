@@ -1,5 +1,6 @@
 """`@task`, and the options `queue` and `schedule`: what is checked at definition, and what a task does."""
 
+import functools
 import os
 from datetime import timedelta
 from unittest import mock
@@ -70,6 +71,39 @@ async def test_a_default_that_cannot_be_stored_comes_from_the_code():
         assert await (await look_up.start("a")).result == ("A", True)
 
 
+def with_session(function):
+    @functools.wraps(function)
+    def call(*args, **kwargs):
+        return function(*args, session="opened", **kwargs)
+
+    return call
+
+
+async def test_a_decorator_can_pass_an_argument_that_the_start_omits():
+    @task
+    @with_session
+    def load(pk: int, session=None, limit: int = 5) -> str:
+        return f"{pk} {session} {limit}"
+
+    async with testing.connect():
+        assert await (await load.start(1)).result == load(1) == "1 opened 5"
+        assert await (await load.start(1, limit=2)).result == load(1, limit=2)
+
+
+def test_named_values_of_a_decorated_task_keep_their_positions():
+    decorated = task(functools.wraps(everything)(lambda *args, **kwargs: None))
+    assert decorated.parameters.read({"a": 1, "rest": [7]}) == ((1, 2, 7), {})
+
+
+def test_a_required_argument_that_a_decorator_passes_says_what_to_write():
+    @task
+    @with_session
+    def load(pk: int, session) -> None: ...
+
+    with pytest.raises(InvalidValueError, match="put @task on a plain function that calls it"):
+        load.create_run(1)
+
+
 def test_a_call_that_the_function_would_reject_starts_nothing():
     @task
     def resize(path: str, *, width: int) -> None: ...
@@ -102,6 +136,11 @@ async def test_a_direct_call_in_a_workflow_says_what_to_write():
 def test_the_methods_of_celery_say_what_to_write():
     with pytest.raises(AttributeError, match=r"'delay'; write osprotocol\.start\(everything, \.\.\.\)"):
         task(everything).delay(1)
+
+
+def test_the_options_of_celery_say_what_to_write():
+    with pytest.raises(InvalidOptionError, match="time_limit: is an option of Celery; write timeout=60"):
+        task(time_limit=60)
 
 
 def test_two_tasks_of_one_name_say_what_to_write():

@@ -80,7 +80,7 @@ class Task(Workflow[P, R], Generic[P, R, C]):
     def _make_parameters(self, found: list[inspect.Parameter], types: dict[str, Any]) -> Parameters:
         from osprotocol._definition.call_parameters import CallParameters
 
-        return CallParameters(self.name, found, types)
+        return CallParameters(self.name, found, types, is_decorated=hasattr(self._step.function, "__wrapped__"))
 
     def _make_output(self) -> Codec[Any]:
         return super()._make_output() if self._step.options.codec is None else self._step.result

@@ -24,6 +24,16 @@ _RUN_OPTIONS = (
     "timeout", "retry", "cancel", "labels", "limit", "head_start", "budget",
     "on_status_change", "on_complete", "on_failed"
 )  # fmt: skip
+_INSTEAD_OF_CELERY_OPTION = {
+    "bind": "use current_step() in the function",
+    "max_retries": "write retry=3",
+    "autoretry_for": "write retry=3, or retry=Retry(should_retry=...)",
+    "time_limit": "write timeout=60",
+    "soft_time_limit": "write timeout=60, and check current_step().cancelled",
+    "rate_limit": "write limit=Limit(starts=10, per=60)",
+    "acks_late": "remove it: a task runs again if its worker dies",
+    "ignore_result": "remove it, and return None",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,6 +104,8 @@ def task_settings(given: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]
     Raises:
         InvalidOptionError: an option is unknown or invalid.
     """
+    for name in (name for name in given if name in _INSTEAD_OF_CELERY_OPTION):
+        raise InvalidOptionError(f"task.{name}", f"is an option of Celery; {_INSTEAD_OF_CELERY_OPTION[name]}")
     of_step = [one.name for one in fields(StepOptions) if one.name not in _SETTINGS]
     _reject_unknown("task", given, tuple(dict.fromkeys((*of_step, *_SETTINGS, *_RUN_OPTIONS))))
     settings = workflow_settings({name: value for name, value in given.items() if name not in of_step})
