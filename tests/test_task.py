@@ -3,6 +3,7 @@
 import functools
 import os
 from datetime import timedelta
+from inspect import signature
 from unittest import mock
 from zoneinfo import ZoneInfo
 
@@ -88,6 +89,23 @@ async def test_a_decorator_can_pass_an_argument_that_the_start_omits():
     async with testing.connect():
         assert await (await load.start(1)).result == load(1) == "1 opened 5"
         assert await (await load.start(1, limit=2)).result == load(1, limit=2)
+
+
+@pytest.mark.parametrize(
+    ("args", "kwargs"), [((1, 2), {}), ((1,), {"b": 2}), ((), {"a": 1}), ((), {"a": 1, "b": 2, "c": 3}), ((1,), {})]
+)
+async def test_a_decorator_sees_the_call_as_it_was_made(args, kwargs):
+    def add(a: int, b: int = 0, *, c: int = 0): ...
+
+    seeing = task(functools.wraps(add)(lambda *args, **kwargs: [list(args), kwargs]))
+    async with testing.connect(always_park=True):
+        assert await (await seeing.start(*args, **kwargs)).result == [list(args), kwargs]
+
+
+def test_how_arguments_were_passed_is_no_field_of_a_form():
+    assert list(task(with_session(everything)).info.input_schema["properties"]) == list(
+        signature(everything).parameters
+    )
 
 
 def test_named_values_of_a_decorated_task_keep_their_positions():

@@ -4,19 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from functools import cached_property
 from inspect import BoundArguments, Parameter, Signature
 from types import GenericAlias
-from typing import Any, Optional
+from typing import Any, Final, Optional
 
 from osprotocol._definition.parameters import Arguments, Parameters
 from osprotocol._values.codec import Report
 from osprotocol.errors import InvalidValueError
 
+_POSITIONAL: Final = "__positional__"
+"""A field beside the arguments: how many were passed by position, if that is fewer than the function allows."""
+
 
 class CallParameters(Parameters):
     """Stores ``*args`` as one field with a list, and ``**kwargs`` as one with an object.
 
-    With `is_decorated`, omitted arguments stay omitted: the decorator sees the call, and may pass them itself.
+    With `is_decorated`, omitted arguments stay omitted and keywords stay keywords, because the decorator sees the call.
     """
 
     def __init__(
@@ -32,13 +36,22 @@ class CallParameters(Parameters):
                 defaults[one.name] = one.default
                 if one.default is None and types[one.name] is not Any:
                     types[one.name] = _or_none(types[one.name])  # as in `user: str = None`
-        super().__init__(owner, types, defaults)
+        super().__init__(owner, {**types, _POSITIONAL: int}, {**defaults, _POSITIONAL: 0})
+        self._names, self._defaults = tuple(types), defaults
         self._signature = Signature(parameters)
         self._is_decorated = is_decorated
+
+    @cached_property
+    def schema(self) -> dict[str, Any] | None:
+        schema = super().schema
+        if schema is not None:
+            del schema["properties"][_POSITIONAL]
+        return schema
 
     def dump(self, args: tuple[Any, ...], kwargs: dict[str, Any], report: Report | None = None) -> bytes:
         values = self._values((args, kwargs))
         if not self._is_decorated:
+            values.pop(_POSITIONAL, None)
             # A default such as a sentinel need not be stored: the worker's code has it.
             with suppress(InvalidValueError):
                 return super().dump((), values, report)
@@ -46,7 +59,7 @@ class CallParameters(Parameters):
 
     def _values(self, arguments: Arguments) -> dict[str, Any]:
         try:
-            return dict(self._signature.bind(*arguments[0], **arguments[1]).arguments)
+            bound = self._signature.bind(*arguments[0], **arguments[1])
         except TypeError as error:
             takes = ", ".join(
                 str(one.replace(annotation=one.empty, default=one.empty)) for one in self._signature.parameters.values()
@@ -55,11 +68,20 @@ class CallParameters(Parameters):
             if self._is_decorated:
                 problem += ". If its decorator changes the arguments, put @task on a plain function that calls it"
             raise InvalidValueError(self.what, (("$", problem),)) from None
+        positional = len(arguments[0])
+        return dict(bound.arguments) | ({_POSITIONAL: positional} if positional < len(bound.args) else {})
 
     def _arguments(self, values: dict[str, Any]) -> Arguments:
+        positional = values.pop(_POSITIONAL, None)
         defaults = self._defaults_before_positional(values) if self._is_decorated else self._defaults
         bound = BoundArguments(self._signature, {**defaults, **values})
-        return bound.args, bound.kwargs
+        args, kwargs = bound.args, bound.kwargs
+        if positional is not None:
+            named = list(self._signature.parameters.values())[positional : len(args)]
+            if all(one.kind is Parameter.POSITIONAL_OR_KEYWORD for one in named):  # else the signature has changed
+                by_name = {one.name: value for one, value in zip(named, args[positional:], strict=False)}
+                return args[:positional], by_name | kwargs
+        return args, kwargs
 
     def _defaults_before_positional(self, values: dict[str, Any]) -> dict[str, Any]:
         """Return the defaults that must be passed so that later values without a keyword keep their positions."""
