@@ -470,17 +470,22 @@ def forward_old_names(module: str) -> None:
 
 def forward_moved_names(module: str) -> None:
     """Let a module of `server` or `cli` resolve the names that `_moved.NAMES` has for it, on first use."""
+    namespace = vars(sys.modules[module])
 
     def resolve(name: str) -> Any:
         short = module.removeprefix("osprotocol.")
+        if name == "__all__":
+            old_names = _find("_moved.NAMES").get(short, {})
+            return [*(one for one in namespace if not one.startswith("_")), *map(_Starred, old_names)]
         today = None if name.startswith("_") else _find("_moved.NAMES").get(short, {}).get(name)
         if today is None:
             raise AttributeError(f"module {module!r} has no attribute {name!r}")
         path = today if "." in today else f"{short}.{today}"
-        _deprecated(f"{module}.{name}", f"osprotocol.{path}")
+        if not isinstance(name, _Starred):
+            _deprecated(f"{module}.{name}", f"osprotocol.{path}")
         return _find(path)
 
-    vars(sys.modules[module]).setdefault("__getattr__", resolve)
+    namespace.setdefault("__getattr__", resolve)
 
 
 class _MovedModules:

@@ -28,6 +28,15 @@ def test_an_old_module_has_all_its_names(module):
     assert [name for name in NAMES_BY_MODULE[module] if not hasattr(imported, name)] == []
 
 
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_import_star_gives_the_old_names_too():
+    for module, names in NAMES_BY_MODULE.items():
+        imported = {}
+        exec(f"from osprotocol.{module} import *", imported)
+        if "__all__" not in vars(sys.modules[f"osprotocol.{module}"]):
+            assert [name for name in names if name not in imported and not name.startswith("_")] == [], module
+
+
 def test_an_old_path_is_the_same_module_and_warns_at_the_import():
     with pytest.warns(DeprecationWarning, match=r"use osprotocol\.server\.auth\.passwords") as caught:
         from osprotocol.server import passwords
