@@ -36,17 +36,23 @@ class Call(Generic[T]):
         loop: runs in another thread.
         function: returns the awaitable.
         variables: the context of the call, which is copied.
+        keeps_thread: asked in a greenlet: whether the other greenlets must not run while it waits.
     """
 
     def __init__(
-        self, loop: asyncio.AbstractEventLoop, function: Callable[[], Awaitable[T]], variables: Context
+        self,
+        loop: asyncio.AbstractEventLoop,
+        function: Callable[[], Awaitable[T]],
+        variables: Context,
+        keeps_thread: Callable[[], bool] | None = None,
     ) -> None:
         self._loop = loop
         self._function = function
         self._variables = variables.copy()
         for variable in PASSED_ON:
             self._variables.run(variable.set, variable.get())
-        self._wakeup = _GreenletWakeup() if _is_greenlet() else _ThreadWakeup()
+        switches = _is_greenlet() and not (keeps_thread is not None and keeps_thread())
+        self._wakeup = _GreenletWakeup() if switches else _ThreadWakeup()
         self._ticket = [True]  # taken by the loop to begin, or by the caller to withdraw
         self._jobs: deque[Callable[[], None]] = deque()
         self._outcome: list[tuple[Any, BaseException | None]] = []

@@ -28,6 +28,8 @@ _PATIENCE_OF_OTHER_CALLS: Final = 6
 
 redirect: Callable[[Target], Target] | None = None
 """Set by the Django app, which keeps tests away from the real database."""
+is_in_sqlite_transaction: Callable[[], bool] | None = None
+"""Set by the Django app. A greenlet that waits for such a transaction stops all others, so it could never commit."""
 
 
 class Route(ABC):
@@ -67,7 +69,7 @@ class OwnRoute(Route):
     def _wait_for(self, function: Callable[[], Awaitable[T]], waits: bool) -> T:
         own = background()
         reject_own_loop(own.thread, "the blocking client")
-        return Call(own.loop, function, Context()).wait()
+        return Call(own.loop, function, Context(), None if waits else is_in_sqlite_transaction).wait()
 
 
 class ConnectedRoute(Route):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from bisect import bisect_left
 from contextlib import nullcontext
 from contextvars import copy_context
 from dataclasses import replace
@@ -15,6 +16,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.utils.connection import ConnectionProxy
 
 from osprotocol import _limits
+from osprotocol._blocking import routes
 from osprotocol._blocking import starts as all_starts
 from osprotocol._blocking.handles import BlockingExecution
 from osprotocol._blocking.starts import Handles, Starts
@@ -35,12 +37,21 @@ _joined_aliases: list[str] = []
 def activate() -> None:
     """Make the blocking client honour Django's transactions and tests. Call it once ``OSP_URL`` is set."""
     all_starts.store = _store
+    routes.is_in_sqlite_transaction = _is_in_sqlite_transaction
     keep_tests_away()
 
 
 def open_blocks(connection: Any) -> list[Any]:
     """Return the open ``atomic()`` blocks of a connection, except those of a test, which never commit."""
     return [block for block in connection.atomic_blocks if not block._from_testcase]
+
+
+def _is_in_test(connection: Any) -> bool:
+    return bool(open_blocks(connection) != connection.atomic_blocks)
+
+
+def _is_in_sqlite_transaction() -> bool:
+    return any(one.vendor == "sqlite" and one.in_atomic_block for one in connections.all(initialized_only=True))
 
 
 def _store(starts: Starts) -> Handles:
@@ -69,7 +80,7 @@ def _joins(starts: Starts, connection: Any) -> bool:
     limit = starts.options.limit or starts.runs[0].workflow.options.limit
     if (
         connection.vendor != "postgresql"
-        or open_blocks(connection) != connection.atomic_blocks
+        or _is_in_test(connection)
         or starts.options.has_functions
         or any(len(run._data) > _limits.PAYLOAD_BYTES for run in starts.runs)
         or (starts.is_many and limit is not None and limit.when_full != "wait")
@@ -121,6 +132,12 @@ def _store_after(starts: Starts, atomic: list[Any]) -> Handles:
     A key determines the id of its run on every engine and server, so a start without a key gets a random one.
     """
     workflow, given_key = starts.runs[0].workflow, starts.options.idempotency_key
+    for one in atomic:
+        if not (one.commit_on_exit or one.settings_dict["AUTOCOMMIT"] or _is_in_test(one)):
+            raise transaction.TransactionManagementError(
+                f"a run of {workflow.name!r} would never start: it must wait for on_commit, which Django does not call "
+                f"for the database {one.alias!r} with AUTOCOMMIT off; start it after transaction.commit()"
+            )
     key = given_key or starts.route.call(lambda client: _new_key(engine_of(client)))
     keys = [f"{key}/{number}" for number in range(len(starts.runs))] if starts.is_many else [key]
     ids = [derived_id(workflow.name, one) for one in keys]
@@ -132,8 +149,38 @@ def _store_after(starts: Starts, atomic: list[Any]) -> Handles:
     handles: Handles = [BlockingExecution(starts.route, run_id, workflow) for run_id in ids]
     waiting = _Waiting(starts.with_options(idempotency_key=key), handles, {one.alias for one in atomic}, digest_by_id)
     for connection in atomic:
-        connection.on_commit(AfterCommit(waiting, connection.alias))
+        _register(connection, AfterCommit(waiting, connection.alias))
     return handles
+
+
+def _register(connection: Any, callback: AfterCommit) -> None:
+    """Do as ``on_commit``, but share the fate of the rows in two more cases.
+
+    The callback goes ahead of the application's own, since one that raises makes Django skip the later ones. And the
+    rollback to a savepoint of ``transaction.savepoint()`` removes it too.
+    """
+    connection.on_commit(callback)
+    hooks = connection.run_on_commit
+    _, *hook = hooks.pop()
+    place = len(hooks)  # `captureOnCommitCallbacks` needs the earlier ones to keep their places
+    if not _is_in_test(connection):
+        place = bisect_left(hooks, True, key=lambda one: not isinstance(one[1], AfterCommit))
+    hooks.insert(place, (_EarlierSavepoints(connection), *hook))
+
+
+class _EarlierSavepoints:
+    """The ids of all savepoints that a connection has made so far. Django lists only those of ``atomic()``."""
+
+    def __init__(self, connection: Any) -> None:
+        self._connection = connection
+        self._of_blocks = set(connection.savepoint_ids)
+        self._count: int = connection.savepoint_state
+
+    def __contains__(self, savepoint: str) -> bool:
+        number = savepoint.rpartition("_x")[2]
+        # The count is lower after `clean_savepoints()`, and the numbers then say nothing.
+        is_earlier = number.isdigit() and int(number) <= self._count <= self._connection.savepoint_state
+        return is_earlier or savepoint in self._of_blocks
 
 
 def _check_waiting(connection: Any, name: str, keys: list[str], digest_by_id: dict[str, str]) -> None:

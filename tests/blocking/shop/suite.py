@@ -155,6 +155,38 @@ def test_a_rollback_leaves_no_run(place):
 
 
 @really_commits
+def test_a_rollback_to_a_savepoint_drops_the_starts_since_then(place):
+    with transaction.atomic():
+        before = osprotocol.start(pack, 1)
+        savepoint = transaction.savepoint()
+        osprotocol.start(pack, 2)
+        transaction.savepoint_rollback(savepoint)
+        after = osprotocol.start(pack, 3)
+        transaction.savepoint_rollback(transaction.savepoint())
+    assert ids() == {before, after}
+
+
+@really_commits
+def test_an_earlier_callback_that_raises_loses_no_start(place):
+    with suppress(ZeroDivisionError), transaction.atomic():
+        transaction.on_commit(lambda: 1 / 0)
+        run_id = osprotocol.start(pack, 1)
+    assert ids() == {run_id}
+
+
+@really_commits
+def test_a_start_that_would_wait_for_ever_is_rejected(monkeypatch):
+    monkeypatch.setitem(connection.settings_dict, "AUTOCOMMIT", False)
+    transaction.set_autocommit(False)
+    try:
+        with pytest.raises(transaction.TransactionManagementError, match="AUTOCOMMIT off"), transaction.atomic():
+            osprotocol.start(pack, 1)
+    finally:
+        transaction.rollback()
+        transaction.set_autocommit(True)
+
+
+@really_commits
 def test_what_is_wrong_raises_at_once(place):
     keyed = pack.with_options(key="order-1")
     first = osprotocol.start(keyed, 1)
@@ -215,9 +247,14 @@ def test_a_start_that_joins_a_run_has_its_id_after_the_commit(place):
 def test_a_start_that_fails_after_the_commit_is_logged_and_stops_no_other(settings, tmp_path, caplog):
     settings.OSP_URL = str(tmp_path / "runs.db")
     keyed = pack.with_options(key="order-1")
-    with transaction.atomic():
-        transaction.on_commit(lambda: osprotocol.start(keyed, 2))
+
+    def take_the_key():
+        with closing(connections["default"]):
+            osprotocol.start(keyed, 2)
+
+    with ThreadPoolExecutor(1) as pool, transaction.atomic():
         failing, later = runs.start(keyed, 1), osprotocol.start(pack, 3)
+        pool.submit(take_the_key).result()
     with pytest.raises(IdempotencyConflictError):
         failing.result()
     assert later in ids()
