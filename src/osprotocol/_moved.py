@@ -133,6 +133,7 @@ NAMES: Final[dict[str, dict[str, str]]] = {
     "server.auth.sessions": {"LINK": "SIGN_IN_LINK_LIFETIME"},
     "server.channels.apprise": {"Service": "AppriseSender"},
     "server.channels.messages": {
+        "LISTED": "_services.notifications.outbox.MAX_LISTED",
         "Letter": "NotificationMessage",
         "trial_letter": "compose_test_message",
         "write_letter": "compose_message",
@@ -145,6 +146,7 @@ NAMES: Final[dict[str, dict[str, str]]] = {
     "server.console.requests.answering": {"receipt": "_text.status.receipt"},
     "server.console.requests.documents": {"Shown": "DocumentLink"},
     "server.console.requests.payload": {"is_part": "is_block"},
+    "server.console.schema_forms.entries": {"MOST_ROWS": "server.console.schema_forms.prefill.MAX_ROWS"},
     "server.console.schema_forms.fields": {
         "Reading": "server.console.schema_forms.parsing.ParsedForm",
         "read": "server.console.schema_forms.parsing.read",
