@@ -321,7 +321,8 @@ def test_a_command_imports_neither_other_commands_nor_what_executes_steps(tmp_pa
     command = [sys.executable, "-c", code, "--db", str(tmp_path / "runs.db"), "--json", "list"]
     said = subprocess.run(command, capture_output=True, text=True, check=True)
     loaded = {name.removeprefix("osprotocol.") for name in said.stdout.split()}
-    assert loaded & {"cli.runs", "cli.accounts", "cli.serve", "_http.engine", "_runtime.steps"} == {"cli.runs"}
+    commands = {f"cli.commands.{name}" for name in ("runs", "accounts", "serve")}
+    assert loaded & {*commands, "_http.engine", "_runtime.operations.steps"} == {"cli.commands.runs"}
 
 
 def test_each_command_is_loaded_from_the_module_that_defines_it() -> None:

@@ -146,7 +146,7 @@ async def test_the_database_refuses_to_change_a_record(tmp_path: Path, change: s
 
 
 def noting(person: str) -> Callable[..., None]:
-    return lambda transaction: transaction.note("sign-in", Acting(person, "session"))
+    return lambda transaction: transaction.audit("sign-in", Acting(person, "session"))
 
 
 def test_an_empty_log_is_whole(tmp_path: Path) -> None:

@@ -49,7 +49,6 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.votes import check_person
-from osprotocol._runtime.operations.transactional import check_declared_transactions
 from osprotocol._store import messages
 from osprotocol._store.database import Database
 from osprotocol._store.interface import CommitBatch, Reader
@@ -201,6 +200,8 @@ class EmbeddedEngine:
         if worker:
             await self.lifespans.enter()
             if process_exit.is_ours:  # elsewhere, the program may still configure its databases
+                from osprotocol._runtime.operations.transactional import check_declared_transactions
+
                 check_declared_transactions()
             self._stop_monitoring = self._backend.monitor(self.worker, log_level)
             self._membership = Membership(
