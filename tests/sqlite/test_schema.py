@@ -61,6 +61,8 @@ ALLOWED_SCANS = {
     "stopped_runs": "only the index of open attention, when a worker joins",
     "whole_audit": "verifying all of it, in a thread",
     "closed_between": "for an export, in a thread",
+    "code_of_workers": "a table of processes, when workers come or go",
+    "schedules_set_by": "all schedules, when workers come or go",
     "all_users": "people of one server",
     "all_devices": "of the people of one server",
     "other_approvers": "people of one server",

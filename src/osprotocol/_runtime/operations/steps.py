@@ -397,8 +397,12 @@ async def _in_thread(
             if not has_django and DJANGO in sys.modules:
                 close()  # the step itself has set Django up
 
+    def run_and_release() -> Any:
+        with released():  # not as a decorator, whose frame would be in the step's traceback
+            return run()
+
     has_django = DJANGO in sys.modules
-    future = attempt.loop.run_in_executor(attempt.worker.threads, released()(run) if has_django else run)
+    future = attempt.loop.run_in_executor(attempt.worker.threads, run_and_release if has_django else run)
     try:
         value = await asyncio.shield(future)
     except asyncio.CancelledError:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -18,14 +19,12 @@ def connection_of(step: str, alias: str) -> Any:
     Raises:
         InvalidOptionError: Django is not set up, or the database is unknown or not supported.
     """
-    try:
-        from django.apps import apps
-        from django.db import connections
-    except ImportError:
-        apps = connections = None
-    if apps is None or connections is None or not apps.ready:
+    registry = sys.modules.get("django.apps")
+    if registry is None or not registry.apps.ready:
         advice = "use 'manage.py osp worker' or call django.setup(); for SQLAlchemy, pass a sessionmaker"
         raise InvalidOptionError(OPTION, f"of {step!r} is the alias {alias!r}, but Django is not set up; {advice}")
+    from django.db import connections
+
     check_source(step, alias, is_async=False)
     check_dialect(step, connections[alias].vendor)
     return connections[alias]
