@@ -158,11 +158,11 @@ def test_a_rollback_leaves_no_run(place):
 def test_a_rollback_to_a_savepoint_drops_the_starts_since_then(place):
     with transaction.atomic():
         before = osprotocol.start(pack, 1)
-        savepoint = transaction.savepoint()
+        savepoint = getattr(transaction, "savepoint_create", transaction.savepoint)()
         osprotocol.start(pack, 2)
         transaction.savepoint_rollback(savepoint)
         after = osprotocol.start(pack, 3)
-        transaction.savepoint_rollback(transaction.savepoint())
+        transaction.savepoint_rollback(getattr(transaction, "savepoint_create", transaction.savepoint)())
     assert ids() == {before, after}
 
 
