@@ -52,6 +52,8 @@ async def a_step_gives_on_replay_what_it_gave_first(h: Harness) -> None:
         await ctx.wait_for_approval("go?")
 
     execution = await h.start(flow)
+    await h.until(lambda: seen)  # `start` does not wait for the thread of a sync step
+    await h.settle()
     await h.restart()
     execution = await h.again(execution)
     await execution.approve()
