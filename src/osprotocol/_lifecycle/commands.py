@@ -60,6 +60,7 @@ class Start(NamedTuple):
     claim: Claim | None = None
     limit_source: str | None = None
     when_full: str | None = None
+    trace_context: str | None = None
 
 
 class TakePlace(NamedTuple):

@@ -91,6 +91,7 @@ class RunState:
         limit_source: `OWN_LIMIT`, or a digest of the code that put it in its line. None without a limit, and in
             runs that a release stored.
         when_full: ``cancel`` or ``replace`` of a start in the caller's transaction, which applies after the commit.
+        trace_context: the parent of its spans: a W3C ``traceparent``, then a space and the ``tracestate``, if any.
     """
 
     key: int = 0
@@ -152,6 +153,7 @@ class RunState:
     chapter: int = 1
     limit_source: str | None = None
     when_full: str | None = None
+    trace_context: str | None = None
     requests: tuple[RequestState, ...] = ()
 
     def copy(self) -> RunState:

@@ -113,6 +113,7 @@ CREATE TABLE runs (
   chapter INTEGER NOT NULL DEFAULT 1,
   limit_source TEXT,
   when_full TEXT,
+  trace_context TEXT,
   CHECK ((ended_at IS NOT NULL) = (status = 'completed' OR status = 'failed' OR status = 'cancelled')),
   CHECK (ended_at IS NULL OR (owner IS NULL AND executing = 0 AND open_requests = 0)),
   CHECK (executing = 0 OR owner IS NOT NULL)
