@@ -47,6 +47,7 @@ NOT_PURE = {
 # A dependency stays behind its door: the paths or folders in src/osprotocol that may import it.
 DOORS = {
     "apprise": ("server/channels/apprise.py",),
+    "requests": ("server/channels/apprise_requests.py",),
     "apsw": ("_sqlite/", "testing/"),
     "psycopg": ("_postgres/",),
     "jsonschema_rs": ("_lifecycle/schema.py", "_lifecycle/schema_errors.py", "_lifecycle/schema_patterns.py"),

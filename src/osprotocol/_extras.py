@@ -23,7 +23,7 @@ MODULES_BY_EXTRA = {
     "server": _SERVER,
     "mcp": (*_SERVER, "mcp"),
     "push": (*_SERVER, "cryptography"),
-    "notify": (*_SERVER, "apprise"),
+    "notify": (*_SERVER, "apprise", "requests"),
     "slack": (*_SERVER, "slack_sdk"),
     "sso": (*_SERVER, "joserfc"),
 }

@@ -24,6 +24,7 @@ async def fetch(
     form: Mapping[str, str] | None = None,
     auth: tuple[str, str] | None = None,
     token: str | None = None,
+    proxy: str | None = None,
 ) -> tuple[int, dict[str, Any]]:
     """The status and the JSON object that a server answers with. Redirects are not followed.
 
@@ -32,6 +33,7 @@ async def fetch(
         form: fields to post; without any it is a GET.
         auth: name and password.
         token: a bearer token.
+        proxy: the URL of a proxy to use in place of that of the environment.
 
     Raises:
         EngineError: it does not answer in time, or not with a JSON object of at most ANSWER_BYTES.
@@ -42,7 +44,7 @@ async def fetch(
     host = urlsplit(url).netloc
     try:
         with anyio.fail_after(ANSWER_S):
-            status, body = await _read(url, form, auth, token)
+            status, body = await _read(url, form, auth, token, proxy)
     except TimeoutError:
         raise EngineError(host, f"no answer within {ANSWER_S:g} s") from None
     except (httpx2.HTTPError, httpx2.InvalidURL) as problem:
@@ -57,7 +59,7 @@ async def fetch(
 
 
 async def _read(
-    url: str, form: Mapping[str, str] | None, auth: tuple[str, str] | None, token: str | None
+    url: str, form: Mapping[str, str] | None, auth: tuple[str, str] | None, token: str | None, proxy: str | None
 ) -> tuple[int, bytes]:
     import httpx2
 
@@ -66,8 +68,8 @@ async def _read(
     if token is not None:
         headers["Authorization"] = f"Bearer {token}"
     # Between this machine and itself there is no proxy.
-    through_proxy = not is_loopback(parts.hostname or "")
-    async with httpx2.AsyncClient(verify=_certificates(), timeout=None, trust_env=through_proxy) as http:
+    trust_env = proxy is None and not is_loopback(parts.hostname or "")
+    async with httpx2.AsyncClient(verify=_certificates(), timeout=None, trust_env=trust_env, proxy=proxy) as http:
         method = "GET" if form is None else "POST"
         async with http.stream(method, url, data=form, headers=headers, auth=auth) as answer:
             body = bytearray()

@@ -107,6 +107,14 @@ class SendResult(NamedTuple):
     wait_us: int = 0
 
 
+class RetryLaterError(Exception):
+    """A notification was not accepted, and the other side has said how long to wait before the next try."""
+
+    def __init__(self, problem: str, wait_us: int) -> None:
+        super().__init__(problem)
+        self.problem, self.wait_us = problem, wait_us
+
+
 def backoff_us(tries: int, random: Callable[[], float]) -> int:
     """Return how long to wait after this many failed tries. `random` returns numbers from 0 to 1, for the jitter."""
     return int(_BACKOFF_S[min(tries, len(_BACKOFF_S)) - 1] * US_PER_S * (1 + _JITTER * random()))

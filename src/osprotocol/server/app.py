@@ -66,7 +66,7 @@ def create_app(client: Client, books: Services, settings: ServerSettings) -> Fas
     app.state.shared = AppState(client, engine, services, settings, hub)
     app.state.authenticator = Authenticator(settings, services)
     metrics = app.state.metrics = Metrics(hub)
-    app.state.channels = Channels(settings.channels, services, metrics.notified)
+    app.state.channels = Channels(settings.channels, services, metrics.notified, proxy=settings.outgoing_proxy)
     app.state.readiness = health.Readiness()
     app.state.timelines = TimelineCache()
     error_handlers.install(app)

@@ -169,7 +169,7 @@ async def serving(client: Client, books: Services, settings: ServerSettings) -> 
         channels.address = address
         await services.addresses.set_channels(channels.kinds)
         async with (
-            WebhookSender(services.clock, app.state.metrics.tried) as sender,
+            WebhookSender(services.clock, app.state.metrics.tried, proxy=settings.outgoing_proxy) as sender,
             WebhookSupervisor(database, sender.send, address),
             NotificationDispatcher(database, channels.notify, channels.names, strict=not settings.allow_self_approval),
             voting_in_slack(app.state.shared, channels.message_sync, address),

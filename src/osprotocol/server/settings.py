@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 if TYPE_CHECKING:
     from osprotocol._services.notifications.recipients import Kind
+    from osprotocol.server.outbound.proxy import OutgoingProxy
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +97,7 @@ class ServerSettings:
         proxy: what signs people in before they reach this server.
         channels: over which people are notified.
         group_roles: pairs of a role and the group that has it; None is everybody whom the provider or proxy names.
+        outgoing_proxy: through which the server calls other systems.
     """
 
     host: str = "127.0.0.1"
@@ -109,3 +111,4 @@ class ServerSettings:
     proxy: ProxySettings | None = None
     channels: tuple[ChannelSettings | SlackSettings, ...] = ()
     group_roles: tuple[tuple[str, str | None], ...] = ()
+    outgoing_proxy: OutgoingProxy | None = None

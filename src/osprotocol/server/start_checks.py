@@ -51,6 +51,11 @@ async def check_start(settings: ServerSettings, services: Services, paths: Seque
             f"passwords and tokens are sent unencrypted, because {settings.host} is served over http; "
             f"use a reverse proxy with TLS, and set its address with --public-url https://..."
         )
+    if settings.outgoing_proxy is not None:
+        told.append(
+            f"webhooks and Web Push go through the proxy {settings.outgoing_proxy.name}, which resolves their host "
+            f"names itself; let it deny private and link-local addresses, because this server cannot see its result"
+        )
     for path in paths:
         told += _check_file(path)
     return told

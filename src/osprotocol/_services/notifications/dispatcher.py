@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from osprotocol._clock import US_PER_S
 from osprotocol._error_log import is_outage
-from osprotocol._services.background import BackgroundService
+from osprotocol._services.background import BackgroundService, RetryLaterError, SendResult
 from osprotocol._services.journal_cursor import Batch, JournalCursor
 from osprotocol._services.notifications import outbox, run_results
 from osprotocol._services.notifications.outbox import Digest, Notification, Pace, Settlement
@@ -22,7 +22,7 @@ from osprotocol._tasks import cancel_all
 from osprotocol._values.json import encode
 
 Send = Callable[[Digest], Awaitable[str | None]]
-"""Sends a digest. Returns why it did not arrive, or None."""
+"""Sends a digest. Returns why it did not arrive, or None. It may also raise `RetryLaterError`."""
 
 CHANNEL_CONCURRENCY: Final = 4
 _ROWS_PER_COMMIT: Final = 100
@@ -200,7 +200,7 @@ class NotificationDispatcher(BackgroundService):
                 partial(outbox.read_digest, destination=destination, now=now, strict=self._strict, errors=self._errors)
             )
             sent = bool(digest.requests or digest.results)
-            problem = await self._try_send(digest) if sent else None
+            problem, _, wait_us = await self._try_send(digest) if sent else SendResult()
             if sent:
                 self._log_first_failure(destination.channel, problem)
             if problem is not None:
@@ -208,17 +208,26 @@ class NotificationDispatcher(BackgroundService):
                 settlements = [*(one for one in settlements if not one.is_sent), *abandoned]
             await self._settle(destination.id, settlements)
             await database.commit(
-                partial(outbox.release, claimed=claimed, problem=problem, sent=sent, random=database.ids.fraction)
+                partial(
+                    outbox.release,
+                    claimed=claimed,
+                    problem=problem,
+                    sent=sent,
+                    wait_us=wait_us,
+                    random=database.ids.fraction,
+                )
             )
 
-    async def _try_send(self, digest: Digest) -> str | None:
+    async def _try_send(self, digest: Digest) -> SendResult:
         try:
-            return await self._send(digest)
+            return SendResult(await self._send(digest))
+        except RetryLaterError as error:
+            return SendResult(error.problem, wait_us=error.wait_us)
         except Exception as error:
             if is_outage(error):
                 raise
             self._errors.report(f"cannot send a notification by {digest.destination.channel}", error)
-            return f"unexpected {type(error).__name__}; see the server's log"
+            return SendResult(f"unexpected {type(error).__name__}; see the server's log")
 
     async def _settle(self, address: str, settlements: list[Settlement]) -> None:
         for start in range(0, len(settlements), _ROWS_PER_COMMIT):

@@ -227,7 +227,13 @@ def settle(transaction: Transaction, address: str, settlements: Sequence[Settlem
 
 
 def release(
-    transaction: Transaction, claimed: Claim, problem: str | None, *, sent: bool, random: Callable[[], float]
+    transaction: Transaction,
+    claimed: Claim,
+    problem: str | None,
+    *,
+    sent: bool,
+    wait_us: int,
+    random: Callable[[], float],
 ) -> None:
     """Release a destination, and set when the next message may be sent there.
 
@@ -236,13 +242,14 @@ def release(
         claimed: this process's claim.
         problem: why the message did not arrive.
         sent: whether there was a message.
+        wait_us: how long the other side asked to wait.
         random: returns numbers from 0 to 1.
     """
     before = after = claimed.pace
     now = transaction.now
     if problem is not None:
         failures, since = before.failures + 1, now if before.failing_since is None else before.failing_since
-        after = Pace(now + backoff_us(failures, random), before.gap, failures, since, problem)
+        after = Pace(now + max(backoff_us(failures, random), wait_us), before.gap, failures, since, problem)
     elif sent:
         # The gap doubles for as long as notifications keep coming.
         is_busy = now <= before.next_at + before.gap

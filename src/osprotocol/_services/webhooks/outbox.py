@@ -124,7 +124,9 @@ def _record_results(transaction: Transaction, webhook: Webhook, results: Results
         failed = name, delivery.run, delivery.event, delivery.tries
         transaction.execute("fail_delivery", *failed, since, due_at, result.problem)
         if failures >= _OUTAGE_FAILURES:
-            next_at = now + _PROBE_INTERVAL_US
+            next_at = max(next_at, now + _PROBE_INTERVAL_US)
+        if result.wait_us:  # it limits the sender, not this one message
+            next_at = max(next_at, now + result.wait_us)
     if (failures, failing_since, next_at) != (webhook.failures, webhook.failing_since, webhook.next_at):
         transaction.execute("note_failures", name, failures, failing_since, next_at)
         transaction.execute("forget_deliveries", name, now - RETENTION_US)

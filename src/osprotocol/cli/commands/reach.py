@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from osprotocol.cli.commands.channels import address_text, channel_settings, read_addresses
+from osprotocol.cli.commands.outgoing_proxy import ProxyUrl, proxy_of
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import say
 from osprotocol.cli.registry import command
@@ -42,6 +43,7 @@ async def reach(
     test: Annotated[
         bool, typer.Option("--test", help="Send a test notification to each address from this machine.")
     ] = False,
+    outgoing_proxy: ProxyUrl = None,
 ) -> ExitCode:
     """Choose where people get notifications, or list their addresses.
 
@@ -61,7 +63,7 @@ async def reach(
             await services.addresses.set(who, new_addresses, by=operating_system_user())
         current = await services.addresses.get(who)
         if test:
-            return await _send_test(session, services, current)
+            return await _send_test(session, services, current, outgoing_proxy)
     where = ", ".join(map(address_text, current.addresses))
     what = "notifications and results of runs" if any(one.outcomes for one in current.addresses) else "notifications"
     session.write(
@@ -78,11 +80,11 @@ def _row(found: Reach) -> tuple[object, ...]:
     return found.owner, ", ".join(map(address_text, found.addresses)), "; ".join(problems)
 
 
-async def _send_test(session: Session, services: Services, found: Reach) -> ExitCode:
+async def _send_test(session: Session, services: Services, found: Reach, proxy_url: str | None) -> ExitCode:
     from osprotocol._store.callback_urls import ADDRESS
     from osprotocol.server.channels.channels import Channels
 
-    channels = Channels(channel_settings(), services)
+    channels = Channels(channel_settings(), services, proxy=proxy_of(proxy_url))
     channels.address = await services.settings.get(ADDRESS) or "http://127.0.0.1:8321"
     results = await channels.test(found.addresses)
     session.write_list(results, ("CHANNEL", "ADDRESS", "RESULT"), _test_row, f"{found.owner} has no addresses")

@@ -12,6 +12,7 @@ import typer
 
 from osprotocol._clock import SystemClock, to_datetime
 from osprotocol.cli.commands.channels import channel_settings
+from osprotocol.cli.commands.outgoing_proxy import ProxyUrl, proxy_of
 from osprotocol.cli.commands.sso import (
     ProxyFrom,
     ProxyGroups,
@@ -86,6 +87,7 @@ async def serve(
     proxy_user: ProxyUser = None,
     proxy_groups: ProxyGroups = None,
     proxy_from: ProxyFrom = None,
+    outgoing_proxy: ProxyUrl = None,
     queue: Queues = None,
     concurrency: Concurrency = 100,
     grace: Grace = DEFAULT_GRACE,
@@ -105,6 +107,7 @@ async def serve(
         allow_self_approval=allow_self_approval,
         allow_hosts=tuple(allow_host or ()),
         channels=channel_settings(),
+        outgoing_proxy=proxy_of(outgoing_proxy),
         **sso_settings(sso, sso_client, sso_groups, sso_role, proxy_user, proxy_groups, proxy_from),
     )
     if session.is_remote:

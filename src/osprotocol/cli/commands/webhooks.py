@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from osprotocol._clock import SystemClock, from_datetime, to_iso
+from osprotocol.cli.commands.outgoing_proxy import ProxyUrl, proxy_of
 from osprotocol.cli.exits import ExitCode
 from osprotocol.cli.output import clean, say, when
 from osprotocol.cli.registry import command, group
@@ -83,14 +84,17 @@ def state_of(info: WebhookInfo) -> str:
 
 
 @command("test", webhooks)
-async def webhook_test(session: Session, name: Name) -> ExitCode:
+async def webhook_test(session: Session, name: Name, outgoing_proxy: ProxyUrl = None) -> ExitCode:
     """Send a test message from this machine, and print the answer.
 
     The exit code is 1 if the webhook did not accept it.
     """
     from osprotocol.server.outbound.webhooks import WebhookSender
 
-    async with session.services(alternative=_API) as services, WebhookSender(SystemClock()) as sender:
+    async with (
+        session.services(alternative=_API) as services,
+        WebhookSender(SystemClock(), proxy=proxy_of(outgoing_proxy)) as sender,
+    ):
         response = await sender.test(await services.webhooks.find(name))
     result = WebhookTest(ok=response.problem is None, problem=response.problem)
     session.write(result, f"{name} accepted the message" if result.ok else f"{name}: {result.problem}")

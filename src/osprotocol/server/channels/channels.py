@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from osprotocol._extras import has_extra
 from osprotocol._services.accounts.slack import SLACK
+from osprotocol._services.background import RetryLaterError
 from osprotocol._services.notifications.outbox import MAX_LISTED, Digest
 from osprotocol._services.notifications.recipients import PUSH, Kind
 from osprotocol._store.callback_urls import SECRET
@@ -19,6 +20,7 @@ from osprotocol.server.channels.messages import NotificationMessage, compose_mes
 from osprotocol.server.channels.slack.api import Slack
 from osprotocol.server.channels.slack.message_sync import MessageSync
 from osprotocol.server.channels.threads import in_thread
+from osprotocol.server.outbound.proxy import OutgoingProxy
 from osprotocol.server.settings import ChannelSettings, SlackSettings
 
 if TYPE_CHECKING:
@@ -35,6 +37,7 @@ class Channels:
         settings: of each channel.
         services: of the server.
         count: called after each try, with the channel's name and whether it succeeded.
+        proxy: for all channels but mail.
 
     Attributes:
         address: the server's URL, for links.
@@ -51,8 +54,10 @@ class Channels:
         settings: Iterable[ChannelSettings | SlackSettings],
         services: Services,
         count: Callable[[str, bool], None] = lambda channel, ok: None,
+        *,
+        proxy: OutgoingProxy | None = None,
     ) -> None:
-        self._services, self._count = services, count
+        self._services, self._count, self._proxy = services, count, proxy
         self.address = ""
         self.kinds: dict[str, Kind] = {}
         self.message_sync: MessageSync | None = None
@@ -60,14 +65,18 @@ class Channels:
         for one in settings:
             self.kinds[one.name] = one.kind
             if isinstance(one, SlackSettings):
-                slack = self._senders[one.name] = Slack(one, services.clock.now)
+                slack = self._senders[one.name] = Slack(one, services.clock.now, proxy)
                 self.message_sync = MessageSync(slack, services, self._link)
             else:
-                self._senders[one.name] = Mail(one) if one.kind == "mail" else AppriseSender(one)
+                self._senders[one.name] = Mail(one) if one.kind == "mail" else AppriseSender(one, proxy)
         self.names = (*self.kinds, PUSH) if has_extra("push") else tuple(self.kinds)
 
     async def notify(self, digest: Digest) -> str | None:
-        """Send a destination's pending notifications as one message; return why that failed, or None."""
+        """Send a destination's pending notifications as one message; return why that failed, or None.
+
+        Raises:
+            RetryLaterError: it failed, and the service has said when to try again.
+        """
         is_single_request = len(digest.requests) == 1 and not digest.results
         if is_single_request and self.message_sync is not None and digest.destination.channel == SLACK:
             problem = await self.message_sync.post(digest)
@@ -93,10 +102,14 @@ class Channels:
         if device is None:
             return None
         secret, now = await self._services.settings.get(SECRET) or "", self._services.clock.now()
-        result = await push(device, message.subject, message.link, secret=secret, address=self.address, now=now)
+        result = await push(
+            device, message.subject, message.link, secret=secret, address=self.address, now=now, proxy=self._proxy
+        )
         if result.is_gone:
             await self._services.devices.remove(owner, id)
         self._count(PUSH, result.problem is None)
+        if result.problem is not None and result.wait_us and not result.is_gone:
+            raise RetryLaterError(result.problem, result.wait_us)
         return None if result.is_gone else result.problem
 
     async def _link(self, person: str | None, request_id: str) -> str:
@@ -113,7 +126,10 @@ class Channels:
                 variable = f"OSP_CHANNEL_{name.upper().replace('-', '_')}"
                 raise InvalidOptionError("channel", f"{name!r} is not configured here; set {variable}")
             message = compose_test_message(self.address, self._services.clock.now())
-            problem = await self._send(one.channel, one.to, message)
+            try:
+                problem = await self._send(one.channel, one.to, message)
+            except RetryLaterError as error:
+                problem = error.problem
             results.append(ReachTest(channel=one.channel, to=one.to, ok=problem is None, problem=problem))
         return results
 
@@ -124,5 +140,8 @@ class Channels:
                 problem = await in_thread(lambda: sender.send(to, message), f"osprotocol-{channel}")
         except TimeoutError:
             problem = f"no answer within {_SEND_TIMEOUT_S:g} s"
+        except RetryLaterError:
+            self._count(channel, False)
+            raise
         self._count(channel, problem is None)
         return problem

@@ -8,13 +8,17 @@ import socket
 import ssl
 from collections.abc import Iterable, Mapping
 from contextlib import aclosing
+from functools import partial
 from typing import Any, Final
+from urllib.parse import unquote_to_bytes, urlsplit
 
 import httpcore2
 import httpx2
 
-from osprotocol._clock import US_PER_S
+from osprotocol._clock import SystemClock
 from osprotocol._services.background import SendResult
+from osprotocol.server.outbound.proxy import OutgoingProxy, proxy_for
+from osprotocol.server.outbound.retry_after import retry_after_us
 
 _RESPONSE_TIMEOUT_S: Final = 15.0
 _CONNECT_TIMEOUT_S: Final = 5.0
@@ -22,7 +26,9 @@ _CONNECT_TIMEOUT_S: Final = 5.0
 _MAX_BODY_BYTES: Final = 65_536
 """Of a response body; a longer one closes the connection."""
 _GONE: Final = 410
-_MAX_RETRY_AFTER_S: Final = 86_400
+_LOOKUP_TIMEOUT_S: Final = 3.0
+"""Behind a proxy, where the name server may not answer for public names at all."""
+_INTERNAL_DOMAINS: Final = (".internal", ".local", ".localhost", ".localdomain", ".home.arpa")
 _NAT64: Final = ipaddress.ip_network("64:ff9b::/96")
 _IPV4_COMPATIBLE: Final = ipaddress.ip_network("::/96")
 _FAILURES: Final = (
@@ -42,25 +48,34 @@ class ForbiddenAddressError(httpcore2.ConnectError):
 
 
 class Poster:
-    """Posts without following redirects, and without a proxy, which would bypass the address check.
+    """Posts without following redirects. It ignores the proxy of the environment, which would bypass the address check.
 
     Args:
         private: whether private and loopback addresses may be called. Link-local ones never may: clouds serve
             credentials there.
+        proxy: the one that the operator has named.
     """
 
-    def __init__(self, *, private: bool) -> None:
-        self._pool = httpcore2.AsyncConnectionPool(
+    def __init__(self, *, private: bool, proxy: OutgoingProxy | None = None) -> None:
+        self._private, self._proxy = private, proxy
+        new_pool = partial(
+            httpcore2.AsyncConnectionPool,
             ssl_context=ssl.create_default_context(),
             max_connections=None,  # an unresponsive endpoint must not delay the others
             keepalive_expiry=30,
-            network_backend=_CheckedBackend(private),
         )
+        self._pool = new_pool(network_backend=_CheckedBackend(private))
+        self._proxy_pool = None if proxy is None else new_pool(proxy=_core_proxy(proxy))
 
     async def post(self, url: str, headers: Mapping[str, str], body: bytes) -> SendResult:
         """Post once and return the result. Only the response's status and ``Retry-After`` are used."""
+        pool, via = self._pool, ""
+        if self._proxy is not None and self._proxy_pool is not None and proxy_for(self._proxy, url):
+            pool, via = self._proxy_pool, f" through the proxy {self._proxy.name}"
         try:
             parsed = httpx2.URL(url)
+            if via:
+                await _check_for_proxy(parsed.raw_host.decode(), self._private)
             target = httpcore2.URL(
                 scheme=parsed.raw_scheme, host=parsed.raw_host, port=parsed.port, target=parsed.raw_path
             )
@@ -70,7 +85,7 @@ class Poster:
             ]
             async with (
                 asyncio.timeout(_RESPONSE_TIMEOUT_S),
-                self._pool.stream("POST", target, headers=raw_headers, content=body) as response,
+                pool.stream("POST", target, headers=raw_headers, content=body) as response,
                 aclosing(response.aiter_stream()) as parts,
             ):
                 received = 0
@@ -78,21 +93,62 @@ class Poster:
                     received += len(part)
                     if received > _MAX_BODY_BYTES:
                         break
-            retry_after = next((value for name, value in response.headers if name.lower() == b"retry-after"), b"")
-            return _result_of(
-                response.status,
-                min(int(retry_after), _MAX_RETRY_AFTER_S) if retry_after.isdigit() and len(retry_after) < 9 else 0,
-            )
+            answered = {name.decode("latin-1"): value.decode("latin-1") for name, value in response.headers}
+            # In a tunnel, the answer is the endpoint's own. Else it may be the proxy's.
+            source = via if parsed.scheme == "http" else ""
+            return _result_of(response.status, retry_after_us(answered, SystemClock().now()) or 0, source)
         except (TimeoutError, httpcore2.TimeoutException):
-            return SendResult(f"no answer within {_RESPONSE_TIMEOUT_S:g} s")
+            return SendResult(f"no answer within {_RESPONSE_TIMEOUT_S:g} s{via}")
         except ForbiddenAddressError as error:
             return SendResult(str(error))
+        except httpcore2.ProxyError as error:  # the rest of its text is the proxy's
+            return SendResult(f"no connection{via}, which answered {str(error)[:3]}")
         except _FAILURES as error:
-            return SendResult(f"no answer ({str(error) or type(error).__name__})")
+            return SendResult(f"no answer{via} ({str(error) or type(error).__name__})")
 
     async def close(self) -> None:
         """Close all connections."""
         await self._pool.aclose()
+        if self._proxy_pool is not None:
+            await self._proxy_pool.aclose()
+
+
+def _core_proxy(proxy: OutgoingProxy) -> httpcore2.Proxy:
+    parts = urlsplit(proxy.url)
+    auth = (unquote_to_bytes(parts.username), unquote_to_bytes(parts.password or "")) if parts.username else None
+    return httpcore2.Proxy(f"http://{proxy.name}", auth=auth)
+
+
+async def _check_for_proxy(host: str, private: bool) -> None:
+    """Check a host as far as this machine can. The proxy resolves it again, and may use any of its addresses.
+
+    Raises:
+        ForbiddenAddressError: one of its addresses may not be called, or it has none here and its name is internal.
+    """
+    try:
+        async with asyncio.timeout(_LOOKUP_TIMEOUT_S):
+            addresses = await _resolve(host, 0)
+    except (socket.gaierror, TimeoutError):
+        addresses = []
+    for address in addresses:
+        if not may_call(address, private=private):
+            raise _forbidden(f"{host} is at {address}, which is not a public address", private)
+    name = host.rstrip(".")
+    is_internal = "." not in name or name.endswith(_INTERNAL_DOMAINS)
+    is_number = name.rpartition(".")[2][:1].isdigit()  # no top-level domain is; the proxy might read it as an address
+    if not addresses and (is_number or (is_internal and not private)):
+        raise _forbidden(f"{host} is not a public name", private)
+
+
+async def _resolve(host: str, port: int) -> list[str]:
+    found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    return list(dict.fromkeys(str(one[4][0]) for one in found))
+
+
+def _forbidden(problem: str, private: bool) -> ForbiddenAddressError:
+    return ForbiddenAddressError(
+        problem if private else f"{problem}; to allow it, run 'osp webhook add' with --private"
+    )
 
 
 class _CheckedBackend(httpcore2.AsyncNetworkBackend):
@@ -110,12 +166,10 @@ class _CheckedBackend(httpcore2.AsyncNetworkBackend):
         local_address: str | None = None,
         socket_options: Iterable[Any] | None = None,
     ) -> httpcore2.AsyncNetworkStream:
-        found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
-        addresses = list(dict.fromkeys(str(one[4][0]) for one in found))
+        addresses = await _resolve(host, port)
         allowed = [one for one in addresses if may_call(one, private=self._private)]
         if not allowed:
-            advice = "" if self._private else "; to allow it, run 'osp webhook add' with --private"
-            raise ForbiddenAddressError(f"{host} is at {addresses[0]}, which is not a public address{advice}")
+            raise _forbidden(f"{host} is at {addresses[0]}, which is not a public address", self._private)
         for address in allowed[:-1]:
             try:
                 return await self._inner.connect_tcp(address, port, _CONNECT_TIMEOUT_S, local_address, socket_options)
@@ -127,11 +181,11 @@ class _CheckedBackend(httpcore2.AsyncNetworkBackend):
         await self._inner.sleep(seconds)
 
 
-def _result_of(status: int, wait_s: int) -> SendResult:
+def _result_of(status: int, wait_us: int, via: str) -> SendResult:
     if 200 <= status < 300:
         return SendResult()
     note = "; redirects are not followed" if 300 <= status < 400 else ""
-    return SendResult(f"answered {status}{note}", is_gone=status == _GONE, wait_us=wait_s * US_PER_S)
+    return SendResult(f"answered {status}{via}{note}", is_gone=status == _GONE, wait_us=wait_us)
 
 
 def may_call(address: str, *, private: bool) -> bool:

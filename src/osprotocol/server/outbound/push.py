@@ -25,6 +25,7 @@ from osprotocol._services.background import SendResult
 from osprotocol._services.notifications.devices import Device
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.outbound.http import Poster
+from osprotocol.server.outbound.proxy import OutgoingProxy
 
 _MAX_TEXT_CHARACTERS: Final = 500
 _RECORD_BYTES: Final = 4_096
@@ -59,7 +60,15 @@ def check_keys(key: str, auth: str) -> None:
 
 
 async def push(
-    device: Device, text: str, link: str, *, secret: str, address: str, now: int, private: bool = False
+    device: Device,
+    text: str,
+    link: str,
+    *,
+    secret: str,
+    address: str,
+    now: int,
+    private: bool = False,
+    proxy: OutgoingProxy | None = None,
 ) -> SendResult:
     """Show a notification on a device; tapping it opens a page.
 
@@ -71,6 +80,7 @@ async def push(
         address: the server's URL.
         now: microseconds since 1970.
         private: whether the push service may be in the server's private network.
+        proxy: through which to call it.
 
     Returns:
         The result. If `is_gone`, the browser has unsubscribed: remove the device.
@@ -85,7 +95,7 @@ async def push(
     }
     salt = Ids().bits(8 * _SALT_BYTES).to_bytes(_SALT_BYTES, "big")
     sealed = seal(body, device.key, device.auth, ec.generate_private_key(ec.SECP256R1()), salt)
-    poster = Poster(private=private)
+    poster = Poster(private=private, proxy=proxy)
     try:
         result = await poster.post(device.endpoint, headers, sealed)
     finally:

@@ -15,6 +15,7 @@ from osprotocol._services.background import SendResult
 from osprotocol._services.webhooks.outbox import Delivery
 from osprotocol._services.webhooks.payloads import encode_payload
 from osprotocol._store.consumers import Webhook
+from osprotocol.server.outbound.proxy import OutgoingProxy
 from osprotocol.server.signatures import sign
 
 if TYPE_CHECKING:
@@ -26,10 +27,18 @@ class WebhookSender:
 
     Args:
         clock: for the timestamps in signatures.
+        count: called after each try, with the name of the webhook and whether it succeeded.
+        proxy: through which to send.
     """
 
-    def __init__(self, clock: Clock, count: Callable[[str, bool], None] = lambda name, ok: None) -> None:
-        self._clock = clock
+    def __init__(
+        self,
+        clock: Clock,
+        count: Callable[[str, bool], None] = lambda name, ok: None,
+        *,
+        proxy: OutgoingProxy | None = None,
+    ) -> None:
+        self._clock, self._proxy = clock, proxy
         self._count = count
         self._errors = ErrorLog("osprotocol.server", handles_credentials=True)
         self._poster_by_private: dict[bool, Poster] = {}
@@ -80,5 +89,5 @@ class WebhookSender:
         from osprotocol.server.outbound.http import Poster  # most servers have no webhooks, and need no HTTP client
 
         if private not in self._poster_by_private:
-            self._poster_by_private[private] = Poster(private=private)
+            self._poster_by_private[private] = Poster(private=private, proxy=self._proxy)
         return self._poster_by_private[private]

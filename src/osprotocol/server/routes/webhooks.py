@@ -86,7 +86,7 @@ async def try_webhook(here: ScopedState, name: str) -> WebhookTest:
         WebhookNotFoundError: there is no such webhook.
     """
     webhook = await here.services.webhooks.find(name)
-    async with WebhookSender(here.services.clock) as sender:
+    async with WebhookSender(here.services.clock, proxy=here.settings.outgoing_proxy) as sender:
         answer = await sender.test(webhook)
     return WebhookTest(ok=answer.problem is None, problem=answer.problem)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from http import HTTPStatus
 from http.client import HTTPException
 from typing import Any, Final
@@ -13,11 +13,13 @@ from osprotocol._extras import require_extra
 from osprotocol.server.channels.messages import NotificationMessage
 from osprotocol.server.channels.slack.messages import NO_PREVIEWS, message_of
 from osprotocol.server.channels.threads import in_thread
+from osprotocol.server.outbound.proxy import OutgoingProxy, proxy_for
+from osprotocol.server.outbound.retry_after import retry_after_us
 from osprotocol.server.settings import SlackSettings
 
 _TIMEOUT_S: Final = 15
 RATE_LIMITED: Final = "Slack limits how often the app may call it"
-_DEFAULT_RETRY_AFTER_S: Final = 60
+_DEFAULT_RETRY_AFTER_US: Final = 60 * US_PER_S
 _TRANSIENT_ERRORS: Final = ("ratelimited", "internal_error", "fatal_error", "service_unavailable", "request_timeout")
 _ADVICE_BY_ERROR: Final = dict.fromkeys(
     ("channel_not_found", "not_in_channel"), "; check the ID, and invite the app to the channel"
@@ -44,6 +46,7 @@ class Slack:
     Args:
         settings: the app's tokens.
         now: returns the current time.
+        proxy: through which to call it, in place of that of the environment.
 
     Attributes:
         web: the SDK's client.
@@ -53,7 +56,7 @@ class Slack:
         MissingExtraError: the Slack SDK is not installed.
     """
 
-    def __init__(self, settings: SlackSettings, now: Callable[[], int]) -> None:
+    def __init__(self, settings: SlackSettings, now: Callable[[], int], proxy: OutgoingProxy | None = None) -> None:
         require_extra("slack", settings.source)
         from slack_sdk import WebClient
 
@@ -64,6 +67,8 @@ class Slack:
         self.web = WebClient(
             settings.bot, base_url=settings.url, timeout=_TIMEOUT_S, logger=self.logger, retry_handlers=[]
         )
+        if proxy is not None:
+            self.web.proxy = proxy_for(proxy, settings.url)
 
     def limited_until(self, method: str) -> int | None:
         """Return the instant until which Slack rate-limits a method; None if it may be called."""
@@ -94,8 +99,9 @@ class Slack:
         try:
             data = self.web.api_call(method, json=fields).data
         except SlackApiError as error:
-            if error.response.status_code == HTTPStatus.TOO_MANY_REQUESTS:
-                until = self._now() + _retry_after_s(error.response.headers) * US_PER_S
+            wait_us = retry_after_us(error.response.headers, self._now())
+            if wait_us is not None or error.response.status_code == HTTPStatus.TOO_MANY_REQUESTS:
+                until = self._now() + (_DEFAULT_RETRY_AFTER_US if wait_us is None else wait_us)
                 self._limited_until[method] = max(until, self._limited_until.get(method, 0))
                 raise CallError(RATE_LIMITED, is_final=False) from None
             code = str(error.response.get("error"))[:_MAX_ERROR_CHARACTERS]
@@ -104,9 +110,3 @@ class Slack:
         except (SlackClientError, OSError, HTTPException, ValueError):
             raise CallError("no connection to Slack", is_final=False) from None
         return data if isinstance(data, dict) else {}
-
-
-def _retry_after_s(headers: Mapping[str, Any]) -> int:
-    """Return the seconds in ``Retry-After``; a minute if it has none."""
-    text = next((str(value).strip() for name, value in headers.items() if name.lower() == "retry-after"), "")
-    return int(text) if text.isascii() and text.isdecimal() and len(text) <= 6 else _DEFAULT_RETRY_AFTER_S

@@ -46,6 +46,7 @@ class Socket:
         self._client = Connection(
             slack.settings.app, logger=slack.logger, web_client=slack.web, receive_buffer_size=_BUFFER_BYTES
         )
+        self._client.proxy = slack.web.proxy
         self._client.socket_mode_request_listeners.append(self._on_request)
 
     async def keep_open(self) -> None:

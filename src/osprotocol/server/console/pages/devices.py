@@ -99,7 +99,13 @@ async def _try(request: Request, here: ScopedState) -> list[tuple[str, str]]:
     )
     for device in await here.services.devices.of_user(here.who.name):
         answer = await push(
-            device, "This is a test. Your requests arrive here.", "/inbox", secret=secret, address=here.address, now=now
+            device,
+            "This is a test. Your requests arrive here.",
+            "/inbox",
+            secret=secret,
+            address=here.address,
+            now=now,
+            proxy=here.settings.outgoing_proxy,
         )
         if answer.is_gone:
             with acting_as(here.who):
