@@ -20,6 +20,18 @@ from osprotocol.protocol.http import ROLES, UserInfo
 _SHOWN_GROUPS = 10
 
 
+class Gap(NamedTuple):
+    """Why a provider may have told less than it knows. What is missing is then unknown, not empty.
+
+    Attributes:
+        problem: the cause, with the remedy.
+        is_lasting: it will be the same at the next sign-in.
+    """
+
+    problem: str
+    is_lasting: bool
+
+
 class Account(NamedTuple):
     """An account as its identity provider describes it.
 
@@ -28,12 +40,14 @@ class Account(NamedTuple):
         subject: the provider's id for the account, which is never given to another person.
         address: a verified e-mail address, or a name. None if no address is verified.
         groups: None if the provider reports no groups.
+        gap: why the address or the groups may be missing.
     """
 
     issuer: str
     subject: str
     address: str | None
     groups: tuple[str, ...] | None
+    gap: Gap | None = None
 
 
 class SsoAccounts:
@@ -88,6 +102,7 @@ def _find_or_connect(transaction: Transaction, account: Account, via: str) -> in
         return int(key)
     if account.address is None:
         problem = "the provider does not confirm that the e-mail address of this account is verified"
+        problem += "" if account.gap is None else f"; {account.gap.problem}"
         raise NotPermittedError("this account", "sign in", problem)
     address_identity = identity(account.address)
     if rows := transaction.rows("user_with_address", address_identity):
@@ -128,10 +143,19 @@ def _add(transaction: Transaction, account: Account, roles: Mapping[str, bool], 
 
 
 def _update(transaction: Transaction, key: int, account: Account, roles: Mapping[str, bool], via: str) -> UserInfo:
-    """Set a user's roles and groups to the account's, with an audit record of the previous ones."""
+    """Set a user's roles and groups to the account's, with an audit record of the previous ones.
+
+    Raises:
+        NotPermittedError: the provider has left out the groups, on which the user's rights depend.
+    """
     user = load_user(transaction, key)
     granted = tuple(role for role in ROLES if roles.get(role, role in user.roles))
     groups = _groups_of(account) if roles else user.groups
+    if roles and account.groups is None and account.gap is not None:
+        # Removing them would punish the person, and letting them be used would outlast their removal at the provider.
+        if set(user.roles) - set(granted) or (user.groups and account.gap.is_lasting):
+            raise NotPermittedError(user.name, "sign in", account.gap.problem)
+        groups = user.groups
     detail: dict[str, object] = {}
     if granted != user.roles:
         transaction.execute("set_roles", key, encode(granted))
@@ -160,4 +184,6 @@ def _no_role(account: Account) -> NotPermittedError:
     if account.groups is not None:
         shown = ", ".join(account.groups[:_SHOWN_GROUPS]) or "none"
         problem = f"none of the groups of this account has a role here (its groups: {shown})"
+    elif account.gap is not None:
+        problem = account.gap.problem
     return NotPermittedError(account.address or "this account", "sign in", problem)

@@ -89,7 +89,7 @@ def _provider(issuer: str | None, client: str | None, groups: str) -> ProviderSe
         return None
     if not issuer or not client:
         raise CommandError("--sso and --sso-client must be used together")
-    return ProviderSettings(issuer, client, _read_secret(), groups)
+    return ProviderSettings(issuer if "://" in issuer else f"https://{issuer}", client, _read_secret(), groups)
 
 
 def _read_secret() -> str:

@@ -43,7 +43,9 @@ class Company:
         self._proxy = None if settings.proxy is None else Proxy(settings.proxy)
         self.provider: Provider | None = None
         if settings.provider is not None:
-            self.provider = Provider(settings.provider, self._public + BACK, clock)
+            self.provider = Provider(
+                settings.provider, self._public + BACK, clock, self._rules, settings.outgoing_proxy
+            )
         self.visits = Visits(secure=self._public.lower().startswith("https:"), port=settings.port)
 
     @property

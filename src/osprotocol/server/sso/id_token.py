@@ -82,7 +82,8 @@ def read_claims(token: object, keys: KeySet, expected: Expected) -> dict[str, An
     rules = jwt.JWTClaimsRegistry(
         now=expected.now_s,
         leeway=_LEEWAY_S,
-        iss={"essential": True, "value": expected.issuer},
+        # Google names itself with or without the scheme.
+        iss={"essential": True, "values": [expected.issuer, expected.issuer.partition("://")[2]]},
         aud={"essential": True, "value": expected.client},
         sub={"essential": True},
         exp={"essential": True},

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import hmac
-from collections.abc import Mapping
+import logging
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, urlencode, urlsplit
@@ -12,8 +13,10 @@ from osprotocol._clock import US_PER_S, Clock, monotonic_s
 from osprotocol._http.address import is_loopback
 from osprotocol._http.documents import fetch
 from osprotocol._invisible import replace_invisible
-from osprotocol._services.accounts.sso import Account
+from osprotocol._lifecycle.votes import identity
+from osprotocol._services.accounts.sso import Account, Gap
 from osprotocol.errors import EngineError
+from osprotocol.server.outbound.proxy import OutgoingProxy, proxy_for
 from osprotocol.server.settings import ProviderSettings
 from osprotocol.server.sso.visit import Visit
 
@@ -22,10 +25,21 @@ if TYPE_CHECKING:
 
 BACK = "/sign-in/sso/back"
 """Where the provider sends browsers."""
-_SCOPES = ("openid", "email", "profile", "groups")
+_OPTIONAL_SCOPES = ("profile", "groups")
+"""If the provider rejects the scopes, these are left out one by one, from the end."""
+_OVERAGE = (
+    "the provider left out the groups of this account, because there are too many (over 200 in Entra ID); an admin "
+    "can let it send only 'Groups assigned to the application', or app roles with --sso-groups roles"
+)
 _VERIFIED = ("email_verified", "xms_edov")
 _KEPT_S = 3_600
 _ENDPOINTS = ("authorization_endpoint", "token_endpoint", "jwks_uri")
+
+_log = logging.getLogger("osprotocol.server")
+
+
+class ScopeRejectedError(EngineError):
+    """The provider does not give this client one of the scopes; a visit that asks for fewer may succeed."""
 
 
 class Provider:
@@ -35,9 +49,19 @@ class Provider:
         settings: where it is, and who this server is to it.
         back: the address to which it sends browsers; the provider has to know it.
         clock: the time by which its tokens expire.
+        rules: pairs of a role and the group that has it. Without any, groups are not read.
+        proxy: through which it is called.
     """
 
-    def __init__(self, settings: ProviderSettings, back: str, clock: Clock) -> None:
+    def __init__(
+        self,
+        settings: ProviderSettings,
+        back: str,
+        clock: Clock,
+        rules: Sequence[tuple[str, str | None]] = (),
+        proxy: OutgoingProxy | None = None,
+    ) -> None:
+        self._rules, self._proxy = rules, proxy
         self._host = urlsplit(settings.issuer).netloc
         self._settings = settings
         self._back = back
@@ -53,13 +77,11 @@ class Provider:
             EngineError: the provider cannot be asked, or describes itself wrongly.
         """
         about = await self._describe()
-        known = about.get("scopes_supported")
         query = {
             "response_type": "code",
             "client_id": self._settings.client,
             "redirect_uri": self._back,
-            # Some refuse a scope that they do not have.
-            "scope": " ".join(one for one in _SCOPES if one == "openid" or not isinstance(known, list) or one in known),
+            "scope": " ".join(_scopes(about, visit)),
             "state": visit.state,
             "nonce": visit.nonce,
             "code_challenge": visit.challenge,
@@ -72,19 +94,22 @@ class Provider:
         """Who signed in, from the query with which a browser came back.
 
         Raises:
+            ScopeRejectedError: begin another visit, with one more scope dropped.
             EngineError: the provider did not say so, or what it says proves nothing.
         """
         about = await self._describe()
         if not hmac.compare_digest(answer.get("state", "").encode(), visit.state.encode()):
             raise self._wrong("the answer belongs to another sign-in; try again")
-        if answer.get("iss", about["issuer"]) != about["issuer"]:
+        if answer.get("iss", about["issuer"]) not in (about["issuer"], about["issuer"].partition("://")[2]):
             raise self._wrong("the answer comes from another provider")
+        # Keycloak publishes the scopes of the whole realm, but rejects those that the client lacks.
+        if answer.get("error") == "invalid_scope" and set(_scopes(about, visit)) & set(_OPTIONAL_SCOPES):
+            raise ScopeRejectedError(self._host, f"refused the sign-in ({_reason(answer)})")
         if "error" in answer:
             raise self._wrong(f"refused the sign-in ({_reason(answer)})")
         tokens = await self._redeem(about, answer.get("code", ""), visit)
         claims = await self._check(about, tokens.get("id_token"), visit)
-        if "email" not in claims or self._settings.groups not in claims:
-            claims = await self._ask_more(about, tokens, claims)
+        claims, gap = await self._complete(about, tokens, claims)
         groups = claims.get(self._settings.groups)
         groups = [groups] if isinstance(groups, str) else groups
         return Account(
@@ -92,6 +117,7 @@ class Provider:
             subject=claims["sub"],
             address=claims["email"] if _is_verified(claims) else None,
             groups=tuple(one for one in groups if isinstance(one, str)) if isinstance(groups, list) else None,
+            gap=gap,
         )
 
     async def _describe(self) -> dict[str, Any]:
@@ -120,7 +146,9 @@ class Provider:
         if "client_secret_basic" not in about.get("token_endpoint_auth_methods_supported", ["client_secret_basic"]):
             form |= {"client_id": client, "client_secret": secret}
             auth = None
-        status, answer = await fetch(about["token_endpoint"], form=form, auth=auth)
+        status, answer = await fetch(
+            about["token_endpoint"], form=form, auth=auth, proxy=proxy_for(self._proxy, about["token_endpoint"])
+        )
         if status != 200:
             raise self._wrong(f"did not confirm the sign-in ({_reason(answer) or status})")
         return answer
@@ -140,21 +168,38 @@ class Provider:
         except WrongTokenError as error:
             raise self._wrong(str(error)) from None
 
-    async def _ask_more(self, about: dict[str, Any], tokens: dict[str, Any], claims: dict[str, Any]) -> dict[str, Any]:
-        """The claims with those that are not in the ID token, for some providers keep it short."""
+    async def _complete(
+        self, about: dict[str, Any], tokens: dict[str, Any], claims: dict[str, Any]
+    ) -> tuple[dict[str, Any], Gap | None]:
+        """The claims with those that a short ID token leaves to userinfo, and why some may still be missing.
+
+        Raises:
+            EngineError: userinfo tells of another person, or it fails and roles depend on it.
+        """
+        name, gap = self._settings.groups, None
         address, token = about.get("userinfo_endpoint"), tokens.get("access_token")
-        if address is None or not isinstance(token, str):
-            return claims
-        check_safe(address, self._settings.issuer)
-        more = await self._get(address, token)
-        if more.get("sub") != claims["sub"]:
-            raise self._wrong("tells of another person than it signed in")
-        if "email" in claims:  # what is said there of an address is said of the one there
-            more = {name: value for name, value in more.items() if name not in _VERIFIED}
-        return {**more, **claims}
+        lacks_groups = bool(self._rules) and name not in claims
+        lacks_address = "email" not in claims or not any(one in claims for one in _VERIFIED)
+        if (lacks_groups or lacks_address) and address is not None and isinstance(token, str):
+            try:
+                check_safe(address, self._settings.issuer)
+                more = await self._get(address, token)
+            except EngineError as error:
+                if lacks_groups and not _has_overage(claims, name) and any(group for _, group in self._rules):
+                    raise
+                gap = Gap(f"the userinfo endpoint of the provider failed ({error})", is_lasting=False)
+            else:
+                if more.get("sub") != claims["sub"]:
+                    raise self._wrong("tells of another person than it signed in")
+                claims = _merged(claims, more)
+        if self._rules and _has_overage(claims, name):
+            gap = Gap(_OVERAGE, is_lasting=True)
+        if gap is not None:
+            _log.warning("sign-in of %r: %s", str(claims.get("email", claims["sub"]))[:200], gap.problem)
+        return claims, gap
 
     async def _get(self, address: str, token: str | None = None) -> dict[str, Any]:
-        status, document = await fetch(address, token=token)
+        status, document = await fetch(address, token=token, proxy=proxy_for(self._proxy, address))
         if status != 200:
             raise self._wrong(f"answered {status} for {urlsplit(address).path}")
         return document
@@ -179,6 +224,30 @@ def check_safe(address: object, issuer: str) -> None:
         is_good = False
     if not is_good:
         raise EngineError(urlsplit(issuer).netloc, f"names the address {str(address)[:200]!r}, which is not https")
+
+
+def _scopes(about: Mapping[str, Any], visit: Visit) -> list[str]:
+    """The scopes to ask for. Some providers reject one that they do not list."""
+    known = about.get("scopes_supported")
+    listed = [one for one in ("email", *_OPTIONAL_SCOPES) if not isinstance(known, list) or one in known]
+    dropped = [one for one in reversed(listed) if one in _OPTIONAL_SCOPES][: visit.dropped]
+    return ["openid", *(one for one in listed if one not in dropped)]
+
+
+def _merged(claims: dict[str, Any], more: dict[str, Any]) -> dict[str, Any]:
+    """The claims of an ID token with those of userinfo, which can confirm only the address that it names itself."""
+    ours, theirs = claims.get("email"), more.get("email")
+    is_same = isinstance(ours, str) and isinstance(theirs, str) and identity(ours) == identity(theirs)
+    if "email" in claims and (not is_same or any(name in claims for name in _VERIFIED)):
+        more = {name: value for name, value in more.items() if name not in _VERIFIED}
+    return {**more, **claims}
+
+
+def _has_overage(claims: Mapping[str, Any], name: str) -> bool:
+    """Whether the provider says that the person has groups, in place of listing them."""
+    elsewhere = claims.get("_claim_names")
+    is_elsewhere = isinstance(elsewhere, dict) and name in elsewhere
+    return name not in claims and (is_elsewhere or (name == "groups" and claims.get("hasgroups") in (True, "true")))
 
 
 def _is_verified(claims: Mapping[str, Any]) -> bool:

@@ -22,10 +22,12 @@ class Visit(NamedTuple):
     Attributes:
         secret: known to this browser and this server only.
         there: the path to go to afterwards.
+        dropped: how many optional scopes are left out, because the provider rejected the visits before this one.
     """
 
     secret: str
     there: str
+    dropped: int = 0
 
     @property
     def state(self) -> str:
@@ -63,20 +65,22 @@ class Visits:
         self._name = "__Host-osp_visit" if secure else f"osp_visit_{port}"
         self._cookie: dict[str, Any] = {"path": "/", "secure": secure, "httponly": True, "samesite": "lax"}
 
-    def begin(self, there: str) -> Visit:
+    def begin(self, there: str, dropped: int = 0) -> Visit:
         """A new visit."""
-        return Visit(Ids().secret(), there if len(there) < _COOKIE_CHARACTERS // 2 else "/")
+        return Visit(Ids().secret(), there if len(there) < _COOKIE_CHARACTERS // 2 else "/", dropped)
 
     def keep(self, visit: Visit, response: Response) -> None:
         """Give it to the browser."""
-        value = f"{visit.secret}.{_text(visit.there.encode())}"
+        value = f"{visit.secret}.{_text(visit.there.encode())}.{visit.dropped}"
         response.set_cookie(self._name, value, max_age=_MAX_AGE_S, **self._cookie)
 
     def find(self, connection: HTTPConnection) -> Visit | None:
         """The visit of a browser that comes back; None if it began none, or too long ago."""
-        secret, _, there = connection.cookies.get(self._name, "")[:_COOKIE_CHARACTERS].partition(".")
+        secret, _, rest = connection.cookies.get(self._name, "")[:_COOKIE_CHARACTERS].partition(".")
+        there, _, dropped = rest.partition(".")
         try:
-            return Visit(secret, urlsafe_b64decode(there + "=" * (-len(there) % 4)).decode()) if secret else None
+            path = urlsafe_b64decode(there + "=" * (-len(there) % 4)).decode()
+            return Visit(secret, path, abs(int(dropped or 0))) if secret else None
         except ValueError:
             return None
 

@@ -13,7 +13,7 @@ from osprotocol.server.auth.authenticator import authenticator_of
 from osprotocol.server.auth.permissions import Permission, allow
 from osprotocol.server.console.pages.sign_in import enter, local_path, sign_in_page
 from osprotocol.server.console.routing import page_router, see
-from osprotocol.server.sso.provider import BACK, Provider
+from osprotocol.server.sso.provider import BACK, Provider, ScopeRejectedError
 from osprotocol.server.state import Here
 
 router = page_router()
@@ -26,9 +26,12 @@ _log = logging.getLogger("osprotocol.server")
 @router.get("/sign-in/sso", dependencies=[allow(Permission.PUBLIC)])
 async def leave(request: Request) -> Response:
     """Send the browser to the provider. Reached by a link: a form could not lead to another site."""
-    provider, visits = _provider(request), authenticator_of(request).company.visits
-    there = local_path(request.query_params.get("next"))
-    visit = visits.begin(there)
+    return await _begin_visit(request, _provider(request), local_path(request.query_params.get("next")))
+
+
+async def _begin_visit(request: Request, provider: Provider, there: str, dropped: int = 0) -> Response:
+    visits = authenticator_of(request).company.visits
+    visit = visits.begin(there, dropped)
     try:
         response = see(await provider.way(visit))
     except EngineError as error:
@@ -48,6 +51,9 @@ async def come_back(request: Request, here: Here) -> Response:
     try:
         account = await provider.account(visit, request.query_params)
         response = await enter(request, here, account, there, "sso")
+    except ScopeRejectedError:
+        # Not remembered for others: anybody can come back with this error, and could take their groups away.
+        return await _begin_visit(request, provider, there, visit.dropped + 1)
     except OSProtocolError as error:
         response = await _refuse(request, there, error)
     authenticator.company.visits.end(response)
