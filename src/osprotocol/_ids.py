@@ -103,6 +103,11 @@ def derived_fraction(seed: str, position: str) -> float:
     return (int.from_bytes(digest[:8], "big") >> 11) / (1 << 53)
 
 
+def typed_id(value: str) -> str:
+    """The id that somebody means who types it in any letter case. What is no id is left for the lookup to reject."""
+    return value.lower() if isinstance(value, str) and value.isascii() else value  # type: ignore[redundant-expr]
+
+
 def check_id(value: str, what: str = "run id") -> str:
     """The id itself, if it is one.
 

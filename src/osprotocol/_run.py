@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from osprotocol import _compat
 from osprotocol._client.current import current_engine
+from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.run import RunStatus
 from osprotocol.workflow import Workflow
 
@@ -16,6 +17,13 @@ if TYPE_CHECKING:
     from osprotocol.execution import Execution
 
 R_co = TypeVar("R_co", covariant=True)
+
+
+def check_workflow(given: object) -> None:
+    """Reject what cannot be started, such as a step."""
+    if not isinstance(given, Workflow):
+        advice = "to start a step by itself, decorate it with @task"
+        raise InvalidOptionError("workflow", f"must be a function with @workflow or @task, not {given!r:.80}; {advice}")
 
 
 class Run(Generic[R_co]):
@@ -29,6 +37,7 @@ class Run(Generic[R_co]):
     def __init__(
         self, workflow: Workflow[..., R_co], args: tuple[Any, ...], kwargs: dict[str, Any], engine: Engine | None = None
     ) -> None:
+        check_workflow(workflow)
         self.workflow = workflow
         self.options = workflow.run_options
         if kwargs or len(args) != len(workflow.parameters._names):

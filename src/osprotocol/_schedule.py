@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
+from datetime import datetime, timedelta, tzinfo
 from typing import TYPE_CHECKING
 
+from osprotocol._definition.options import warn_of_rule
 from osprotocol._ids import check_name
 from osprotocol._lifecycle.ticks import rule_text
 from osprotocol.engine import NewSchedule
@@ -65,10 +66,15 @@ class Schedule:
         return await self._engine.backfill(self.name, start, end, by)
 
 
-def new_schedule(name: str, rule: str | timedelta, run: Run[object], zone: str, overlap: Overlap) -> NewSchedule:
+def new_schedule(
+    name: str, rule: str | timedelta, run: Run[object], zone: str | tzinfo, overlap: Overlap
+) -> NewSchedule:
     """What makes a schedule, checked as far as this process can."""
     rule = rule_text(rule)
     if overlap not in ("skip", "allow", "cancel"):
         raise InvalidOptionError("overlap", f"must be 'skip', 'allow' or 'cancel', not {overlap!r}")
+    warn_of_rule(name, str(rule))
     options = run.workflow._keyed(run.options, run._data)
-    return NewSchedule(check_name(name, "schedule name"), rule, zone, overlap, run.workflow.name, run._data, options)
+    return NewSchedule(
+        check_name(name, "schedule name"), rule, str(zone), overlap, run.workflow.name, run._data, options
+    )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
-from datetime import datetime, timedelta
+from datetime import datetime, timedelta, tzinfo
 from functools import partial
 from pathlib import Path
 from types import TracebackType
@@ -14,6 +14,7 @@ from osprotocol._client import current
 from osprotocol._client.bulk import oldest_first
 from osprotocol._client.pagination import Listing
 from osprotocol._client.responder import Responder, message_of
+from osprotocol._ids import typed_id
 from osprotocol._run import Run
 from osprotocol._schedule import Schedule, new_schedule
 from osprotocol.context import OneArgument
@@ -117,7 +118,7 @@ class Client:
             AmbiguousRunIdError: several runs match.
         """
         execution: Execution[Any] = Execution(self._engine, workflow)
-        update = await self._engine.get(run_id, execution._on_update)
+        update = await self._engine.get(typed_id(run_id), execution._on_update)
         if workflow is None:
             execution._workflow = known_workflows().get(update.read().workflow)
         execution._begin(update)
@@ -196,7 +197,7 @@ class Client:
 
     async def find_request(self, request_id: str) -> tuple[Execution[Any], Request]:
         """Return a request and its run. The first characters of the id are enough if they are unique."""
-        request = await self._engine.whole(await self._engine.find_request(request_id))
+        request = await self._engine.whole(await self._engine.find_request(typed_id(request_id)))
         execution = await self.get(request.run_id)
         return execution, execution._responder.bind(request)
 
@@ -248,7 +249,7 @@ class Client:
         rule: str | timedelta,
         run: Run[Any],
         *,
-        zone: str = "UTC",
+        zone: str | tzinfo = "UTC",
         overlap: Overlap = "skip",
         by: str | None = None,
     ) -> Schedule:

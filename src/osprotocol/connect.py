@@ -7,11 +7,10 @@ import logging
 import os
 import re
 import shlex
-import sys
 from collections.abc import Callable, Coroutine, Iterable
 from datetime import timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, TypeVar
 
 from osprotocol import _compat, _limits
 from osprotocol._client.current import Target
@@ -19,6 +18,8 @@ from osprotocol._clock import Clock, SystemClock
 from osprotocol._definition.queues import chosen_queues
 from osprotocol._extras import require_extra
 from osprotocol._ids import Ids
+from osprotocol._platform import check_embedded, is_windows
+from osprotocol._urls import is_postgres, is_server, path_of, text_of
 from osprotocol.errors import BlockingCallError, InvalidOptionError
 from osprotocol.protocol._options import span_ms
 from osprotocol.workflow import Workflow, known_queues
@@ -33,9 +34,13 @@ P = ParamSpec("P")
 R = TypeVar("R")
 
 
+class _SqlAlchemyUrl(Protocol):
+    def render_as_string(self, hide_password: bool = ...) -> str: ...
+
+
 @_compat.also_accepts(_compat.connect_hooks)
 def connect(
-    url: str | os.PathLike[str] | None = None,
+    url: str | os.PathLike[str] | _SqlAlchemyUrl | None = None,
     *,
     worker: bool = True,
     queues: str | Iterable[str] | None = None,
@@ -51,8 +56,8 @@ def connect(
 
     Args:
         url: a file path or ``sqlite:PATH``, a ``postgresql:`` URL for several machines, or the ``http:`` or ``https:``
-            URL of a server. Default: ``OSP_URL``, else the nearest ``.osp/runs.db`` in the working directory or above
-            it, else a new one in the working directory.
+            URL of a server. SQLAlchemy's URLs work too, as text or as a `URL`. Default: ``OSP_URL``, else the nearest
+            ``.osp/runs.db`` in the working directory or above it, else a new one in the working directory.
         worker: whether this process also executes runs of the workflows that it has imported.
         queues: it executes only the workflows of these queues. Default: ``default``, the workflows that name no queue.
         concurrency: how many runs execute at the same time. Waiting runs do not count.
@@ -82,7 +87,7 @@ def connect(
 
 
 def connect_hooked(
-    url: str | os.PathLike[str] | None = None,
+    url: str | os.PathLike[str] | _SqlAlchemyUrl | None = None,
     *,
     clock: Clock | None = None,
     ids: Ids | None = None,
@@ -106,24 +111,25 @@ def connect_hooked(
     from osprotocol.client import Client
 
     worker = _compat.default_for_none(worker, True, "connect", "worker")
-    address = os.fspath(url) if url is not None else os.environ.get("OSP_URL") or None
-    if queues is not None and (not worker or (address or "").lower().startswith(("http:", "https:"))):
+    address = text_of(url) if url is not None else os.environ.get("OSP_URL") or None
+    if queues is not None and (not worker or is_server(address or "")):
         raise InvalidOptionError("queues", "is only for a worker, but this client executes no runs")
     if address is not None:
         if "\x00" in address:
             raise InvalidOptionError("url", "contains a NUL character")
-        if address.partition(":")[0].lower() in ("http", "https"):
+        if is_server(address):
             return _connect_to_server(address, token, clock, ids)
-        if is_postgres(address):
-            _check_shared(address)
-        else:
+        if not is_postgres(address):
             check_path(address)
+        elif not is_windows():  # there the error is about the platform, when the client opens
+            shown_url(address)
     if token is not None:
         raise InvalidOptionError("token", "is only for a server; a database needs no token")
 
     here, grace_ms = Path.cwd(), span_ms(grace, "connect.grace") or 0
 
     async def open_engine() -> Engine:
+        check_embedded(needs_file_locks=not is_postgres(address or ""))
         from osprotocol._engine.engine import EmbeddedEngine
         from osprotocol._engine.signals import stop_on_sigterm
 
@@ -163,16 +169,16 @@ def connect_hooked(
 def target_of(url: str | None, token: str | None) -> Target:
     """Return where `connect` leads with these arguments, in the current environment and working directory."""
     address = os.environ.get("OSP_URL") if url is None else url
-    if address and address.partition(":")[0].lower() in ("http", "https"):
+    if address and is_server(address):
         from osprotocol._http.address import find_token
 
         signed = find_token(token)
         return Target(address, None if signed is None else signed.secret)
     if address and is_postgres(address):
         return Target(address)
+    check_embedded()
     if address:
-        check_path(address)
-        path = address.removeprefix("sqlite:")
+        path = path_of(address)
         return Target(f"sqlite:{Path(path) if os.path.isabs(path) else Path.cwd() / path}")
     from osprotocol._sqlite.database import find_database
 
@@ -192,8 +198,23 @@ def _backend_of(address: str | None, here: Path) -> tuple[str, Path, Backend, Cl
     from osprotocol._sqlite.backend import SqliteBackend
     from osprotocol._sqlite.database import find_database
 
-    path = find_database(here) if address is None else here / address.removeprefix("sqlite:")
+    path = find_database(here) if address is None else here / path_of(address)
+    if address is not None:
+        _warn_of_root(address, path)
     return address or str(path), path, SqliteBackend(), SystemClock()
+
+
+def _warn_of_root(address: str, path: Path) -> None:
+    """Warn if ``sqlite:///x.db``, a relative path for SQLAlchemy, is about to create something directly under ``/``."""
+    if re.match("sqlite:///?[^/]", address):
+        absolute = Path("/", os.path.normpath(path).lstrip("/"))
+        if not Path(*absolute.parts[:2]).exists():
+            logging.getLogger("osprotocol").warning(
+                "%s means %s, in the root folder; for a path from the working directory, as in SQLAlchemy, use %s",
+                address,
+                absolute,
+                f"sqlite:{address.removeprefix('sqlite:').lstrip('/')}",
+            )
 
 
 def _connect_to_server(url: str, token: str | None, clock: Clock | None, ids: Ids | None) -> Client:
@@ -219,38 +240,34 @@ def _connect_to_server(url: str, token: str | None, clock: Clock | None, ids: Id
     return client
 
 
-def _check_shared(address: str) -> None:
-    require_extra("postgres", "a PostgreSQL database")
+def shown_url(address: str) -> str:
+    """Return an address as people may see it, without a password.
+
+    Raises:
+        InvalidOptionError: it is not valid.
+    """
+    if is_server(address):
+        from osprotocol._http import address as http
+
+        return http.read_address(address).url
+    if not is_postgres(address):
+        check_path(address)
+        return address
+    require_postgres()
     from osprotocol._postgres.address import read_address
 
-    read_address(address)
-
-
-def is_postgres(address: str) -> bool:
-    """Whether an address is a PostgreSQL database's."""
-    return address.partition(":")[0].lower() in ("postgresql", "postgres")
+    return read_address(address).shown
 
 
 def check_path(address: str) -> None:
-    """Refuse what is meant as a URL, before a file of that name is made.
+    """Reject what is meant as a URL, before a file of that name is made."""
+    path_of(address)
 
-    Raises:
-        InvalidOptionError: it has another scheme, or is a host and a port.
-    """
-    if address.lower().startswith("restate:") and ("://" in address or not os.path.isfile(address)):
-        raise InvalidOptionError(
-            "url",
-            "restate: is no longer supported, but each member has a copy of its runs, by default "
-            ".osp/restate-HOST-PORT-NAMESPACE.db. Stop all members and use only one copy, the one with the highest "
-            "'SELECT version FROM replica' (or a file from 'osp backup' of the old release): open it as a database "
-            "file, or run 'osp move FILE postgresql://HOST/DATABASE'; see docs/upgrading.md",
-        )
-    if "://" in address and not address.startswith("sqlite:"):
-        raise InvalidOptionError(
-            "url", f"{address[:80]!r} is not supported; use a path, postgresql://HOST/DATABASE or http://HOST:PORT"
-        )
-    if re.fullmatch(r"[\w.-]*[\w-]:\d+", address) and not os.path.exists(address):
-        raise InvalidOptionError("url", f"{address!r} is not a file; for a server, use http://{address}")
+
+def require_postgres() -> None:
+    """Check that this process can use a PostgreSQL database."""
+    check_embedded(needs_file_locks=False)
+    require_extra("postgres", "a PostgreSQL database")
 
 
 def _has_stopped(engine: Engine) -> None:
@@ -291,10 +308,6 @@ def _run_without_loop(main: Callable[[], Coroutine[Any, Any, R]]) -> R:
             "then use 'await (await workflow.start(...)).result'",
             "osprotocol.run()",
         )
-    if sys.platform not in ("linux", "darwin"):
-        from osprotocol.errors import UnsupportedPlatformError
-
-        raise UnsupportedPlatformError(sys.platform)
     return asyncio.run(main())
 
 

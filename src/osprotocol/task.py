@@ -6,7 +6,7 @@ import functools
 import inspect
 from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import replace
-from datetime import timedelta
+from datetime import timedelta, tzinfo
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, TypeVar, overload
 
 from osprotocol._definition.callables import is_in_class
@@ -136,7 +136,7 @@ def task(
     transaction: Callable[[], Any] | str | None = None,
     queue: str | None = None,
     schedule: str | timedelta | None = None,
-    zone: str | None = None,
+    zone: str | tzinfo | None = None,
     version: str | None = None,
     title: str | None = None,
     strict: bool = False,

@@ -9,7 +9,7 @@ from contextlib import suppress
 from contextvars import ContextVar
 from copy import copy
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
+from datetime import datetime, timedelta, tzinfo
 from types import FunctionType, MethodType
 from typing import (
     TYPE_CHECKING,
@@ -48,6 +48,8 @@ from osprotocol.protocol.run import Connection, RunOptions, no_options, refuse_c
 from osprotocol.protocol.timeout import Timeout
 
 if TYPE_CHECKING:
+    from uuid import UUID
+
     from osprotocol._definition.parameters import Parameters
     from osprotocol._run import Run
     from osprotocol._text.titles import Title
@@ -363,7 +365,7 @@ class Workflow(Generic[P, R]):
         strict: bool = False,
         queue: str | None = None,
         schedule: str | timedelta | None = None,
-        zone: str | None = None,
+        zone: str | tzinfo | None = None,
     ) -> None:
         self.function = function
         self.name = check_name(name or str(getattr(function, "__name__", "workflow")), "workflow name")
@@ -467,7 +469,7 @@ class Workflow(Generic[P, R]):
         options: RunOptions | None = None,
         /,
         *,
-        key: str | None = None,
+        key: str | UUID | None = None,
         start_at: datetime | timedelta | float | None = None,
         timeout: Timeout | timedelta | float | None = None,
         retry: Retry | int | None = None,
@@ -552,7 +554,7 @@ def workflow(
     strict: bool = False,
     queue: str | None = None,
     schedule: str | timedelta | None = None,
-    zone: str | None = None,
+    zone: str | tzinfo | None = None,
     options: RunOptions | None = None,
     timeout: Timeout | timedelta | float | None = None,
     retry: Retry | int | None = None,

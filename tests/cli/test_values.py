@@ -34,7 +34,7 @@ def test_durations_have_units_and_a_bare_number_is_seconds(text: str, seconds: f
     assert duration(text, "--timeout") == timedelta(seconds=seconds)
 
 
-@pytest.mark.parametrize("text", ["", "x", "5 m", "-3s", "1y", "nan", "1e3", "99999d"])
+@pytest.mark.parametrize("text", ["", "x", "3M", "P1M", "1,500s", "-3s", "1y", "nan", "1e3", "99999d"])
 def test_what_is_no_duration_is_refused(text: str) -> None:
     """The error names the option."""
     with pytest.raises(CommandError, match="--timeout"):

@@ -27,7 +27,7 @@ def charge() -> None: ...
         (lambda: loose_step(charge).with_options(time_out=3), "step.time_out: .* did you mean 'timeout'?"),
         (lambda: loose_step(colour="red"), "options are name, retry, timeout"),
         (lambda: loose_step(retry="often"), "step.retry: must be a Retry or a number of retries, not 'often'"),
-        (lambda: loose_step(timeout="5s"), "step.timeout: must be a Timeout, a timedelta or a number of seconds"),
+        (lambda: loose_step(timeout="5"), "step.timeout: must be a Timeout, a timedelta or a number of seconds"),
         (lambda: loose_step(timeout=float("nan")), "number of seconds, not nan"),
         (lambda: loose_step(timeout=0), "must be at least 1 ms"),
         (lambda: loose_step(timeout=float("inf")), "DURATION_MS"),

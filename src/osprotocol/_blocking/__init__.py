@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import sys
 from functools import cache
 from typing import TYPE_CHECKING, Any, ParamSpec
 
 from osprotocol._blocking.forks import no_fork
-from osprotocol.errors import UnsupportedPlatformError
 from osprotocol.workflow import Workflow
 
 if TYPE_CHECKING:
@@ -29,8 +27,6 @@ def blocking() -> BlockingClient:
 
 @cache
 def _shared_client() -> BlockingClient:
-    if sys.platform not in ("linux", "darwin"):
-        raise UnsupportedPlatformError(sys.platform)
     from osprotocol._blocking.client import BlockingClient
 
     return BlockingClient()

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import atexit
 import concurrent.futures.thread
-import os
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
@@ -13,13 +12,14 @@ from contextvars import Context, copy_context
 from typing import Any, Final
 
 import osprotocol._engine.signals
-import osprotocol._sqlite.locks  # noqa: F401 - see `register_at_fork` below
+import osprotocol._sqlite.locks  # noqa: F401 - see `at_fork` below
 from osprotocol._blocking.call import has_green_threads
 from osprotocol._blocking.forks import held_lock, unpatched
 from osprotocol._client import current
 from osprotocol._client.current import Target
 from osprotocol._client.engine_access import engine_of
 from osprotocol._error_log import ErrorLog
+from osprotocol._platform import at_fork
 from osprotocol._runtime import django_connections
 from osprotocol._sqlite.database import BUSY_MS, identity_of
 from osprotocol.client import Client
@@ -232,5 +232,5 @@ def _after_fork_in_child() -> None:
 
 
 # The last hook is called first. The modules imported above take locks before a fork, which the loop may still need.
-os.register_at_fork(before=_before_fork, after_in_parent=_after_fork_in_parent, after_in_child=_after_fork_in_child)
+at_fork(before=_before_fork, after_in_parent=_after_fork_in_parent, after_in_child=_after_fork_in_child)
 atexit.register(close_clients)

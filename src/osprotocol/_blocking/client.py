@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from datetime import timedelta
+from datetime import timedelta, tzinfo
 from typing import Any, Generic, ParamSpec, TypeVar
 
 from osprotocol._blocking import starts
@@ -11,10 +11,9 @@ from osprotocol._blocking.forks import no_fork
 from osprotocol._blocking.handles import BlockingExecution, BlockingSchedule
 from osprotocol._blocking.mirrors import ClientMirror
 from osprotocol._blocking.routes import Route, current_route
-from osprotocol._run import Run
+from osprotocol._run import Run, check_workflow
 from osprotocol.client import Client, create_runs
 from osprotocol.context import OneArgument
-from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.schedule import Overlap
 from osprotocol.workflow import Workflow
@@ -39,8 +38,7 @@ class BlockingClient(ClientMirror):
 
     def create_run(self, workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> BlockingRun[R]:
         """Create a run without starting it. Start it with ``run.start()``, or pass it to `schedule`."""
-        if not isinstance(workflow, Workflow):
-            raise InvalidOptionError("workflow", f"must be a function with @workflow or @task, not {workflow!r:.80}")
+        check_workflow(workflow)
         with no_fork():
             return BlockingRun(self, workflow.create_run(*args, **kwargs))
 
@@ -66,7 +64,7 @@ class BlockingClient(ClientMirror):
         rule: str | timedelta,
         run: Run[Any] | BlockingRun[Any],
         *,
-        zone: str = "UTC",
+        zone: str | tzinfo = "UTC",
         overlap: Overlap = "skip",
         by: str | None = None,
     ) -> BlockingSchedule:

@@ -6,11 +6,12 @@ without the thread that releases them.
 
 from __future__ import annotations
 
-import os
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, Final
+
+from osprotocol._platform import at_fork
 
 _LOOK_S: Final = 0.001
 _LOOKS: Final = 10_000
@@ -63,5 +64,4 @@ def _after_fork_in_child() -> None:
     _threads_inside[:] = [thread for thread in _threads_inside if thread == unpatched("get_ident")()]
 
 
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(before=_before_fork, after_in_parent=_entrance.release, after_in_child=_after_fork_in_child)
+at_fork(before=_before_fork, after_in_parent=_entrance.release, after_in_child=_after_fork_in_child)

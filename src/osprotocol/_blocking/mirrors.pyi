@@ -5,7 +5,7 @@ from collections.abc import (
     Mapping,
     Sequence,
 )
-from datetime import datetime, timedelta
+from datetime import datetime, timedelta, tzinfo
 from pathlib import Path
 from typing import Any, Generic, Literal, TypeVar, overload
 
@@ -87,7 +87,7 @@ class ClientMirror(Mirror):
         rule: str | timedelta,
         run: Run[Any],
         *,
-        zone: str = "UTC",
+        zone: str | tzinfo = "UTC",
         overlap: Overlap = "skip",
         by: str | None = None,
     ) -> BlockingSchedule: ...

@@ -133,6 +133,7 @@ def declared_rule(workflow: str, rule: Any, zone: Any, parameters: Sequence[Para
     except InvalidOptionError as error:
         option = "zone" if error.option == "zone" else "schedule"
         raise InvalidOptionError(f"{workflow}.{option}", error.problem) from None
+    warn_of_rule(workflow, checked.text)
     variadic = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
     if needed := [one.name for one in parameters if one.default is one.empty and one.kind not in variadic]:
         advice = "give each a default, or use client.schedule(...)"
@@ -140,6 +141,16 @@ def declared_rule(workflow: str, rule: Any, zone: Any, parameters: Sequence[Para
             workflow, f"schedule= passes no arguments, but it needs {', '.join(needed)}; {advice}"
         )
     return checked.text, checked.zone
+
+
+def warn_of_rule(name: str, rule: str) -> None:
+    """Log it if the rule of a schedule does not do what it seems to. Releases took such rules, so they stay valid."""
+    import logging
+
+    from osprotocol._lifecycle.cron import oversized_step
+
+    if problem := oversized_step(rule):
+        logging.getLogger("osprotocol").warning("schedule %s: %s", name, problem)
 
 
 def run_options(owner: str, options: RunOptions | None, given: dict[str, Any]) -> RunOptions:
@@ -158,7 +169,7 @@ def run_options(owner: str, options: RunOptions | None, given: dict[str, Any]) -
         changes["retry"] = _retry(changes["retry"], f"{owner}.retry")
     if "head_start" in changes:
         changes["head_start_ms"] = span_ms(changes.pop("head_start"), f"{owner}.head_start")
-    if isinstance(changes.get("start_at"), int | float):
+    if isinstance(changes.get("start_at"), int | float | str):
         changes["start_at"] = given_span(changes["start_at"], f"{owner}.start_at")
     if "key" in changes:
         changes["idempotency_key"] = changes.pop("key")

@@ -11,17 +11,15 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from osprotocol._exit import CLEANUP_S, process_exit
+from osprotocol._platform import STOP_SIGNALS, at_fork
 from osprotocol.context import CurrentStep
 from osprotocol.workflow import running
 
 if TYPE_CHECKING:
     from osprotocol._engine.engine import EmbeddedEngine
 
-_DEFAULTS: dict[signal.Signals, Any] = {
-    signal.SIGINT: signal.default_int_handler,
-    signal.SIGTERM: signal.SIG_DFL,
-    signal.SIGHUP: signal.SIG_DFL,
-}
+_DEFAULTS: dict[signal.Signals, Any] = dict.fromkeys(STOP_SIGNALS, signal.SIG_DFL)
+_DEFAULTS[signal.SIGINT] = signal.default_int_handler
 _TERMINATED = 128 + signal.SIGTERM
 
 _ours: dict[signal.Signals, Callable[..., None]] = {}
@@ -108,4 +106,4 @@ def _after_fork_in_child() -> None:
     _after_fork()
 
 
-os.register_at_fork(before=_before_fork, after_in_parent=_after_fork, after_in_child=_after_fork_in_child)
+at_fork(before=_before_fork, after_in_parent=_after_fork, after_in_child=_after_fork_in_child)

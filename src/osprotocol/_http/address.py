@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import ipaddress
 import os
+import re
 from dataclasses import dataclass, field
-from pathlib import Path
 from urllib.parse import urlsplit
 
+from osprotocol._encodings import read_text_file
+from osprotocol._urls import PASSWORD_SETTING
 from osprotocol.errors import InvalidOptionError
 
 
@@ -43,17 +45,18 @@ def read_address(url: str) -> Address:
     Raises:
         InvalidOptionError: it is not the URL of a server, or others could read the token on the way to it.
     """
+    # No error quotes the URL: in one that is wrong, any part may be a password.
+    if re.match(r"[^:]*:/*(?:[^/]*|.*[:?#].*)@", url, re.DOTALL):
+        raise InvalidOptionError("url", "contains a user name or password; set a token in OSP_TOKEN instead")
     try:
         parts = urlsplit(url)
         port = parts.port
-    except ValueError as error:
-        raise InvalidOptionError("url", f"{url!r} is not valid: {error}") from None
+    except ValueError:
+        raise InvalidOptionError("url", "the host or port is not valid; use http://HOST:PORT") from None
     if not parts.hostname or not url.isprintable() or " " in url:
-        raise InvalidOptionError("url", f"{url!r} has no host; use http://HOST:PORT")
-    if parts.username is not None or parts.password is not None:
-        raise InvalidOptionError("url", "contains a user name or password; set a token in OSP_TOKEN instead")
-    if parts.query or parts.fragment:
-        raise InvalidOptionError("url", f"{url!r} has a query or fragment; use http://HOST:PORT")
+        raise InvalidOptionError("url", "has no host, or has a space; use http://HOST:PORT")
+    if parts.query or parts.fragment or PASSWORD_SETTING.search(url):
+        raise InvalidOptionError("url", "has a query or fragment; use http://HOST:PORT")
     host = f"[{parts.hostname}]" if ":" in parts.hostname else parts.hostname
     is_local, is_plain = is_loopback(parts.hostname), parts.scheme == "http"
     if is_plain and not is_local and os.environ.get("OSP_ALLOW_HTTP") != "1":
@@ -88,8 +91,4 @@ def find_token(given: str | None) -> Token | None:
     file = os.environ.get("OSP_TOKEN_FILE")
     if not file:
         return None
-    try:
-        return Token(Path(file).read_text(encoding="utf-8").strip())
-    except (OSError, UnicodeError) as error:
-        reason = error.strerror if isinstance(error, OSError) else "it is not text"
-        raise InvalidOptionError("OSP_TOKEN_FILE", f"cannot read {file}: {reason}") from None
+    return Token(read_text_file(file, "OSP_TOKEN_FILE").strip())

@@ -33,7 +33,7 @@ def open_request(transition: Transition, command: OpenRequest) -> None:
     if command.epoch is not None:
         transition.fence(command.epoch)
     if state.is_final or state.cancel == "cancelling":
-        raise transition.rejection(f"ask for {command.kind}", "it is ending")
+        raise transition.rejection(f"ask for {command.kind}", "" if state.is_final else "it is ending")
     rules = _rules(transition, command)
     check_quorum((*command.approvers, *rules.escalate_to), command.required, rules.excluded)
     if command.kind != "attention":

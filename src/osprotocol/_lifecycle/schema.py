@@ -13,6 +13,7 @@ from pydantic_core import from_json, to_json
 
 from osprotocol._lifecycle.schema_errors import Strictness as Strictness
 from osprotocol._lifecycle.schema_errors import problems_from
+from osprotocol._lifecycle.schema_formats import FORMATS, TYPE_FORMAT, TypeFormat
 from osprotocol._lifecycle.schema_graph import Subschema, Workload, sizes_by_depth, subschemas
 from osprotocol._lifecycle.schema_patterns import (
     BACKTRACKING_PATTERN,
@@ -107,10 +108,14 @@ def _compile(text: bytes, is_from_type: bool) -> _Compiled:
 
     root: Subschema = from_json(text)
     draft, problems = root.get("$schema"), list[tuple[str, str]]()
-    found = subschemas(root)
+    found, is_marked = subschemas(root), root.get(FROM_TYPE) is True
     for path, schema in found:
         problems += _drop_foreign_references(schema, root, path)
     for _, schema in found:
+        schema.pop(TYPE_FORMAT, None)
+        # Only the marked schema of a type also says which parts the type reads in a way of its own.
+        if is_marked and isinstance(name := schema.get("format"), str) and name in FORMATS:
+            schema[TYPE_FORMAT] = name
         if is_from_type:
             _loosen(schema)
         _adapt(schema)
@@ -123,7 +128,7 @@ def _compile(text: bytes, is_from_type: bool) -> _Compiled:
                 offline=True,
                 validate_formats=False,
                 pattern_options=jsonschema_rs.RegexOptions(),
-                keywords={LINEAR_PATTERN: Pattern, BACKTRACKING_PATTERN: Pattern},
+                keywords={LINEAR_PATTERN: Pattern, BACKTRACKING_PATTERN: Pattern, TYPE_FORMAT: TypeFormat},
                 mask="it",
             )
         except jsonschema_rs.ValidationError as error:

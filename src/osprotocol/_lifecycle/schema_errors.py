@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from pydantic_core import SchemaValidator, ValidationError, core_schema, to_json
 
+from osprotocol._lifecycle.schema_formats import TYPE_FORMAT
 from osprotocol._lifecycle.schema_patterns import BACKTRACKING_PATTERN, LINEAR_PATTERN
 from osprotocol._values.problems import path_of
 
@@ -48,7 +49,7 @@ _MESSAGES: Final = {
 }
 _SHAPE: Final = frozenset(
     (
-        *("type", "enum", "const", "anyOf", "oneOf", "required", "additionalProperties", LINEAR_PATTERN),
+        *("type", "enum", "const", "anyOf", "oneOf", "required", "additionalProperties", LINEAR_PATTERN, TYPE_FORMAT),
         *("minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"),
         *("minLength", "maxLength", "minItems", "maxItems", "minProperties", "maxProperties"),
     )
@@ -99,7 +100,7 @@ def _problems(error: Error, path: str, strictness: Strictness) -> Iterator[tuple
         yield from ((f"{path}.{field}", "is not a known field") for field in facts["unexpected"])
     elif name == "propertyNames":
         yield f"{path}.{error.kind.error.instance}", "is not an allowed name"  # type: ignore[attr-defined]
-    elif name in (LINEAR_PATTERN, BACKTRACKING_PATTERN):
+    elif name in (LINEAR_PATTERN, BACKTRACKING_PATTERN, TYPE_FORMAT):
         yield path, facts["message"]
     elif name in _MESSAGES:
         yield path, _MESSAGES[name].format(*facts.values())

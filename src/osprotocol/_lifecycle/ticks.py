@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta, tzinfo
-from functools import lru_cache
+from functools import cache, lru_cache
 from itertools import islice, takewhile
 from typing import NamedTuple
-from zoneinfo import ZoneInfo
+from zoneinfo import ZoneInfo, available_timezones
 
+from osprotocol import _limits
 from osprotocol._clock import US_PER_S, from_datetime, to_datetime
+from osprotocol._durations import read_duration
+from osprotocol._lifecycle.cron import plain_fields
 from osprotocol.errors import InvalidOptionError
 
 _NAMED = {
@@ -77,16 +80,22 @@ class Rule(NamedTuple):
 
 @lru_cache(maxsize=64)
 def zone_named(name: str) -> ZoneInfo:
-    """A time zone.
+    """The time zone of a name, in any letter case.
 
     Raises:
         InvalidOptionError: this machine does not know it.
     """
     try:
-        return ZoneInfo(name)
+        # Not only after a failure: macOS finds "europe/berlin", and the workers of a schedule may be on Linux.
+        return ZoneInfo(name if name == "UTC" else _zone_by_lower_name().get(name.strip().lower(), name))
     except (KeyError, ValueError, OSError):
         advice = "use a name such as 'Europe/Berlin', or upgrade the package tzdata"
         raise InvalidOptionError("zone", f"{name!r} is not a time zone; {advice}") from None
+
+
+@cache
+def _zone_by_lower_name() -> dict[str, str]:
+    return {name.lower(): name for name in available_timezones()} | {"z": "UTC"}
 
 
 def zone_for_display(name: str) -> tzinfo:
@@ -110,6 +119,19 @@ def rule_text(rule: str | timedelta) -> str:
     return f"{_EVERY}{rule // timedelta(seconds=1)}"
 
 
+def _plain_rule(text: str) -> str:
+    """A rule in the spelling that is stored, which the workers of earlier releases read too."""
+    word, _, rest = text.partition(" ")
+    if word.lower() not in ("every", "@every"):
+        return text.lower() if text.startswith("@") else plain_fields(text)
+    if rest.isascii() and rest.isdigit():
+        return _EVERY + rest
+    seconds = read_duration(rest)
+    if seconds is None or seconds * 1_000 > _limits.DURATION_MS:
+        raise InvalidOptionError("rule", f"{text!r} is not an interval such as 'every 30m', nor five cron fields")
+    return rule_text(timedelta(seconds=seconds))
+
+
 def check_rule(text: str, zone: str, now: int) -> Rule:
     """A rule that will be due some time.
 
@@ -118,8 +140,8 @@ def check_rule(text: str, zone: str, now: int) -> Rule:
     """
     from cronsim import CronSimError
 
-    zone_named(zone)
-    text = " ".join(str(text).split())
+    zone = zone_named(zone).key
+    text = _plain_rule(" ".join(str(text).split()))
     if text.startswith(_EVERY) and text.removeprefix(_EVERY).isascii() and text.removeprefix(_EVERY).isdigit():
         if not int(text.removeprefix(_EVERY)):
             raise InvalidOptionError("rule", "the shortest rule is 'every 1', once a second")

@@ -20,7 +20,7 @@ from psycopg.types.numeric import Int8Dumper
 from psycopg.types.string import StrDumper
 
 from osprotocol._clock import monotonic_s
-from osprotocol._postgres.address import Address
+from osprotocol._postgres.address import ESCAPES, Address
 from osprotocol._postgres.arrays import NO_NUL, Numbers, NumbersDumper, Texts, TextsDumper
 from osprotocol._postgres.pipeline import Call, Dumped, Pipeline, Result
 from osprotocol._postgres.queries import Queries
@@ -101,13 +101,7 @@ class Connection:
         self._mode = "READ COMMITTED"
         self._unsent: list[Dumped] = []
         self._keeps_plans = False
-        try:
-            where = make_conninfo(**(_SETTINGS | conninfo_to_dict(url or address.url) | {"client_encoding": "utf8"}))
-            self.session = psycopg.connect(
-                where, autocommit=True, prepare_threshold=None, cursor_factory=psycopg.RawCursor
-            )
-        except psycopg.Error as error:
-            raise StoreError(self.shown, _why_not(error)) from error
+        self.session = _connect(address, url or address.url)
         adapters = self.session.adapters
         adapters.register_dumper(int, Int8Dumper)
         adapters.register_dumper(bool, _TruthDumper)
@@ -317,6 +311,25 @@ class Connection:
         """Let go of it; what was begun is taken back."""
         with contextlib.suppress(psycopg.Error):
             self.session.close()
+
+
+def _connect(address: Address, url: str) -> psycopg.Connection[Any]:
+    try:
+        settings = conninfo_to_dict(url)
+    except psycopg.Error as error:  # its text quotes what it could not read
+        only_names = str(error).startswith("invalid URI query parameter") and not address.is_ambiguous
+        problem = _why_not(error) if only_names else f"libpq cannot read the URL; {ESCAPES}"
+        raise StoreError(address.shown, problem) from None
+    try:
+        where = make_conninfo(**(_SETTINGS | settings | {"client_encoding": "utf8"}))
+        return psycopg.connect(where, autocommit=True, prepare_threshold=None, cursor_factory=psycopg.RawCursor)
+    except psycopg.Error as error:
+        if address.is_ambiguous:
+            raise StoreError(address.shown, f"cannot connect, and the URL has an '@' after a '/'; {ESCAPES}") from None
+        problem = _why_not(error)
+        if settings.get("password") == "***":
+            problem += " (str() of an SQLAlchemy URL has no password; pass the URL itself)"
+        raise StoreError(address.shown, problem) from error
 
 
 def log_repeat(shown: str, what: str, error: Exception) -> None:

@@ -11,7 +11,9 @@ class Wakeup:
     """A self-pipe. Any thread may set it; after it is closed, that has no effect."""
 
     def __init__(self) -> None:
-        self._readable, self._writable = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
+        self._readable, self._writable = os.pipe()  # macOS has no pipe2
+        os.set_blocking(self._readable, False)
+        os.set_blocking(self._writable, False)
         self._lock = threading.Lock()
         self._is_closed = False
 

@@ -13,6 +13,8 @@ from pathlib import Path
 
 import apsw
 
+from osprotocol._platform import check_embedded
+
 try:
     import fcntl
 except ImportError:  # not a POSIX system; connect() refuses before this matters
@@ -30,7 +32,6 @@ from osprotocol.errors import (
     StorageFullError,
     StoreError,
     UnsupportedFilesystemError,
-    UnsupportedPlatformError,
     UntrustedDatabaseError,
 )
 
@@ -54,6 +55,8 @@ IMPATIENT_MS = 10
 _PAUSE_S = 0.001
 _LEAST_FREE_BYTES = 65_536
 _REMOTE = ("nfs", "nfs4", "cifs", "smb3", "smbfs", "9p", "afs", "afpfs", "webdav", "ceph", "glusterfs", "lustre")
+_SHARED_WITH_HOST = ("virtiofs", "fakeowner", "vboxsf", "prl_fs", "vmhgfs", "drvfs")
+"""Folders that a virtual machine has from its host, as with Docker Desktop."""
 _DURABILITIES = {"full": "FULL", "normal": "NORMAL", "off": "OFF"}
 
 
@@ -63,6 +66,7 @@ def find_database(start: Path) -> Path:
     Raises:
         UntrustedDatabaseError: who else may write the one that was found could have runs executed as us.
     """
+    check_embedded()
     for folder in (start, *start.parents):
         found = folder / ".osp" / "runs.db"
         if found.exists():
@@ -132,8 +136,7 @@ def _is_full(path: Path) -> bool:
 
 def check_platform() -> None:
     """Refuse where the locks that ownership stands on do not exist."""
-    if sys.platform not in ("linux", "darwin"):
-        raise UnsupportedPlatformError(sys.platform)
+    check_embedded()
     version = tuple(int(part) for part in apsw.sqlite_lib_version().split("."))
     if version < _LEAST_SQLITE:
         needed = ".".join(map(str, _LEAST_SQLITE))
@@ -176,14 +179,22 @@ def filesystem_of(path: Path) -> str | None:
     return kind
 
 
-def check_filesystem(path: Path) -> None:
-    """Refuse network and user-space file systems unless ``OSP_UNSAFE_FILESYSTEM=1`` is set.
+def check_filesystem(path: Path) -> str | None:
+    """Refuse network and user-space file systems, and return a warning about a folder that a virtual machine shares.
 
-    ``fuseblk`` is a disk of this machine that a program reads (NTFS, exFAT).
+    ``OSP_UNSAFE_FILESYSTEM=1`` allows all. ``fuseblk`` is a disk of this machine that a program reads (NTFS, exFAT).
     """
+    if os.environ.get("OSP_UNSAFE_FILESYSTEM") == "1":
+        return None
     kind = filesystem_of(path) or ""
-    if (kind in _REMOTE or kind.partition(".")[0] == "fuse") and os.environ.get("OSP_UNSAFE_FILESYSTEM") != "1":
+    if kind in _REMOTE or kind.partition(".")[0] == "fuse":
         raise UnsupportedFilesystemError(str(path), kind)
+    if kind not in _SHARED_WITH_HOST:
+        return None
+    return (
+        f"{path} is in a folder that a virtual machine shares with its host ({kind}), where unreliable file locks can "
+        f"damage it; move it to a named volume or the machine's own disk, or use PostgreSQL"
+    )
 
 
 def prepare_folder(path: Path) -> None:

@@ -35,10 +35,10 @@ def examine(path: Path) -> Iterator[Finding]:
 def _attempt(check: str, message: str, run: object) -> Finding:
     assert callable(run), "a check is a function"
     try:
-        run()
+        warning = run()
     except EngineError as error:
         return Finding(check, "bad", str(error))
-    return Finding(check, "good", message)
+    return Finding(check, "note", warning) if warning else Finding(check, "good", message)
 
 
 def _inside(path: Path) -> Iterator[Finding]:

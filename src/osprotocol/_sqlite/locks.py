@@ -22,6 +22,7 @@ from typing import Final
 import apsw
 
 from osprotocol._clock import monotonic_s, stand_still
+from osprotocol._platform import at_fork
 from osprotocol._sqlite.database import BUSY_MS, identity_of
 from osprotocol.errors import EngineError, StoreError
 
@@ -231,4 +232,4 @@ def _forget_after_fork() -> None:
     _opening.release()
 
 
-os.register_at_fork(before=_opening.acquire, after_in_parent=_opening.release, after_in_child=_forget_after_fork)
+at_fork(before=_opening.acquire, after_in_parent=_opening.release, after_in_child=_forget_after_fork)

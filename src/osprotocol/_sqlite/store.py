@@ -85,7 +85,8 @@ class Store:
     ) -> None:
         check_platform()
         prepare_folder(path)
-        check_filesystem(path)
+        if warning := check_filesystem(path):
+            logging.getLogger("osprotocol").warning("%s", warning)
         check_one_file(path)
         self.path = path
         self.clock = clock

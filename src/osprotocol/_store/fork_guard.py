@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import os
-
+from osprotocol._platform import at_fork
 from osprotocol.errors import ForkedProcessError
 
 _forks = 0
@@ -14,7 +13,7 @@ def _forked() -> None:
     _forks += 1
 
 
-os.register_at_fork(after_in_child=_forked)
+at_fork(after_in_child=_forked)
 """Counting forks saves each check a system call for the process id."""
 
 

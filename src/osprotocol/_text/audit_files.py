@@ -44,7 +44,7 @@ def read_bound(text: str, option: str, zone: tzinfo | None, *, is_end: bool = Fa
         InvalidOptionError: the text is neither a date nor a time.
     """
     try:
-        moment = datetime.fromisoformat(text.strip())
+        moment = datetime.fromisoformat(text.strip().upper())
         with suppress(ValueError):
             moment = datetime.combine(date.fromisoformat(text.strip()) + timedelta(days=is_end), time())
         if moment.tzinfo is None and zone is not None:

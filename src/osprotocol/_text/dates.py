@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from datetime import UTC, date, datetime, time
+from datetime import UTC, date, datetime, time, timedelta
 from typing import Final
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from pydantic_core import to_jsonable_python
+
+from osprotocol._durations import read_duration
+from osprotocol._lifecycle.ticks import zone_named
 from osprotocol._text.numbers import AmbiguousError, Mark, plain_digits
+from osprotocol.errors import InvalidOptionError
 
 _MONTHS: Final = (
     "january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november",
@@ -28,6 +32,23 @@ _MOMENT: Final = re.compile(
 )
 
 
+def compact_date(text: str) -> str | None:
+    """Return the date that eight digits form, as in ``20301231``; None if they form none."""
+    digits = plain_digits(text)
+    with suppress(ValueError):
+        if re.fullmatch("[0-9]{8}", digits):
+            return date.fromisoformat(digits).isoformat()
+    return None
+
+
+def iso_duration(text: str) -> str | None:
+    """Convert a typed duration, such as ``1h 30m`` or a number of seconds; None if it is none, or is ISO 8601."""
+    seconds = read_duration(plain_digits(text), is_bare_allowed=True)
+    if seconds is None or seconds >= timedelta.max.total_seconds() or re.fullmatch("P[0-9.A-Z]+", text):
+        return None
+    return str(to_jsonable_python(timedelta(seconds=seconds)))
+
+
 def read_date(text: str, mark: Mark) -> str:
     """Parse a typed date. With a decimal comma, ``3.4.2030`` has the day first; otherwise it is ambiguous.
 
@@ -35,7 +56,7 @@ def read_date(text: str, mark: Mark) -> str:
         AmbiguousError: day and month could be either way round.
         ValueError: it is not a date.
     """
-    text = plain_digits(text).lower()
+    text = compact_date(text) or plain_digits(text).lower()
     candidates: list[tuple[int, int, int]] = []
     if found := _YEAR_FIRST.fullmatch(text):
         candidates = [(int(found[1]), int(found[3]), int(found[4]))]
@@ -106,10 +127,10 @@ def _offset(zone: str) -> str:
 
 def _offset_in(name: str, local: datetime) -> str:
     try:
-        zone = ZoneInfo(name)
+        zone = zone_named(name)
         first, second = (local.replace(tzinfo=zone, fold=fold) for fold in (0, 1))
         exists = first.astimezone(UTC).astimezone(zone).replace(tzinfo=None) == local
-    except (ZoneInfoNotFoundError, ValueError, OSError, OverflowError):
+    except (InvalidOptionError, ValueError, OverflowError):
         raise ValueError(f"the time zone {name[:60]} is not known; use a name such as Europe/Berlin") from None
     if not exists:
         raise ValueError(f"{local:%H:%M} does not exist on that day in {name}, because the clocks change")

@@ -7,17 +7,20 @@ import sys
 from contextlib import suppress
 from importlib import import_module
 from io import TextIOWrapper
+from pathlib import Path
 from typing import Any
 
 from typer import Typer
 from typer.exceptions import Abort, TyperException
 
 from osprotocol._exit import process_exit
+from osprotocol._urls import may_have_password
 from osprotocol.cli import django_project, registry
 from osprotocol.cli.exits import CommandError, ExitCode, PipeClosedError, exit_code_of
 from osprotocol.cli.output import clean, say, to_json
 from osprotocol.errors import OSProtocolError
 
+_HIDDEN = "[a URL with a password]"
 _MODULES_BY_COMMAND = {
     "run": ("run",), "list": ("runs",), "failures": ("failures",), "show": ("runs",), "logs": ("runs",),
     "events": ("runs",), "watch": ("watch",),
@@ -74,7 +77,8 @@ def invoke(arguments: list[str]) -> int:
     as_json = "--json" in arguments
     for argument in arguments:
         if not argument.isascii() and any("\ud800" <= character <= "\udfff" for character in argument):
-            _tell("usage", f"argument {clean(argument)!r} is not valid UTF-8", as_json)
+            shown = _HIDDEN if may_have_password(argument) else clean(argument)
+            _tell("usage", f"argument {shown!r} is not valid UTF-8", as_json)
             return ExitCode.USAGE
     try:
         if process_exit.is_ours:
@@ -90,10 +94,11 @@ def invoke(arguments: list[str]) -> int:
         if type(error).__name__ == "NoArgsIsHelpError":
             say(error.format_message())
         else:
-            _tell("usage", f"{clean(error.format_message()).removesuffix('.')}; see 'osp --help'", as_json)
+            problem = _without_passwords(error.format_message(), arguments)
+            _tell("usage", f"{clean(problem).removesuffix('.')}; see 'osp --help'", as_json)
         return ExitCode.USAGE
     except (OSProtocolError, CommandError) as error:
-        _tell(error.code, clean(error), as_json, _facts(error))
+        _tell(error.code, clean(_without_passwords(str(error), arguments)), as_json, _facts(error))
         return exit_code_of(error)
     except (KeyboardInterrupt, Abort, EOFError):
         return ExitCode.INTERRUPTED
@@ -104,7 +109,9 @@ def invoke(arguments: list[str]) -> int:
         return ExitCode.PIPE_CLOSED
     except OSError as error:
         subject = error.filename or type(error).__name__
-        _tell("operating-system", clean(f"{subject}: {error.strerror or error}"), as_json)
+        _tell(
+            "operating-system", clean(_without_passwords(f"{subject}: {error.strerror or error}", arguments)), as_json
+        )
         return ExitCode.ENGINE
     except Exception as error:
         if os.environ.get("OSP_TRACEBACK") == "1":
@@ -121,6 +128,16 @@ def _fill_closed_streams() -> None:
             os.fstat(descriptor)
         except OSError:
             os.open(os.devnull, os.O_RDWR)  # the lowest free number, which is this one
+
+
+def _without_passwords(message: str, arguments: list[str]) -> str:
+    """Hide a URL with a password in an error that repeats it, because it stood where no URL belongs."""
+    for word in arguments:
+        url = word.partition("=")[2] if word.startswith("--") else word
+        if ":/" in url and may_have_password(url):
+            for spelling in (repr(url)[1:-1], url, repr(str(Path(url)))[1:-1], str(Path(url))):
+                message = message.replace(spelling, _HIDDEN)
+    return message
 
 
 def _facts(error: OSProtocolError | CommandError) -> dict[str, Any]:

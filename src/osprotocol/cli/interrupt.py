@@ -13,11 +13,11 @@ from typing import Any, Self
 from osprotocol import _limits
 from osprotocol._engine.signals import set_handler
 from osprotocol._exit import CLEANUP_S, process_exit
+from osprotocol._platform import STOP_SIGNALS
 from osprotocol._runtime.operations.interruption import note_interruption
 from osprotocol.cli.exits import ExitCode
 from osprotocol.cli.output import say
 
-_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 _SHOW_CURSOR = b"\x1b[?25h\r"
 
 
@@ -44,7 +44,7 @@ class Interrupts:
 
     def __enter__(self) -> Self:
         self._loop = asyncio.get_running_loop()
-        for number in _SIGNALS:
+        for number in STOP_SIGNALS:
             if signal.getsignal(number) is signal.SIG_IGN:
                 continue  # as `nohup` and shells want it for what runs in the background
             # Not loop.add_signal_handler: a second Ctrl-C must work even while code blocks the loop.

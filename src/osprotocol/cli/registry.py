@@ -13,6 +13,7 @@ import typer
 from osprotocol._exit import CLEANUP_S, flush_output, process_exit
 from osprotocol.cli.exits import CommandError, ExitCode, PipeClosedError
 from osprotocol.cli.session import Session
+from osprotocol.connect import shown_url
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -101,7 +102,8 @@ def _single_address(addresses: list[str] | None) -> str | None:
     """
     distinct = list(dict.fromkeys(addresses or ()))
     if len(distinct) > 1:
-        raise CommandError(f"--db and --url are the same option; use only one of {', '.join(distinct)}")
+        shown = ", ".join(shown_url(address) for address in distinct)
+        raise CommandError(f"--db and --url are the same option; use only one of {shown}")
     return distinct[0] if distinct else None
 
 

@@ -13,6 +13,7 @@ from typing import Annotated
 import typer
 
 from osprotocol._extras import require_extra
+from osprotocol._platform import STOP_SIGNALS
 from osprotocol.cli.output import say
 
 _SUPERVISOR = "_OSP_RELOAD_SUPERVISOR"
@@ -41,7 +42,7 @@ def supervise(targets: list[str] | None) -> int:
 
     stop, child = threading.Event(), _Child()
 
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+    for number in STOP_SIGNALS:
         if signal.getsignal(number) is not signal.SIG_IGN:
             signal.signal(number, lambda *_: stop.set())
     folders = _folders_of(targets or [])

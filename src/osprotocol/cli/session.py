@@ -6,15 +6,17 @@ import os
 import sys
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from osprotocol._client.engine_access import engine_of
+from osprotocol._platform import check_embedded
+from osprotocol._urls import is_postgres, is_server, path_of
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, is_terminal, to_json, write, write_table
 from osprotocol.client import Client
-from osprotocol.connect import check_path, connect_hooked, is_postgres
+from osprotocol.connect import connect_hooked, shown_url
 
 if TYPE_CHECKING:
     from osprotocol._engine.engine import EmbeddedEngine
@@ -32,7 +34,7 @@ class Session:
         json: whether to print the wire form.
     """
 
-    url: str | None = None
+    url: str | None = field(default=None, repr=False)
     json: bool = False
 
     @property
@@ -41,14 +43,14 @@ class Session:
         return self.url or os.environ.get("OSP_URL") or None
 
     @property
-    def scheme(self) -> str:
-        """What stands before the first colon of the address, in small letters."""
-        return (self.address or "").partition(":")[0].lower()
+    def shown(self) -> str:
+        """That URL without its password; empty if there is none."""
+        return shown_url(self.address) if self.address else ""
 
     @property
     def is_remote(self) -> bool:
         """Whether the address is a server's: its workers execute the runs, and this process only asks."""
-        return self.scheme in ("http", "https")
+        return is_server(self.address or "")
 
     @property
     def is_shared(self) -> bool:
@@ -69,8 +71,8 @@ class Session:
             return find_database(Path.cwd())
         if self.is_remote or self.is_shared or "\x00" in address:
             return None
-        check_path(address)
-        return Path(address.removeprefix("sqlite:")).absolute()
+        check_embedded()
+        return Path(path_of(address)).absolute()
 
     @asynccontextmanager
     async def connect(self, *, worker: bool = False, create: bool = False, **settings: Any) -> AsyncIterator[Client]:
@@ -103,7 +105,7 @@ class Session:
         """
         if self.is_remote:
             advice = "use --db on the server's machine" + ("" if alternative is None else f", or {alternative}")
-            raise CommandError(f"{self.address!r} is a server, but this command needs its database; {advice}")
+            raise CommandError(f"{self.shown!r} is a server, but this command needs its database; {advice}")
         async with self.connect(create=create) as client:
             yield services_of(client)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import difflib
 import importlib
 import importlib.util
@@ -12,6 +13,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+from osprotocol._urls import may_have_password
 from osprotocol.cli import django_project
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.errors import OSProtocolError
@@ -96,6 +98,10 @@ def _has_workflows(module: ModuleType | None) -> bool:
 
 
 def _split(target: str) -> tuple[str, str | None]:
+    if "://" in target or (may_have_password(target) and not Path(target.rpartition(":")[0]).exists()):
+        raise CommandError(
+            "a URL is not a target; pass it with --db, and use module:workflow or file.py:workflow", _CODE
+        )
     place, sign, name = target.rpartition(":")
     if not sign:
         place, name = target, ""
@@ -164,6 +170,26 @@ def _import_module(name: str) -> ModuleType:
     return importlib.import_module(name)
 
 
+def _relative_levels(path: Path) -> int:
+    """How many packages up the relative imports of a file reach; 0 if it can be imported without a package."""
+    body = ast.parse(path.read_bytes(), str(path)).body
+    return max((node.level for node in body if isinstance(node, ast.ImportFrom)), default=0)
+
+
+def _import_from_package(path: Path, root: Path) -> ModuleType:
+    """Import a file under its name in the package below `root`, as the rest of that package does."""
+    if str(root) not in sys.path:
+        sys.path.insert(0, str(root))
+    parts = path.relative_to(root).with_suffix("").parts
+    name = ".".join(parts).removesuffix(".__init__")
+    spec = None if any("." in part for part in parts) else importlib.util.find_spec(parts[0])
+    places = [Path(place).resolve() for place in (spec and spec.submodule_search_locations) or ()]
+    if root / parts[0] not in places:
+        problem = f"{path} has relative imports, but {name} is not its module name; rename the folder {parts[0]}"
+        raise CommandError(problem, _CODE)
+    return importlib.import_module(name)
+
+
 def _import_file(path: Path) -> ModuleType:
     if not path.is_file():
         raise CommandError(f"file {path} does not exist", _CODE, ExitCode.NOT_FOUND)
@@ -172,6 +198,11 @@ def _import_file(path: Path) -> ModuleType:
         for loaded_module in list(sys.modules.values()):
             if getattr(loaded_module, "__dict__", {}).get("__file__") == str(path):
                 return loaded_module
+    root = next((folder for folder in path.parents if not (folder / "__init__.py").is_file()), path.parent)
+    if levels := _relative_levels(path):
+        return _import_from_package(path, min(root, path.parents[min(levels, len(path.parents) - 1)]))
+    if str(root) not in sys.path and root != path.parent:
+        sys.path.append(str(root))  # so that the file can import its own package by name
     name = path.stem
     loaded = sys.modules.get(name)
     if loaded is not None:

@@ -4,86 +4,102 @@ from __future__ import annotations
 
 import os
 import re
-import sys
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta, tzinfo
-from pathlib import Path
 from typing import Any, cast
 
 from osprotocol import _limits
 from osprotocol._clock import SystemClock, to_datetime
 from osprotocol._definition.parameters import bare_fields, fields_of, named, only_name, other_bare_fields
-from osprotocol._text.dates import read_date, read_moment, read_time
+from osprotocol._durations import read_duration
+from osprotocol._text.dates import compact_date, iso_duration, read_date, read_moment, read_time
 from osprotocol._text.numbers import AmbiguousError, Mark, decimal_mark, read_number
 from osprotocol._values import schema_refs
 from osprotocol._values.parsing import parse
 from osprotocol._values.schemas import DECIMAL
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import say
+from osprotocol.cli.sources import is_json_file, text_of
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.retry import Retry
 
-_DURATION = re.compile(r"(?:\d+(?:\.\d+)?(?:ms|[smhd]))+|\d+(?:\.\d+)?")
-_PART = re.compile(r"(\d+(?:\.\d+)?)(ms|[smhd])?")
 _JSON_NUMBER = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?")
 _ISO = re.compile(r"\d{4}-\d\d-\d\d(\Z|T)|\d\d:\d\d(:|\Z)")
 _DIGITS = 9
-_UNITS = {"ms": 0.001, "s": 1, "": 1, "m": 60, "h": 3_600, "d": 86_400}
 
 
 def duration(text: str, option: str) -> timedelta:
-    """``90``, ``90s``, ``1h30m``, ``500ms``, ``7d``; a bare number is seconds."""
-    if not _DURATION.fullmatch(text.strip()):
+    """``90s``, ``1h 30m``, ``5min``, ``7d``, ``PT2H``; a bare number is seconds."""
+    seconds = read_duration(text, is_bare_allowed=True)
+    if seconds is None:
         raise CommandError(f"{option}: {text!r} is not a duration; use 30s, 5m, 1h30m, 7d or 500ms")
-    seconds = sum(float(number) * _UNITS[unit] for number, unit in _PART.findall(text))
     if seconds * 1_000 > _limits.DURATION_MS:
         raise CommandError(f"{option}: {text!r} is over the limit DURATION_MS = {_limits.DURATION_MS}")
     return timedelta(seconds=seconds)
 
 
 def is_duration(text: str) -> bool:
-    """Whether a text is a duration such as ``2h``."""
-    return _DURATION.fullmatch(text.strip()) is not None
+    """Whether a text is a duration such as ``2h``, where a date is possible too: ``20270105`` is none."""
+    return read_duration(text, is_bare_allowed=True) is not None and compact_date(text) is None
 
 
 def moment(text: str, option: str, zone: tzinfo = UTC) -> datetime:
-    """An ISO 8601 instant (in this time zone unless it says otherwise), or a duration before now."""
-    if _DURATION.fullmatch(text.strip()):
+    """A date or instant (in this time zone unless it says otherwise), or a duration before now."""
+    if is_duration(text):
         return to_datetime(SystemClock().now()) - duration(text, option)
     found = _instant(text, option)
     return found if found.tzinfo is not None else found.replace(tzinfo=zone)
 
 
 def start_time(text: str, option: str) -> datetime | timedelta:
-    """An ISO 8601 instant with its time zone, or a duration from now."""
-    if _DURATION.fullmatch(text.strip()):
+    """An instant with its time zone, the beginning of a day in this machine's time zone, or a duration from now."""
+    if is_duration(text):
         return duration(text, option)
     found = _instant(text, option)
-    if found.tzinfo is None:
-        raise CommandError(f"{option}: {text!r} has no time zone; add one, as in 2026-12-24T09:00+01:00")
-    return found
+    if found.tzinfo is not None:
+        return found
+    try:
+        read_date(text, None)
+    except ValueError:
+        raise CommandError(f"{option}: {text!r} has no time zone; add one, as in 2026-12-24T09:00+01:00") from None
+    return _in_local_zone(found, option)
 
 
 def ending(text: str, option: str) -> datetime:
-    """An ISO 8601 instant, in this machine's time zone unless it says otherwise, or a duration from now."""
-    if _DURATION.fullmatch(text.strip()):
+    """A date or instant, in this machine's time zone unless it says otherwise, or a duration from now."""
+    if is_duration(text):
         return to_datetime(SystemClock().now()) + duration(text, option)
     found = _instant(text, option)
-    return found if found.tzinfo is not None else found.astimezone()
+    return found if found.tzinfo is not None else _in_local_zone(found, option)
+
+
+def _in_local_zone(local: datetime, option: str) -> datetime:
+    try:
+        return local.astimezone()
+    except (ValueError, OverflowError, OSError):
+        raise CommandError(f"{option}: the year {local.year} is out of range") from None
 
 
 def _instant(text: str, option: str) -> datetime:
-    try:
-        return datetime.fromisoformat(text)
-    except ValueError:
-        raise CommandError(f"{option}: {text!r} is not a duration such as 2h or an ISO 8601 date") from None
+    with suppress(ValueError):
+        return datetime.fromisoformat(text.strip().upper())
+    for read in (read_date, read_moment):
+        try:
+            return datetime.fromisoformat(read(text, None))
+        except AmbiguousError as error:
+            raise CommandError(f"{option}: {error}") from None
+        except ValueError:
+            continue
+    raise CommandError(f"{option}: {text!r} is not a duration such as 2h or an ISO 8601 date")
 
 
 def retry(text: str) -> Retry:
     """``3``, ``3:1s`` or ``3:1s:exponential``: retries, delay, backoff."""
     attempts, _, rest = text.partition(":")
     delay, _, backoff = rest.partition(":")
+    backoff = backoff.lower()
     is_number = attempts.isascii() and attempts.isdigit() and len(attempts) <= _DIGITS
     if not is_number or backoff not in ("", "none", "linear", "exponential"):
         raise CommandError(f"--retry: {text!r} must have the form N, N:DELAY or N:DELAY:none|linear|exponential")
@@ -148,7 +164,7 @@ def typed_value(text: str, schema: Any, what: str, root: Any = None) -> Any:
 
 
 def _in_local_notation(text: str, plain: Mapping[str, Any], mark: Mark) -> Any:
-    """The number, date or time that a schema asks for, as JSON has it; None if it asks for none or the text is none.
+    """The number, date, time or duration that a schema asks for, as JSON has it; None if the text is no such thing.
 
     Raises:
         AmbiguousError: it has two meanings.
@@ -164,7 +180,9 @@ def _in_local_notation(text: str, plain: Mapping[str, Any], mark: Mark) -> Any:
             case "string", "time":
                 return read_time(text)
             case "string", "date-time":
-                return read_moment(text, mark)
+                return compact_date(text) or read_moment(text, mark)
+            case "string", "duration":
+                return iso_duration(text)
             case _:
                 return None
     except AmbiguousError:
@@ -187,7 +205,7 @@ def value_for(text: str, schema: Any, what: str, root: Any = None) -> Any:
         return None
     plain = resolve(schema, root)
     is_json = bool(_JSON_NUMBER.fullmatch(text.strip()))
-    if not _ISO.match(text) and not (is_json and "anyOf" not in plain):
+    if not _ISO.match(text) and not (is_json and "anyOf" not in plain and plain.get("type") != "string"):
         try:
             if (value := _in_local_notation(text, plain, "." if is_json else None)) is not None:
                 return value
@@ -206,21 +224,6 @@ def value_for(text: str, schema: Any, what: str, root: Any = None) -> Any:
         if text.lstrip()[:1] in ("{", "["):
             raise
         return text
-
-
-def read_source(word: str) -> str | None:
-    """What ``@FILE`` or ``-`` (standard input) names; None for any other word."""
-    if word == "-":
-        if sys.stdin is None:
-            raise CommandError("standard input is closed")
-        return sys.stdin.read()
-    if not word.startswith("@"):
-        return None
-    path = Path(word[1:])
-    try:
-        return path.read_text(encoding="utf-8")
-    except (OSError, UnicodeDecodeError, ValueError) as error:
-        raise CommandError(f"{path}: {getattr(error, 'strerror', None) or error}") from None
 
 
 def input_of(words: Sequence[str], schema: dict[str, Any], what: str) -> dict[str, Any]:
@@ -283,23 +286,28 @@ def _value_of(word: str, only: str | None, schema: dict[str, Any], what: str) ->
     """The arguments that one word gives."""
     kind = {} if only is None else schema["properties"][only]
     is_text = only is not None and _only_text(kind, schema)
-    source = read_source(word)
-    if source is None and word.endswith(".json") and not is_text and os.path.isfile(word):
-        source = read_source("@" + word)
-    text = word if source is None else source.removesuffix("\n")
+    if is_json_file(word) and not is_text and not word.startswith("@") and os.path.isfile(word):
+        word = "@" + word
+    text, is_file_of_json = text_of(word), word.startswith("@") and is_json_file(word)
     if text.lstrip()[:1] == "{" and (not is_text or _names_any(text, schema["properties"])):
         return dict(named(parse(text, what), schema))
+    if is_text and is_file_of_json:
+        if not isinstance(value := parse(text, what), str):
+            advice = f"to pass the file as text, use {only}={word}"
+            raise CommandError(f'{what}: {word[1:]} must be an object such as {{"{only}": "..."}}; {advice}', "input")
+        return {str(only): value}
     if only is None:
         raise CommandError(f"{what}: use key=value pairs or a JSON object: {wanted(schema)}", "input")
     return {only: value_for(text, kind, what, schema)}
 
 
 def _names_any(text: str, names: Mapping[str, Any]) -> bool:
-    """Whether a text is a JSON object with one of these names."""
+    """Whether a text is a JSON object with one of these names, or a broken one that begins with one."""
     try:
-        return bool(parse(text, "input").keys() & names.keys())
+        keys = list(parse(text, "input"))
     except InvalidValueError:
-        return False
+        keys = re.findall(r"""\A\s*\{\s*["'\u201c](\w+)["'\u201d]\s*:""", text)
+    return not {key.lower() for key in keys}.isdisjoint(name.lower() for name in names)
 
 
 def _is_pair(word: str) -> bool:
@@ -313,8 +321,7 @@ def _pairs(words: Sequence[str], wanted: Mapping[str, Any], schema: Any, what: s
         name, _, text = word.partition("=")
         if name in value:
             raise CommandError(f"{what}: {name!r} is given twice", "input")
-        source = read_source(text) if text.startswith("@") else None
         value[name] = value_for(
-            text if source is None else source.removesuffix("\n"), wanted[name], f"{what}, {name}", schema
+            text_of(text) if text.startswith("@") else text, wanted[name], f"{what}, {name}", schema
         )
     return value

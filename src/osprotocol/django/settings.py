@@ -12,7 +12,8 @@ from django.conf import settings
 from django.core import checks
 
 from osprotocol._runtime.django_connections import step_threads
-from osprotocol.connect import connect, is_postgres
+from osprotocol._urls import is_postgres, is_server, is_url, path_of, text_of
+from osprotocol.connect import connect
 from osprotocol.errors import OSProtocolError
 
 CHECK_TAG: Final = "osprotocol"
@@ -34,9 +35,9 @@ def apply_setting(setting: str, **_: Any) -> None:
     if setting not in _VARIABLES:
         return
     value = getattr(settings, setting, None)
-    if value and isinstance(value, str | os.PathLike):  # `check_settings` reports other types
+    if value and is_url(value):  # `check_settings` reports other types
         _replaced.setdefault(setting, os.environ.get(setting))
-        os.environ[setting] = os.fspath(value)
+        os.environ[setting] = text_of(value)
     elif setting in _replaced:
         os.environ.pop(setting, None)
         if (before := _replaced.pop(setting)) is not None:
@@ -69,7 +70,7 @@ def _unknown_names() -> Iterator[str]:
 
 def _address_problems() -> Iterator[str]:
     url, token = (getattr(settings, name, None) for name in _VARIABLES)
-    if not isinstance(url, str | os.PathLike | None):
+    if url is not None and not is_url(url):
         yield f"OSP_URL must be a URL or a path, not {type(url).__name__}"
     elif not isinstance(token, str | None):
         yield f"OSP_TOKEN must be a string, not {type(token).__name__}"
@@ -79,7 +80,7 @@ def _address_problems() -> Iterator[str]:
         except OSProtocolError as error:
             yield f"{'OSP_URL or OSP_TOKEN' if token else 'OSP_URL'} is not valid: {error}"
             return
-        path = _file_of(os.fspath(url)) if url else None
+        path = _file_of(text_of(url)) if url else None
         for alias, database in settings.DATABASES.items():
             if path and "sqlite" in database.get("ENGINE", "") and Path(database["NAME"]).resolve() == path.resolve():
                 yield f'OSP_URL is the file of the database {alias!r}; runs need their own, as BASE_DIR / "runs.db"'
@@ -93,5 +94,7 @@ def _thread_problems() -> Iterator[str]:
 
 
 def _file_of(address: str) -> Path | None:
-    is_url = is_postgres(address) or address.partition(":")[0].lower() in ("http", "https")
-    return None if is_url else Path(address.removeprefix("sqlite:"))
+    try:
+        return None if is_postgres(address) or is_server(address) else Path(path_of(address))
+    except OSProtocolError:  # `check_settings` reports it
+        return None

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final, Self
 
 from osprotocol import _compat, _limits
 from osprotocol._clock import to_ms
+from osprotocol._durations import read_duration
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._camel import to_camel
 
@@ -70,13 +71,15 @@ class Options:
 
 
 def given_span(value: Any, option: str, kinds: str = "a timedelta or a number of seconds") -> timedelta:
-    """A duration as people write it: a number is seconds. What is far out of any range stays out of it.
+    """A duration as people write it: ``"1h 30m"``, or a number of seconds. What is far out of range stays so.
 
     Raises:
         InvalidOptionError: it is something else.
     """
     if isinstance(value, timedelta):
         return value
+    if isinstance(value, str) and (seconds := read_duration(value)) is not None:
+        value = seconds
     if isinstance(value, bool) or not isinstance(value, int | float) or value != value:  # no number
         raise InvalidOptionError(option, f"must be {kinds}, not {value!r:.60}")
     return timedelta(milliseconds=max(-1, min(value * 1_000, 2 * _limits.DURATION_MS)))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -38,13 +39,25 @@ class RunStatus(StrEnum):
     # in: the end of the cleanup, its deadline, a forced cancel. out: never.
     CANCELLED = "cancelled"
 
+    @classmethod
+    def _missing_(cls, value: object) -> RunStatus | None:
+        """Accept any letter case, and the spellings ``in_progress`` and ``canceled``."""
+        name = str(value).strip().upper().replace("-", "_").replace(" ", "_").replace("CANCELED", "CANCELLED")
+        return cls.__members__.get(name)
+
     @property
     def is_final(self) -> bool:
         """True for completed, failed and cancelled."""
         return self in FINAL_STATUSES
 
 
+def _is_uuid(value: object) -> bool:
+    uuid = sys.modules.get("uuid")  # slow to import, and loaded if there is a UUID
+    return uuid is not None and isinstance(value, uuid.UUID)
+
+
 if TYPE_CHECKING:
+    from uuid import UUID
 
     class _Executes(Protocol):
         @property
@@ -130,7 +143,7 @@ class RunOptions(Options):
         on_failed: Callable[[Any], Any] | None = None,
         on_status_change: Callable[[RunStatus], Any] | None = None,
         labels: Mapping[str, str] | None = None,
-        idempotency_key: str | None = None,
+        idempotency_key: str | UUID | None = None,
         start_at: datetime | timedelta | None = None,
         limit: Limit | None = None,
         head_start_ms: int | timedelta = 0,
@@ -146,7 +159,7 @@ class RunOptions(Options):
             on_failed=on_failed,
             on_status_change=on_status_change,
             labels=dict(labels or {}),
-            idempotency_key=idempotency_key,
+            idempotency_key=str(idempotency_key) if _is_uuid(idempotency_key) else idempotency_key,
             start_at=start_at,
             limit=limit,
             head_start_ms=duration_ms(head_start_ms, "RunOptions.head_start_ms"),

@@ -7,6 +7,7 @@ import signal
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
+from osprotocol._platform import STOP_SIGNALS
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, is_users
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.processes.calls import dump_call
@@ -19,7 +20,6 @@ if TYPE_CHECKING:
     from osprotocol._runtime.core.running_steps import RunningStep
     from osprotocol._runtime.operations.step_call import StepCall
 
-_STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 _STOP_NOTICE_S = 0.25
 
 
@@ -67,7 +67,7 @@ async def execute_in_process(
 
 
 async def _crash(call: StepCall, end: Exit, has_begun: bool) -> StepCrashedError:
-    if -end.code in _STOP_SIGNALS:
+    if -end.code in STOP_SIGNALS:
         # A service manager may signal all processes at once. If the worker stops too, the try does not count.
         await asyncio.sleep(_STOP_NOTICE_S)
     if end.code >= 0:

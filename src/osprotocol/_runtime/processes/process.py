@@ -19,6 +19,7 @@ from typing import NamedTuple
 from weakref import WeakSet
 
 from osprotocol._clock import stand_still
+from osprotocol._platform import at_fork
 from osprotocol._runtime.processes.messages import Event, Reader, frame, write
 
 _BOOT = (
@@ -38,7 +39,7 @@ def _close_in_fork() -> None:
         one.close()
 
 
-os.register_at_fork(after_in_child=_close_in_fork)
+at_fork(after_in_child=_close_in_fork)
 
 
 class Exit(NamedTuple):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import shlex
-import sys
 from datetime import timedelta
 from typing import Annotated
 
@@ -18,6 +17,7 @@ from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, instant, say, to_json, when, write
 from osprotocol.cli.registry import command, group
 from osprotocol.cli.session import Session
+from osprotocol.cli.sources import read_stdin_line
 from osprotocol.cli.values import duration, ending
 from osprotocol.engine import operating_system_user
 from osprotocol.errors import UserNotFoundError
@@ -62,9 +62,7 @@ Account = Annotated[
 def _password_hash() -> str:
     from osprotocol.server.auth.passwords import hash_password
 
-    if sys.stdin is None:
-        raise CommandError("standard input is closed")
-    return hash_password(sys.stdin.readline(_MAX_PASSWORD_LINE_CHARACTERS).removesuffix("\n").removesuffix("\r"))
+    return hash_password(read_stdin_line()[:_MAX_PASSWORD_LINE_CHARACTERS])
 
 
 # ------------------------------------------------------------------------- user

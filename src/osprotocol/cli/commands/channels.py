@@ -6,11 +6,11 @@ import os
 import re
 from collections.abc import Iterable
 from datetime import timedelta
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import duration
+from osprotocol.cli.sources import read_file
 from osprotocol.cli.values import duration as read_duration
 from osprotocol.protocol.reach import Address
 
@@ -37,7 +37,7 @@ def channel_settings() -> tuple[ChannelSettings | SlackSettings, ...]:
         parts = _VARIABLE.fullmatch(variable)
         if parts is None or not value:
             continue
-        name, url = parts[1].lower().replace("_", "-"), (_read_file(variable, value) if parts[2] else value).strip()
+        name, url = parts[1].lower().replace("_", "-"), (read_file(value, variable) if parts[2] else value).strip()
         if name in found:
             raise CommandError(f"{found[name].source} and {variable} configure the same channel; unset one of them")
         if "://" not in url or not url.isprintable():
@@ -56,7 +56,7 @@ def _slack_settings() -> SlackSettings | None:
         if all(values.values()):
             raise CommandError(f"{name} and {name}_FILE are both set; unset one of them")
         file = values[f"{name}_FILE"]
-        token = (_read_file(f"{name}_FILE", file) if file else values[name]).strip()
+        token = (read_file(file, f"{name}_FILE") if file else values[name]).strip()
         if token and not (token.startswith(prefix) and token.isascii() and token.isprintable()):
             raise CommandError(f"{name} is not a token that begins with {prefix}")
         tokens[name] = token
@@ -68,14 +68,6 @@ def _slack_settings() -> SlackSettings | None:
                 f"votes in Slack also need {name}, the token that begins with {_SLACK_PREFIX_BY_VARIABLE[name]}"
             )
     return SlackSettings(*tokens.values())
-
-
-def _read_file(variable: str, file: str) -> str:
-    try:
-        return Path(file).read_text(encoding="utf-8")
-    except (OSError, UnicodeError) as error:
-        reason = error.strerror if isinstance(error, OSError) else "it is not text"
-        raise CommandError(f"{variable}: cannot read {file}: {reason}") from None
 
 
 async def read_addresses(services: Services, words: Iterable[str], *, outcomes: bool = False) -> list[Address]:

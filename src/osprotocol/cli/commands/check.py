@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from osprotocol._clock import SystemClock
-from osprotocol._extras import require_extra
 from osprotocol.cli.django_project import or_project
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, to_json, write
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_workflows
+from osprotocol.connect import require_postgres
 from osprotocol.errors import NotSupportedError
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ async def check(
     from osprotocol._sqlite.replay_check import check_replays
 
     if session.is_remote:
-        raise NotSupportedError("check", session.scheme, "use --db on the server's machine, or with a backup")
+        raise NotSupportedError("check", "http", "use --db on the server's machine, or with a backup")
     targets = or_project(targets)
     if not targets:
         raise CommandError("no TARGET; use a module or file with the new code, such as: osp check flow.py")
@@ -68,7 +68,7 @@ async def _database_file(session: Session) -> AsyncIterator[Path]:
     """Yield the path of the database file, or of a temporary SQLite copy of a PostgreSQL database."""
     path = session.database()
     if path is None:
-        require_extra("postgres", "a PostgreSQL database")
+        require_postgres()
         from osprotocol._postgres.address import read_address
         from osprotocol._transfer import save
 

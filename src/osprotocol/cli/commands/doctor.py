@@ -8,12 +8,12 @@ from collections.abc import AsyncIterator, Iterator
 from datetime import timedelta
 from typing import TYPE_CHECKING, get_args
 
-from osprotocol._extras import require_extra
 from osprotocol._services.accounts.stored_addresses import EVERYBODY
 from osprotocol._store.doctor import Finding, Level
 from osprotocol.cli.output import clean, duration, so_far
 from osprotocol.cli.session import Session, services_of
 from osprotocol.client import Client
+from osprotocol.connect import require_postgres
 from osprotocol.errors import NotSupportedError, OSProtocolError
 from osprotocol.protocol.request import RequestKind
 from osprotocol.protocol.run import FINAL_STATUSES, RunStatus
@@ -56,13 +56,13 @@ async def check_everything(session: Session) -> list[Finding]:
 def _check_database(session: Session) -> Iterator[Finding]:
     """Check the database itself, without connecting a client."""
     if session.is_shared:
-        require_extra("postgres", "a PostgreSQL database")
+        require_postgres()
         from osprotocol._postgres.doctor import examine as examine_server
 
         return examine_server(session.address or "")
     path = session.database()
     if path is None:
-        raise NotSupportedError("doctor", session.scheme, "use --db on the server's machine")
+        raise NotSupportedError("doctor", "http", "use --db on the server's machine")
     from osprotocol._sqlite.doctor import examine
 
     return examine(path)

@@ -9,12 +9,12 @@ from typing import Annotated
 
 import typer
 
-from osprotocol._extras import require_extra
+from osprotocol._urls import is_postgres
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.cli.values import moment
-from osprotocol.connect import is_postgres
+from osprotocol.connect import require_postgres
 
 
 @command("backup")
@@ -40,8 +40,8 @@ async def move(
     interrupted, run it again.
     """
     if not is_postgres(target):
-        raise CommandError(f"{target!r} is not valid; use postgresql://USER@HOST/DATABASE")
-    require_extra("postgres", "a PostgreSQL database")
+        raise CommandError("URL is not valid; use postgresql://USER@HOST/DATABASE")
+    require_postgres()
     from osprotocol._postgres.address import read_address
     from osprotocol._transfer import move as move_all
 
@@ -79,7 +79,7 @@ async def migrate(
     """
     if not session.is_shared:
         raise CommandError("choose a PostgreSQL database with --db; a database file is upgraded at the next start")
-    require_extra("postgres", "a PostgreSQL database")
+    require_postgres()
     from osprotocol._postgres.migrations import prepare
 
     version = await asyncio.to_thread(prepare, session.address or "", grant or [])

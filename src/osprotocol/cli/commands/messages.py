@@ -10,7 +10,8 @@ from osprotocol.cli.commands.requests import By
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
-from osprotocol.cli.values import read_source, value_for
+from osprotocol.cli.sources import text_of
+from osprotocol.cli.values import value_for
 
 
 @command("send")
@@ -38,8 +39,7 @@ async def send(
     """
     if (key is None) == (run is None):
         raise CommandError("use --key KEY, or --run RUN for a single run")
-    source = read_source(value)
-    content = value_for(value if source is None else source.removesuffix("\n"), {}, "message")
+    content = value_for(text_of(value), {}, "message")
     async with session.connect() as client:
         if run is not None:
             execution = await client.get(run)

@@ -11,6 +11,7 @@ from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import say
 from osprotocol.cli.registry import command, group
 from osprotocol.cli.session import Session
+from osprotocol.cli.sources import read_stdin_line
 from osprotocol.cli.target import load_workflow
 from osprotocol.engine import operating_system_user
 
@@ -60,7 +61,7 @@ async def receiver_add(
     if (key is None) == (start is None):
         raise CommandError("use --key PATH to send messages, or --start WORKFLOW to start runs")
     workflow = load_workflow(start).name if start is not None and (":" in start or start.endswith(".py")) else start
-    secret = "" if sys.stdin is None else sys.stdin.readline().strip()
+    secret = "" if sys.stdin is None else read_stdin_line().strip()
     if not secret:
         raise CommandError(f"the secret is missing; pass it on standard input: osp receiver add {name} ... < FILE")
     if scheme == "standard":

@@ -18,7 +18,8 @@ from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.output import clean, say, short, to_json, when, write
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
-from osprotocol.cli.values import read_source, readers_mark, value_for
+from osprotocol.cli.sources import text_of
+from osprotocol.cli.values import readers_mark, value_for
 from osprotocol.client import Client
 from osprotocol.errors import AmbiguousRequestError, RequestClosedError, RequestNotFoundError
 from osprotocol.execution import Execution
@@ -195,8 +196,7 @@ def only_open(execution: Execution[Any], kinds: tuple[str, ...]) -> Request:
 async def _read_answer(session: Session, request: Request, argument: str | None) -> Any:
     schema = request.schema_ or {}
     if argument is not None:
-        source = read_source(argument)
-        return value_for(argument if source is None else source.removesuffix("\n"), schema, "answer")
+        return value_for(text_of(argument), schema, "answer")
     if not session.interactive:
         raise CommandError(f"no answer to {short(request.prompt)!r}; use: osp respond {request.id} VALUE")
     say(clean(request.prompt, lines=True))

@@ -97,6 +97,7 @@ async def run(
     worker.
     """
     workflow, schema = await find_target(session, target)
+    on_timeout = on_timeout.lower()
     if on_timeout not in ("fail", "cancel", "continue"):
         raise CommandError(f"--on-timeout: must be fail, cancel or continue, not {on_timeout!r}")
     options = RunOptions(

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Sequence
 from typing import Any
 
 from osprotocol import _limits
 from osprotocol._client.engine_access import engine_of
+from osprotocol._encodings import BYTE_ORDER_MARK
 from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import clean, say, to_json, write
 from osprotocol.cli.session import Session
-from osprotocol.cli.values import read_source
+from osprotocol.cli.sources import read_file, read_stdin
 from osprotocol.errors import InvalidValueError, LimitExceededError
 from osprotocol.protocol.http import RunIds
 from osprotocol.workflow import Workflow
@@ -43,17 +45,18 @@ def _read_inputs(workflow: Workflow[..., Any], file: str) -> list[bytes]:
     Raises:
         InvalidValueError: a line is not a valid input. The error names the line.
     """
-    text = read_source("-" if file == "-" else f"@{file}")
-    assert text is not None, "of a file or standard input"
+    text = read_stdin() if file == "-" else read_file(file, "--each")
     inputs = []
-    for number, line in enumerate(text.split("\n"), 1):
+    for number, line in enumerate(re.split(r"\r\n?|\n", text), 1):
+        line = line.lstrip(BYTE_ORDER_MARK)  # of files that were joined
         if not line.strip():
             continue
         what = f"line {number} of {'standard input' if file == '-' else file}"
         try:
             inputs.append(workflow.parameters.dump_given(parse(line, what)))
         except InvalidValueError as error:
-            raise InvalidValueError(what, error.problems) from None
+            problems = tuple((path, text.replace("at line 1 column", "at column")) for path, text in error.problems)
+            raise InvalidValueError(what, problems) from None
     if len(inputs) > _limits.MANY_STARTS:
         raise LimitExceededError(f"inputs in {file}", len(inputs), "MANY_STARTS", _limits.MANY_STARTS)
     return inputs

@@ -18,11 +18,11 @@ from osprotocol.cli.output import clean, instant, say, short, to_json, when, wri
 from osprotocol.cli.registry import command, group
 from osprotocol.cli.session import Session
 from osprotocol.cli.target import load_workflows
-from osprotocol.cli.values import duration, moment
+from osprotocol.cli.values import moment
 from osprotocol.client import Client
 from osprotocol.errors import ScheduleNotFoundError, UnknownWorkflowError
 from osprotocol.protocol.http import RunIds
-from osprotocol.protocol.schedule import EVERY, ScheduleInfo
+from osprotocol.protocol.schedule import ScheduleInfo
 
 _TEXT_BY_OVERLAP = {
     "skip": "skip, while the last run has not ended",
@@ -83,10 +83,9 @@ async def schedule_add(
     """
     workflow, schema = await find_target(session, target)
     args, kwargs = await input_from(session, workflow, schema, words or [])
-    every = duration(rule.removeprefix(EVERY), "RULE") if rule.startswith(EVERY) else None
     async with session.connect(create=True) as client:
         run = client.create_run(workflow, *args, **kwargs)
-        schedule = await client.schedule(name, rule if every is None else every, run, zone=zone, overlap=overlap, by=by)  # type: ignore[arg-type]
+        schedule = await client.schedule(name, rule, run, zone=zone, overlap=overlap.lower(), by=by)  # type: ignore[arg-type]
         alive = [one for one in await client.workers() if one.status == "alive"]
     session.write(schedule.info, f"{name} starts {schedule.info.workflow} {_next_run_text(schedule.info)}")
     if not session.json and not any(workflow.name in one.workflows for one in alive):

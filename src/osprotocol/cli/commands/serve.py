@@ -11,6 +11,7 @@ from urllib.parse import quote
 import typer
 
 from osprotocol._clock import SystemClock, to_datetime
+from osprotocol._platform import check_embedded
 from osprotocol.cli.commands.channels import channel_settings
 from osprotocol.cli.commands.outgoing_proxy import ProxyUrl, proxy_of
 from osprotocol.cli.commands.sso import (
@@ -98,6 +99,7 @@ async def serve(
 
     Stop it with Ctrl-C or SIGTERM: running steps may finish within --grace, and the next start continues all runs.
     """
+    check_embedded(needs_file_locks=not session.is_shared)
     from osprotocol.server.settings import ServerSettings
 
     settings = ServerSettings(
@@ -112,7 +114,7 @@ async def serve(
     )
     if session.is_remote:
         raise CommandError(
-            f"{session.address!r} is a server, not a database; choose a database with --db, or unset OSP_URL"
+            f"{session.shown!r} is a server, not a database; choose a database with --db, or unset OSP_URL"
         )
     grace_s = duration(grace, "--grace").total_seconds()
     targets = or_project(targets)

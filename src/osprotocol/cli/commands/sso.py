@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import os
-from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from osprotocol.cli.exits import CommandError
+from osprotocol.cli.sources import read_file
 
 if TYPE_CHECKING:
     from osprotocol.server.settings import ProviderSettings
@@ -95,11 +95,7 @@ def _provider(issuer: str | None, client: str | None, groups: str) -> ProviderSe
 def _read_secret() -> str:
     secret, file = os.environ.get(_SECRET_ENV), os.environ.get(f"{_SECRET_ENV}_FILE")
     if not secret and file:
-        try:
-            secret = Path(file).read_text(encoding="utf-8")
-        except (OSError, UnicodeError) as error:
-            reason = error.strerror if isinstance(error, OSError) else "it is not text"
-            raise CommandError(f"{_SECRET_ENV}_FILE: cannot read {file}: {reason}") from None
+        secret = read_file(file, f"{_SECRET_ENV}_FILE")
     if not secret or not secret.strip():
         raise CommandError(
             f"--sso needs the client secret of the provider; set {_SECRET_ENV}, or {_SECRET_ENV}_FILE to a file"

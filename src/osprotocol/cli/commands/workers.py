@@ -7,6 +7,7 @@ from typing import Annotated, Any
 import typer
 
 from osprotocol import _limits
+from osprotocol._platform import check_embedded
 from osprotocol.cli.django_project import has_app, or_project
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interrupt import Interrupts
@@ -59,6 +60,7 @@ async def worker(
     """
     if session.is_remote:
         raise NotSupportedError("worker", "http", "start 'osp serve' with the workflows on the server's machine")
+    check_embedded(needs_file_locks=not session.is_shared)
     targets = or_project(targets)
     if not targets and has_app():
         raise CommandError("no app has a workflow or task; define them in its workflows.py or tasks.py", "input")

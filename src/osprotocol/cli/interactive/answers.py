@@ -10,6 +10,7 @@ or ``{"prompt": ..., "answer": ..., "by": ...}``. With ``prompt``, it matches on
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -17,6 +18,7 @@ from typing import Any
 from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import short, to_json
+from osprotocol.cli.sources import is_json_file, read_file
 from osprotocol.cli.values import value_for
 from osprotocol.errors import InvalidValueError, OSProtocolError
 from osprotocol.protocol.request import Request
@@ -50,11 +52,7 @@ class Answers:
 
     def __init__(self, path: Path) -> None:
         self.path = path
-        try:
-            text = path.read_text(encoding="utf-8")
-        except (OSError, UnicodeDecodeError) as error:
-            raise CommandError(f"--answers: {path}: {getattr(error, 'strerror', None) or error}", "answers") from None
-        self._answers = _parse_file(text, path)
+        self._answers = _parse_file(read_file(path, "--answers", "answers"), path)
         self._answered_revisions: set[tuple[str, int]] = set()
 
     async def answer(self, request: Request) -> Request:
@@ -100,23 +98,36 @@ async def _respond(request: Request, answer: _Answer) -> Request:
 
 
 def _parse_file(text: str, path: Path) -> list[_Answer]:
-    stripped = text.strip()
+    lines = [line for line in text.split("\n") if line.strip() and not line.lstrip().startswith("#")]
     document: Any = None
-    if stripped[:1] in ("[", "{"):
+    if is_json_file(path.name) or text.lstrip()[:1] in ("[", "{"):
         try:
-            document = parse(stripped, "answers")
+            document = parse(text, "answers")
         except InvalidValueError as error:
-            if "\n" not in stripped:
+            if _is_meant_as_document(lines, path):
                 raise CommandError(f"--answers: {path}: {error}", "answers") from None
     if isinstance(document, list):
         return [_parse_answer(one) for one in document]
     if isinstance(document, dict) and not _is_detailed(document):
         return [_answer_for_prompt(prompt, value) for prompt, value in document.items()]
-    return [
-        _parse_answer(_parse_line(line))
-        for line in text.splitlines()
-        if line.strip() and not line.lstrip().startswith("#")
-    ]
+    if _is_detailed(document):
+        return [_parse_answer(document)]
+    return [_parse_answer(_parse_line(line)) for line in lines]
+
+
+def _is_meant_as_document(lines: list[str], path: Path) -> bool:
+    """Return whether a file that is not one JSON value is a broken one, and not a list of answers."""
+    if is_json_file(path.name):
+        return not all(map(_is_json, lines))
+    return len(lines) == 1 or (bool(re.match(r"\s*(\{|\[\s*($|[\"{\[]))", lines[0])) and not _is_json(lines[0]))
+
+
+def _is_json(line: str) -> bool:
+    try:
+        parse(line, "answer")
+    except InvalidValueError:
+        return False
+    return True
 
 
 def _parse_line(line: str) -> Any:

@@ -10,7 +10,8 @@ from osprotocol._text.numbers import AmbiguousError
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.output import clean, say, short, to_json
-from osprotocol.cli.values import read_source, resolve, typed_value, value_for
+from osprotocol.cli.sources import text_of
+from osprotocol.cli.values import resolve, typed_value, value_for
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.request import Request
 
@@ -27,7 +28,7 @@ def changed_payload(arguments: Sequence[str], request: Request, seen: str | None
     if not isinstance(request.payload, dict) or not all(map(_PAIR.fullmatch, arguments)):
         if len(arguments) > 1:
             raise CommandError("--value: use FIELD=VALUE for several fields, or one value for all of it")
-        return value_for(_text_of(arguments[0]), schema, "--value")
+        return value_for(text_of(arguments[0]), schema, "--value")
     if request.original is not None and seen is None:
         raise CommandError(
             f"request {request.id} was changed by an approver; read it with 'osp show {request.id}', "
@@ -36,14 +37,9 @@ def changed_payload(arguments: Sequence[str], request: Request, seen: str | None
     payload = request.payload
     for argument in arguments:
         path, _, text = argument.partition("=")
-        text = _text_of(text) if text.startswith("@") else text
+        text = text_of(text) if text.startswith("@") else text
         payload = _with_field(payload, path.split("."), text, schema, schema)
     return payload
-
-
-def _text_of(argument: str) -> str:
-    source = read_source(argument)
-    return argument if source is None else source.removesuffix("\n")
 
 
 def _with_field(value: dict[str, Any], path: list[str], text: str, schema: Any, root: Any) -> dict[str, Any]:

@@ -165,7 +165,7 @@ class Follower:
 
     def _command(self, arguments: str) -> str:
         """Return a command line that uses the same database."""
-        return f"osp {f'--db {shlex.quote(self.session.url)} ' if self.session.url else ''}{arguments}"
+        return f"osp {f'--db {shlex.quote(self.session.shown)} ' if self.session.url else ''}{arguments}"
 
     # ------------------------------------------------------------------ answers
 

@@ -14,6 +14,7 @@ from starlette.responses import Response
 from osprotocol import _limits
 from osprotocol import errors as e
 from osprotocol._client.attend import open_requests
+from osprotocol._encodings import as_utf8
 from osprotocol._values.content import canonical
 from osprotocol._values.parsing import parse
 from osprotocol._values.redaction import redact_text
@@ -125,7 +126,7 @@ async def _answer(request: Request, here: ScopedState, workflow: str | None) -> 
     call: dict[str, Any] = {}
     try:
         try:
-            body = parse(await request.body(), "body", limit=BODY_BYTES)
+            body = parse(as_utf8(await request.body()), "body", limit=BODY_BYTES)
         except e.UsageError as error:
             raise A2AError(_NOT_JSON, str(error)) from None
         if not isinstance(body, dict) or body.get("jsonrpc") != "2.0" or not isinstance(body.get("method"), str):

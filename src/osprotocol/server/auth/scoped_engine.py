@@ -17,7 +17,7 @@ from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs.request_files import read_file
 from osprotocol._engine.views.events import events_with_value
 from osprotocol._engine.views.statistics import count, count_owned
-from osprotocol._ids import check_id
+from osprotocol._ids import check_id, typed_id
 from osprotocol._lifecycle.eligibility import identity
 from osprotocol._values.large import WHOLE_BYTES, large_value_in
 from osprotocol._values.redaction import PieceRedactor, has_token, redact, redact_json, redact_text
@@ -107,7 +107,7 @@ class ScopedEngine:
         Raises:
             RunNotFoundError: the run does not exist or is hidden from the principal.
         """
-        check_id(run_id)
+        run_id = check_id(typed_id(run_id))
         try:
             update = await self._engine.get(run_id)
         except AmbiguousRunIdError:
@@ -125,7 +125,7 @@ class ScopedEngine:
         Raises:
             RequestNotFoundError: the request does not exist or is hidden from the principal.
         """
-        check_id(request_id, "request id")
+        request_id = check_id(typed_id(request_id), "request id")
         try:
             request = await self._engine.find_request(request_id)
         except AmbiguousRunIdError:

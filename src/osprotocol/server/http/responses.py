@@ -16,6 +16,7 @@ from pydantic_core import to_json
 from starlette.responses import Response, StreamingResponse
 
 from osprotocol import _limits
+from osprotocol._encodings import as_utf8
 from osprotocol._values.annex import Annexed, annexes_in
 from osprotocol._values.json import decode
 from osprotocol._values.large import WHOLE_BYTES
@@ -127,7 +128,7 @@ def json_body(model: type[B], *, optional: bool = False) -> Any:
     """Return the dependency that parses a route's body into a `Call`. An optional body may be omitted."""
 
     async def read(request: Request) -> Call[B]:
-        raw = await request.body()
+        raw = as_utf8(await request.body())
         content_type = request.headers.get("content-type", "").partition(";")[0].strip().lower()
         if raw and content_type != JSON:
             raise InvalidOptionError("Content-Type", f"must be {JSON}, not {content_type or 'empty'}")

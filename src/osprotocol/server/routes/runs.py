@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from typing import Annotated, Any
 
 from fastapi import Depends, Query, Request
-from pydantic import AwareDatetime
+from pydantic import AwareDatetime, BeforeValidator
 from starlette.responses import Response, StreamingResponse
 
 from osprotocol import _limits
 from osprotocol import errors as e
 from osprotocol._ids import derived_id
+from osprotocol._text.dates import compact_date
 from osprotocol.client import filter_of
 from osprotocol.engine import Filter, Update
 from osprotocol.execution import Execution
@@ -132,6 +134,15 @@ async def _now(here: ScopedState, run_id: str, status: int = 200) -> Response:
     return await _told(here, await here.engine.get(run_id), status)
 
 
+def _day_as_instant(text: str) -> str:
+    """Read a date as its beginning in UTC. Pydantic would take ``20261226`` for seconds since 1970."""
+    day = compact_date(text) or text
+    return f"{day}T00:00:00Z" if re.fullmatch(r"\d{4}-\d\d-\d\d", day) else text
+
+
+_Instant = Annotated[AwareDatetime, BeforeValidator(_day_as_instant)]
+
+
 async def _chosen(
     status: Annotated[list[RunStatus] | None, Query(description="One or more statuses.")] = None,
     workflow: str | None = None,
@@ -139,15 +150,15 @@ async def _chosen(
     text: Annotated[
         str | None, Query(description="A text in the id, title, workflow, progress message, error or labels.")
     ] = None,
-    started_after: Annotated[AwareDatetime | None, Query(alias="startedAfter")] = None,
-    started_before: Annotated[AwareDatetime | None, Query(alias="startedBefore")] = None,
+    started_after: Annotated[_Instant | None, Query(alias="startedAfter")] = None,
+    started_before: Annotated[_Instant | None, Query(alias="startedBefore")] = None,
     parent: Annotated[str | None, Query(description="Only children of this run.")] = None,
     continued: Annotated[
         bool | None, Query(description="Only runs with a ``successor``, or only runs without one.")
     ] = None,
     children: Annotated[bool | None, Query(description="Only child runs, or only the others.")] = None,
-    ended_after: Annotated[AwareDatetime | None, Query(alias="endedAfter")] = None,
-    ended_before: Annotated[AwareDatetime | None, Query(alias="endedBefore")] = None,
+    ended_after: Annotated[_Instant | None, Query(alias="endedAfter")] = None,
+    ended_before: Annotated[_Instant | None, Query(alias="endedBefore")] = None,
     failure: Annotated[
         str | None, Query(description="Only runs that failed for this reason: the ``id`` of a ``Failure``.")
     ] = None,

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 from pydantic_core import SchemaError, SchemaValidator, ValidationError
 
 from osprotocol._lifecycle.schema import Strictness, problems_in
-from osprotocol._text.dates import read_date, read_moment, read_time
+from osprotocol._text.dates import iso_duration, read_date, read_moment, read_time
 from osprotocol._text.numbers import AmbiguousError, Mark, read_number
 from osprotocol._values.json import decode, encode
 from osprotocol._values.parsing import parse
@@ -165,6 +165,8 @@ class _Parser:
 def _parse_leaf(field: Field, mark: Mark) -> Any:
     shape, text = field.shape, field.value.strip()
     match shape.kind:
+        case "text" if shape.is_duration:
+            return iso_duration(text) or text
         case "text" | "area" | "password":
             return _LINE_BREAK.sub("\n", field.value)
         case "integer" | "number":

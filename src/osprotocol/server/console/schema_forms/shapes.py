@@ -45,7 +45,7 @@ _BOUNDS = (
 )
 _FORMAT_HINTS = {
     "uuid": "For example 123e4567-e89b-12d3-a456-426614174000",
-    "duration": "For example PT1H30M for one and a half hours",
+    "duration": "For example 1h 30m, 2 days or PT1H30M",
     "ipv4": "For example 192.0.2.1",
     "ipv6": "For example 2001:db8::1",
 }
@@ -74,6 +74,7 @@ class Shape:
         limits: the schema of a decimal's number variant.
         takes_text: whether a decimal field also accepts text that is not a number.
         has_picker: whether the browser's picker can hold the value of a date, time or moment.
+        is_duration: whether a text is a duration.
     """
 
     label: str
@@ -92,6 +93,7 @@ class Shape:
     limits: Mapping[str, Any] = field(default_factory=dict)
     takes_text: bool = False
     has_picker: bool = True
+    is_duration: bool = False
 
     def key_in(self, value: Mapping[str, Any], name: str) -> str:
         """Return the key under which an object holds a field of this group; the field's own key if it is missing."""
@@ -247,7 +249,12 @@ def _text_shape(plain: Mapping[str, Any], shape: Shape, is_root: bool) -> Shape:
     has_lines = isinstance(shape.default, str) and "\n" in shape.default
     is_long = is_root if max_length is None else max_length > _MAX_ONE_LINE_CHARACTERS
     plain_kind = "area" if is_long or has_lines or string_format in _LONG_FORMATS else "text"
-    return replace(shape, kind=_KINDS_BY_FORMAT.get(string_format, plain_kind), hints=hints)
+    return replace(
+        shape,
+        kind=_KINDS_BY_FORMAT.get(string_format, plain_kind),
+        hints=hints,
+        is_duration=string_format == "duration",
+    )
 
 
 def _list_shape(

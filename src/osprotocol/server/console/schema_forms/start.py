@@ -8,6 +8,7 @@ from typing import Any
 
 from osprotocol import _limits
 from osprotocol._definition.parameters import named
+from osprotocol._durations import read_duration
 from osprotocol._values.json import digest, encode
 from osprotocol.engine import Update
 from osprotocol.errors import DuplicateRequestError, InvalidOptionError, InvalidValueError
@@ -20,10 +21,6 @@ from osprotocol.server.console.schema_forms.shapes import ABSENT
 from osprotocol.server.state import ScopedState
 from osprotocol.workflow import find_workflow
 
-_DURATION = re.compile(r"(\d+(\.\d+)?(ms|s|min|m|h|d)\s*)+")
-_DURATION_PART = re.compile(r"(\d+(?:\.\d+)?)(ms|s|min|m|h|d)")
-_DECIMAL_COMMA = re.compile(r"(?<=\d),(?=\d\d?\D)")
-_MS_BY_UNIT = {"ms": 1, "s": 1_000, "m": 60_000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
 ACTIONS = (
     ("fail", "the run fails"),
     ("cancel", "the run is cancelled"),
@@ -47,18 +44,16 @@ def options_of(entries: Mapping[str, str]) -> tuple[RunOptions | None, list[tupl
         if not sign or not name.strip():
             problems.append(("labels", f"{line[:60]!r} must have the form name=value"))
         labels[name.strip()] = value.strip()
-    text, timeout = _DECIMAL_COMMA.sub(".", entries["timeout"].strip().lower()), None
-    if text and not _DURATION.fullmatch(text):
+    text, timeout = entries["timeout"].strip().lower(), None
+    seconds = read_duration(text)
+    if text and seconds is None:
         problems.append(("timeout", f"{text[:40]!r} is not a duration; use 30s, 5m, 1h30m or 7d"))
     if problems:
         return None, problems
     try:
-        if text:
-            milliseconds = round(
-                sum(float(number) * _MS_BY_UNIT[unit] for number, unit in _DURATION_PART.findall(text))
-            )
+        if seconds is not None:
             action: Any = entries["on_timeout"] if entries["on_timeout"] in dict(ACTIONS) else "fail"
-            timeout = Timeout(ms=milliseconds, on_timeout=action)
+            timeout = Timeout(ms=round(min(seconds, _limits.DURATION_MS) * 1_000), on_timeout=action)
         return RunOptions(timeout=timeout, labels=labels, idempotency_key=entries["key"] or None), []
     except InvalidOptionError as error:
         return None, [(_FIELD_BY_OPTION[error.option], error.problem)]

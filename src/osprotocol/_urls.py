@@ -1,0 +1,94 @@
+"""What the URL of a database or server names. No error here quotes a URL: any part of a wrong one may be a password."""
+
+from __future__ import annotations
+
+import os
+import re
+from typing import Any, Final
+
+from osprotocol.errors import InvalidOptionError
+
+PASSWORD_SETTING: Final = re.compile(r"(?:password|passwd|pwd)\s*=", re.IGNORECASE)
+_POSTGRES: Final = re.compile(r"postgres(?:ql)?(?:\+\w+)?:", re.IGNORECASE)
+_SQLITE_WITH_DRIVER: Final = re.compile(r"sqlite\+(?:pysqlite|aiosqlite)://", re.IGNORECASE)
+_SCHEME: Final = re.compile(r"([A-Za-z][A-Za-z0-9+]{0,30})://")
+_PLAIN_PATH: Final = re.compile(r"/[^/]|///|\.\.?[/\\]|[A-Za-z]:[/\\]")
+_KEYWORDS: Final = re.compile(r"(?:^|[\s;])dbname\s*=|^(?:host|user|server)\s*=.*[\s;]\w+\s*=", re.IGNORECASE)
+_FORMS: Final = "use a path, postgresql://USER@HOST/DATABASE or http://HOST:PORT"
+
+
+def is_url(value: object) -> bool:
+    """Return whether a value has one of the types of `text_of`."""
+    return isinstance(value, str | os.PathLike) or hasattr(value, "render_as_string")
+
+
+def text_of(url: Any) -> str:
+    """Return the text of a string, a path or SQLAlchemy's `URL`, whose ``str()`` lacks the password.
+
+    Raises:
+        InvalidOptionError: it is something else.
+    """
+    if not is_url(url):
+        raise InvalidOptionError("url", f"must be a string, a path or an SQLAlchemy URL, not {type(url).__name__}")
+    if isinstance(url, str | os.PathLike):
+        return os.fsdecode(url)
+    return re.sub("^sqlite:", "sqlite+pysqlite:", url.render_as_string(hide_password=False))
+
+
+def is_server(address: str) -> bool:
+    """Return whether an address is a server's."""
+    return address.partition(":")[0].lower() in ("http", "https")
+
+
+def is_postgres(address: str) -> bool:
+    """Return whether an address is a PostgreSQL database's, with or without the name of a driver."""
+    return _POSTGRES.match(address) is not None or address.lower() in ("postgresql", "postgres")
+
+
+def may_have_password(text: str) -> bool:
+    """Return whether a text looks like a URL or connection string with a password, however misspelled."""
+    scheme = _SCHEME.match(text)
+    has_login = "@" in text[scheme.end() if scheme else 0 :].partition(":")[2] and not _PLAIN_PATH.match(text)
+    return has_login or PASSWORD_SETTING.search(text) is not None
+
+
+def path_of(address: str) -> str:
+    """Return the path in an address that is neither a server's nor PostgreSQL's.
+
+    ``sqlite:`` is only a prefix, so ``sqlite:///x.db`` is ``/x.db``. With a driver, the rules are SQLAlchemy's.
+
+    Raises:
+        InvalidOptionError: it is meant as something else, so no file of that name must be made.
+    """
+    if address.lower().startswith("restate:") and ("://" in address or not os.path.isfile(address)):
+        raise InvalidOptionError(
+            "url",
+            "restate: is no longer supported, but each member has a copy of its runs, by default "
+            ".osp/restate-HOST-PORT-NAMESPACE.db. Stop all members and use only one copy, the one with the highest "
+            "'SELECT version FROM replica' (or a file from 'osp backup' of the old release): open it as a database "
+            "file, or run 'osp move FILE postgresql://HOST/DATABASE'; see docs/upgrading.md",
+        )
+    if driver := _SQLITE_WITH_DRIVER.match(address):
+        return _sqlalchemy_path(address[driver.end() :])
+    if "://" in address and not address.startswith("sqlite:"):
+        scheme = _SCHEME.match(address)
+        problem = f"'{scheme[1]}://' is not supported" if scheme else "does not begin with a valid scheme"
+        raise InvalidOptionError("url", f"{problem}; {_FORMS}")
+    path = address.removeprefix("sqlite:")
+    if os.path.exists(path):
+        return path
+    if may_have_password(path) or _KEYWORDS.search(path):
+        raise InvalidOptionError("url", f"looks like a connection string, but is not a URL; {_FORMS}")
+    if re.fullmatch(r"[\w.-]*[\w-]:\d+", address):
+        raise InvalidOptionError("url", f"{address!r} is not a file; for a server, use http://{address}")
+    return path
+
+
+def _sqlalchemy_path(rest: str) -> str:
+    from urllib.parse import unquote
+
+    path = unquote(rest[1:])
+    if not rest.startswith("/") or path in ("", ":memory:") or "?" in rest or "\x00" in path or may_have_password(path):
+        advice = "use sqlite+pysqlite:///relative.db or sqlite+pysqlite:////absolute.db"
+        raise InvalidOptionError("url", f"must name a file, without a host or options; {advice}")
+    return path

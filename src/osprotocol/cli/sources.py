@@ -1,0 +1,68 @@
+"""Reads what ``@FILE`` and ``-`` (standard input) name on the command line."""
+
+from __future__ import annotations
+
+import io
+import sys
+from pathlib import Path
+
+from osprotocol._encodings import BYTE_ORDER_MARK, decode_text, is_wide, read_text_file
+from osprotocol._values.parsing import parse
+from osprotocol.cli.exits import CommandError
+from osprotocol.errors import InvalidOptionError
+
+_LINE_BYTES = 65_536
+
+
+def read_source(word: str) -> str | None:
+    """Return the text that ``@FILE`` or ``-`` names, without its last line end; None for any other word.
+
+    Raises:
+        InvalidValueError: a ``.json`` file is not JSON. The error has the line and column.
+    """
+    if word == "-":
+        text = read_stdin()
+        return text[:-2] if text.endswith("\r\n") else text.removesuffix("\n")
+    if not word.startswith("@"):
+        return None
+    text = read_file(word[1:], "@FILE")
+    if is_json_file(word):
+        parse(text, word[1:])
+    return text.removesuffix("\n")
+
+
+def read_file(path: str | Path, option: str, code: str = "usage") -> str:
+    """Return the text of the file that an option or variable names."""
+    try:
+        return read_text_file(path, option)
+    except InvalidOptionError as error:
+        raise CommandError(str(error), code) from None
+
+
+def text_of(word: str) -> str:
+    """Return the text that a word names, else the word."""
+    source = read_source(word)
+    return word if source is None else source
+
+
+def is_json_file(name: str) -> bool:
+    """Return whether the name of a file says that it is JSON."""
+    return name.lower().endswith(".json")
+
+
+def read_stdin(*, one_line: bool = False) -> str:
+    """Return the text of standard input; with `one_line`, without waiting for more than its first line."""
+    stream = sys.stdin
+    if stream is None:
+        raise CommandError("standard input is closed")
+    if not isinstance(stream, io.TextIOWrapper):  # a program that calls `osp` has replaced it
+        return (stream.readline(_LINE_BYTES) if one_line else stream.read()).lstrip(BYTE_ORDER_MARK)
+    data = stream.buffer.readline(_LINE_BYTES) if one_line else stream.buffer.read()
+    if one_line and is_wide(data):  # there, the byte of a line feed is only a part of a character
+        data += stream.buffer.read(_LINE_BYTES)
+    return decode_text(data, "standard input", otherwise=stream.encoding)
+
+
+def read_stdin_line() -> str:
+    """Return the first line of standard input, without its end."""
+    return read_stdin(one_line=True).partition("\n")[0].removesuffix("\r")
