@@ -1,4 +1,4 @@
-"""Requests generated from the description of the API: every answer is one that it documents, never a 5xx (T13).
+"""Requests generated from the description of the API: every answer is one that it documents, never a 5xx.
 
 A case is one run of schemathesis with the case's number as its seed, against a server in this process.
 Some cases are signed in, some are not, some send a token that is none; some follow links from one answer to the next

@@ -1,4 +1,4 @@
-"""Histories (T8): callers at several processes aim at one object, and what they were told is put in order.
+"""Histories: callers at several processes aim at one object, and what they were told is put in order.
 
 What each caller asked, when, and what it was told is kept outside the processes. Whatever those did, there has to be
 an order of single calls that explains all answers, and the tables have to hold what that order leads to.

@@ -1,4 +1,4 @@
-"""Histories (T8) with real processes on a real file: nothing is simulated, and nothing can be replayed exactly.
+"""Histories with real processes on a real file: nothing is simulated, and nothing can be replayed exactly.
 
 Two processes live for the whole share; each history has a file of its own, and four callers in each of them. The
 instants of the calls are those of the machine's monotonic clock.

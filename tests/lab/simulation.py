@@ -1,4 +1,4 @@
-"""Simulation (T6, T11, T17): the real engine on seeded event loops with virtual time.
+"""Simulation: the real engine on seeded event loops with virtual time.
 
 Several processes share one file in one thread. Which of them goes on, when time passes, what fails, who dies, is
 stopped or has a wrong clock, and what people do, follows from the number of the case. What a number does changes with

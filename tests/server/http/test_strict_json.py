@@ -1,4 +1,4 @@
-"""Bodies are strict JSON: refused with a path, or kept exactly; never a 5xx (B39)."""
+"""Bodies are strict JSON: refused with a path, or kept exactly; never a 5xx."""
 
 from __future__ import annotations
 

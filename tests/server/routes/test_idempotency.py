@@ -1,4 +1,4 @@
-"""`Idempotency-Key`: done once, answered the same (B41)."""
+"""`Idempotency-Key`: done once, answered the same."""
 
 from __future__ import annotations
 

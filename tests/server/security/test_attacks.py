@@ -1,4 +1,4 @@
-"""S12, S13, S16, S17: what somebody sends to break in, or to break it."""
+"""What somebody sends to break in, or to break it."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from tests.server.security.world import BASE, RawStream, World, world
 
 pytestmark = pytest.mark.slow
 
-# --------------------------------------------------------------------------- S12
+# --------------------------------------------------------------------------------------------------------- code in data
 
 CANARY = "osp_canary_module"
 
@@ -105,7 +105,7 @@ async def everywhere(it: World, run: str) -> None:
 
 
 async def test_nothing_in_a_body_is_imported_or_called(watched: list[str]) -> None:
-    """S12: pickles, YAML tags, class hints and templates in a body are data, while they are stored, run and shown."""
+    """Pickles, YAML tags, class hints and templates in a body are data, while they are stored, run and shown."""
     async with world() as it:
         for planted in PLANTED:
             run = await it.start("operator", "echoing", {"value": planted})
@@ -141,7 +141,7 @@ async def test_nothing_in_a_body_is_imported_or_called(watched: list[str]) -> No
 async def test_nothing_in_a_row_is_imported_or_called(
     table: str, column: str, tmp_path: Path, watched: list[str]
 ) -> None:
-    """S12: the same, written into the database file by somebody else."""
+    """The same, written into the database file by somebody else."""
     path = tmp_path / "private" / "runs.db"
     async with world(path=path) as it:
         run = await it.start("operator", "guarded", "x")
@@ -162,7 +162,7 @@ async def test_nothing_in_a_row_is_imported_or_called(
     assert CANARY not in sys.modules
 
 
-# --------------------------------------------------------------------------- S13
+# -------------------------------------------------------------------------------------------------------- SQL injection
 
 INJECTIONS = [
     "' OR 1=1 --",
@@ -248,22 +248,22 @@ async def inject(texts: list[str], path: Path) -> None:
 
 
 async def test_published_payloads_reach_no_statement(tmp_path: Path) -> None:
-    """S13: in every filter, key, cursor and id they are values, or refused as none; another table stays untouched."""
+    """In every filter, key, cursor and id they are values, or refused as none; another table stays untouched."""
     await inject(INJECTIONS, tmp_path / "private" / "runs.db")
 
 
 @settings(max_examples=5)
 @given(st.lists(st.text(st.characters(codec="utf-8"), min_size=1, max_size=30), min_size=1, max_size=4))
 def test_no_text_reaches_a_statement(tmp_path_factory: pytest.TempPathFactory, texts: list[str]) -> None:
-    """S13: the same for any text."""
+    """The same for any text."""
     asyncio.run(inject(texts, tmp_path_factory.mktemp("any") / "private" / "runs.db"))
 
 
-# --------------------------------------------------------------------------- S16
+# -------------------------------------------------------------------------------------------------- resource exhaustion
 
 
 async def test_a_body_that_is_too_large_is_refused() -> None:
-    """S16: by its declared length without reading it, and while it is read when it declares none or lies."""
+    """By its declared length without reading it, and while it is read when it declares none or lies."""
     async with world() as it, it.http("viewer") as http:
         kind = {"Content-Type": "application/json"}
         large = b'"' + b"x" * BODY_BYTES + b'"'
@@ -290,7 +290,7 @@ async def test_a_body_that_is_too_large_is_refused() -> None:
 @pytest.mark.parametrize("depth", [_limits.JSON_DEPTH + 5, 5_000, 400_000])
 @pytest.mark.parametrize("opening", ["[", '{"a":'], ids=["lists", "objects"])
 async def test_a_body_that_is_too_deep_is_refused(depth: int, opening: str) -> None:
-    """S16: deep JSON is refused without running out of stack."""
+    """Deep JSON is refused without running out of stack."""
     closing = "]" if opening == "[" else "1}"
     depth = min(depth, 900_000 // (len(opening) + len(closing)))
     inner = opening * depth + closing[:-1] + closing[-1] * depth
@@ -315,7 +315,7 @@ async def test_a_body_that_is_too_deep_is_refused(depth: int, opening: str) -> N
     ],
 )
 async def test_only_strict_json_is_taken(text: str) -> None:
-    """S16: not-a-number, infinity, half characters and what is no object are refused with 4xx."""
+    """Not-a-number, infinity, half characters and what is no object are refused with 4xx."""
     async with world() as it, it.http("operator") as http:
         answer = await http.post("/api/v1/runs", content=text.encode(), headers={"Content-Type": "application/json"})
         assert 400 <= answer.status_code < 500
@@ -323,7 +323,7 @@ async def test_only_strict_json_is_taken(text: str) -> None:
 
 
 async def test_compressed_bodies_are_refused() -> None:
-    """S16: no decompression bomb is unpacked."""
+    """No decompression bomb is unpacked."""
     async with world() as it, it.http("operator") as http:
         for encoding in ("gzip", "deflate", "br", "zstd", "gzip, identity"):
             headers = {"Content-Encoding": encoding, "Content-Type": "application/json"}
@@ -331,14 +331,14 @@ async def test_compressed_bodies_are_refused() -> None:
 
 
 async def test_many_headers_are_refused() -> None:
-    """S16: more than a hundred headers, or more than 32 KiB of them."""
+    """More than a hundred headers, or more than 32 KiB of them."""
     async with world() as it, it.http() as http:
         assert (await http.get("/healthz", headers={f"x-{n}": "1" for n in range(150)})).status_code == 431
         assert (await http.get("/healthz", headers={"x-large": "x" * 40_000})).status_code == 431
 
 
 async def test_a_slow_sender_is_given_up() -> None:
-    """S16: a request whose body does not come ends with 503 when its time is over; streams may take longer."""
+    """A request whose body does not come ends with 503 when its time is over; streams may take longer."""
     ended: list[str] = []
 
     async def inner(scope: Any, receive: Any, send: Any) -> None:
@@ -388,7 +388,7 @@ async def test_a_request_that_a_stopping_server_gives_up_is_told_so() -> None:
 
 
 async def test_one_person_cannot_take_all_streams() -> None:
-    """S16: streams are limited for each person and in all, and whoever leaves makes room."""
+    """Streams are limited for each person and in all, and whoever leaves makes room."""
     async with world(ServerSettings(streams_per_person=2, streams=3)) as it:
 
         def stream(person: str) -> RawStream:
@@ -413,7 +413,7 @@ async def test_one_person_cannot_take_all_streams() -> None:
 
 
 async def test_a_form_with_many_fields_is_refused() -> None:
-    """S16: neither many fields nor files are taken by the sign-in."""
+    """Neither many fields nor files are taken by the sign-in."""
     async with world() as it, it.http() as http:
         headers = {"Origin": BASE}
         fields = {f"f{n}": "x" for n in range(100)}
@@ -422,7 +422,7 @@ async def test_a_form_with_many_fields_is_refused() -> None:
         assert (await http.post("/sign-in", files=files, headers=headers)).status_code == 400
 
 
-# --------------------------------------------------------------------------- S17
+# ------------------------------------------------------------------------------------------------------- path traversal
 
 
 @pytest.mark.parametrize(
@@ -450,7 +450,7 @@ async def test_a_form_with_many_fields_is_refused() -> None:
     ids=ascii,
 )
 async def test_only_names_of_the_manifest_are_served(name: str) -> None:
-    """S17: dotted, encoded, absolute and cut names, and files that exist but are not in the manifest, answer 404."""
+    """Dotted, encoded, absolute and cut names, and files that exist but are not in the manifest, answer 404."""
     async with world() as it, it.http() as http:
         answer = await http.get(f"/static/{name}")
         assert answer.status_code in (303, 404), name
@@ -459,7 +459,7 @@ async def test_only_names_of_the_manifest_are_served(name: str) -> None:
 
 
 async def test_ids_are_no_paths() -> None:
-    """S17: the download of a log is named by the run's own id, whatever was asked for."""
+    """The download of a log is named by the run's own id, whatever was asked for."""
     async with world() as it:
         run = await it.start("operator", "guarded", "x")
         async with it.http("viewer") as http:
@@ -470,7 +470,7 @@ async def test_ids_are_no_paths() -> None:
 
 
 async def test_large_bodies_together_have_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    """S16: what strangers send at the same time is kept up to a limit; small requests pass all the same."""
+    """What strangers send at the same time is kept up to a limit; small requests pass all the same."""
     monkeypatch.setattr("osprotocol.server.http.middleware.ARRIVING_BYTES", 300_000)
     arrived, go_on = asyncio.Event(), asyncio.Event()
 

@@ -1,4 +1,4 @@
-"""S5, S6, S20: what a browser is protected from, and how long it stays signed in."""
+"""What a browser is protected from, and how long it stays signed in."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ async def state_of(it: World) -> Any:
     )
 
 
-# ---------------------------------------------------------------------------- S5
+# ------------------------------------------------------------------------------------------- cross-site request forgery
 
 
 CROSS_SITE = [
@@ -44,7 +44,7 @@ CROSS_SITE = [
 
 @pytest.mark.parametrize("headers", CROSS_SITE, ids=str)
 async def test_a_form_of_another_site_changes_nothing(headers: dict[str, str]) -> None:
-    """S5: a cross-site form or fetch is refused, even with the cookie and a right token, and the state is unchanged."""
+    """A cross-site form or fetch is refused, even with the cookie and a right token, and the state is unchanged."""
     async with world() as it:
         run = await it.start("operator", "guarded", "x")
         browser = await it.browser("operator")
@@ -64,7 +64,7 @@ async def test_a_form_of_another_site_changes_nothing(headers: dict[str, str]) -
 
 
 async def test_a_cookie_alone_changes_nothing() -> None:
-    """S5: without the page's token, or with another session's, a change with a cookie is refused."""
+    """Without the page's token, or with another session's, a change with a cookie is refused."""
     async with world() as it:
         run = await it.start("operator", "guarded", "x")
         browser, other = await it.browser("operator"), await it.browser("operator")
@@ -83,7 +83,7 @@ async def test_a_cookie_alone_changes_nothing() -> None:
 
 
 async def test_our_own_page_may_change_things() -> None:
-    """S5: the form of our page works, with and without the headers that only newer browsers send."""
+    """The form of our page works, with and without the headers that only newer browsers send."""
     async with world() as it:
         run = await it.start("operator", "guarded", "x")
         browser = await it.browser("operator")
@@ -104,7 +104,7 @@ async def test_our_own_page_may_change_things() -> None:
     ["text/plain", "application/x-www-form-urlencoded", "multipart/form-data; boundary=x", "application/xml", ""],
 )
 async def test_only_json_is_taken_by_the_api(kind: str) -> None:
-    """S5: a body that a form of another site could send is refused, also when it is JSON in truth."""
+    """A body that a form of another site could send is refused, also when it is JSON in truth."""
     async with world() as it:
         browser = await it.browser("operator")
         body = b'{"workflow": "guarded", "input": "x"}'
@@ -116,7 +116,7 @@ async def test_only_json_is_taken_by_the_api(kind: str) -> None:
 
 
 async def test_the_method_cannot_be_overridden() -> None:
-    """S5: a GET changes nothing, whatever header or parameter says that it is another method."""
+    """A GET changes nothing, whatever header or parameter says that it is another method."""
     async with world() as it:
         run = await it.start("operator", "guarded", "x")
         browser = await it.browser("operator")
@@ -130,7 +130,7 @@ async def test_the_method_cannot_be_overridden() -> None:
 
 
 async def test_nobody_is_signed_in_by_another_site() -> None:
-    """S5: a sign-in form of another site, or one without an Origin, signs nobody in."""
+    """A sign-in form of another site, or one without an Origin, signs nobody in."""
     async with world() as it, it.http() as http:
         await it.add_person("ann", "viewer", password=True)
         for headers in ({}, {"Origin": "https://evil.example"}, {"Origin": "null"}):
@@ -140,17 +140,17 @@ async def test_nobody_is_signed_in_by_another_site() -> None:
 
 
 async def test_a_token_needs_no_csrf_token() -> None:
-    """S5: a program that sends a bearer token changes things without a page."""
+    """A program that sends a bearer token changes things without a page."""
     async with world() as it, it.http("operator") as http:
         answer = await http.post("/api/v1/runs", json={"workflow": "guarded", "input": "x"})
         assert answer.status_code == 201
 
 
-# ---------------------------------------------------------------------------- S6
+# ----------------------------------------------------------------------------------------------------- security headers
 
 
 async def test_every_answer_has_the_security_headers() -> None:
-    """S6: pages, errors, refusals, static files, not-modified and unexpected failures cannot be framed or sniffed."""
+    """Pages, errors, refusals, static files, not-modified and unexpected failures cannot be framed or sniffed."""
     async with world() as it:
         viewer = await it.browser("viewer")
         page = await viewer.get("/runs")
@@ -185,7 +185,7 @@ async def test_every_answer_has_the_security_headers() -> None:
 
 
 def test_the_policy_allows_nothing_from_elsewhere() -> None:
-    """S6: no inline script or style, no frame around the page, no base, no foreign address in the policy."""
+    """No inline script or style, no frame around the page, no base, no foreign address in the policy."""
     rules = dict(rule.strip().partition(" ")[::2] for rule in CONTENT_SECURITY_POLICY.split(";"))
     assert rules["default-src"] == "'none'"
     assert rules["frame-ancestors"] == "'none'"
@@ -196,17 +196,17 @@ def test_the_policy_allows_nothing_from_elsewhere() -> None:
 
 
 async def test_what_people_see_is_not_kept_by_caches() -> None:
-    """S6: everything but the static files is sent with no-store."""
+    """Everything but the static files is sent with no-store."""
     async with world() as it, it.http("viewer") as http:
         for path in ("/api/v1/runs", "/api/v1/me", "/runs", "/sign-in", "/nowhere", "/healthz"):
             assert (await http.get(path)).headers["cache-control"] == "no-store"
 
 
-# --------------------------------------------------------------------------- S20
+# ------------------------------------------------------------------------------------------------------------- sessions
 
 
 async def test_signing_in_gives_a_new_cookie() -> None:
-    """S20: the cookie that a browser had before, planted or real, is not the one that it gets."""
+    """The cookie that a browser had before, planted or real, is not the one that it gets."""
     async with world() as it:
         await it.add_person("ann", "viewer", password=True)
         browser = it.http()
@@ -225,7 +225,7 @@ async def test_signing_in_gives_a_new_cookie() -> None:
 
 
 async def test_the_cookie_is_out_of_reach_of_scripts_and_other_sites() -> None:
-    """S20: HttpOnly and SameSite=Strict; behind https also Secure with the prefix that ties it to the host."""
+    """HttpOnly and SameSite=Strict; behind https also Secure with the prefix that ties it to the host."""
     async with world() as it, it.http() as http:
         link = await it.services.links.create_sign_in("viewer", it.now + timedelta(minutes=5))
         cookie = (await http.post("/sign-in", data={"code": link}, headers=OURS)).headers["set-cookie"]
@@ -242,7 +242,7 @@ async def test_the_cookie_is_out_of_reach_of_scripts_and_other_sites() -> None:
 
 
 async def test_a_session_ends_with_the_sign_out() -> None:
-    """S20: the cookie of a browser that signed out is refused, wherever it is sent from."""
+    """The cookie of a browser that signed out is refused, wherever it is sent from."""
     async with world() as it:
         browser = await it.browser("viewer")
         cookies = dict(browser.cookies)
@@ -262,7 +262,7 @@ async def test_a_session_ends_with_the_sign_out() -> None:
     ids=["used-in-time", "idle-too-long", "six-days", "older-than-a-week"],
 )
 async def test_a_session_ends_by_time(steps: int, hours: float, good: bool) -> None:
-    """S20: 12 hours without use, or 7 days in any case."""
+    """12 hours without use, or 7 days in any case."""
     async with world() as it:
         browser = await it.browser("viewer")
         status = 200
@@ -274,7 +274,7 @@ async def test_a_session_ends_by_time(steps: int, hours: float, good: bool) -> N
 
 
 async def test_a_lost_role_is_lost_at_once() -> None:
-    """S20: a browser and a token may not do any more what their person may not, from the next request on."""
+    """A browser and a token may not do any more what their person may not, from the next request on."""
     async with world() as it:
         run = await it.start("operator", "guarded", "x")
         browser, admin = await it.browser("operator"), it.http("admin")
@@ -290,7 +290,7 @@ async def test_a_lost_role_is_lost_at_once() -> None:
 
 
 async def test_a_disabled_person_is_out_at_once() -> None:
-    """S20: browser, token and sign-in link of a disabled person are refused."""
+    """Browser, token and sign-in link of a disabled person are refused."""
     async with world() as it:
         browser, admin = await it.browser("operator"), it.http("admin")
         link = await it.services.links.create_sign_in("operator", it.now + timedelta(minutes=5))
@@ -309,7 +309,7 @@ def only_when_told(it: World) -> None:
 
 
 async def test_a_revoked_token_closes_its_stream() -> None:
-    """S20: an open stream ends as soon as its token is revoked; the streams of others go on."""
+    """An open stream ends as soon as its token is revoked; the streams of others go on."""
     async with world() as it:
         only_when_told(it)
         token_id = await it.add_token("leaked", "viewer", "viewer")
@@ -328,7 +328,7 @@ async def test_a_revoked_token_closes_its_stream() -> None:
 
 
 async def test_signing_out_closes_the_streams_of_that_browser() -> None:
-    """S20: the stream that a page had open ends with the sign-out."""
+    """The stream that a page had open ends with the sign-out."""
     async with world() as it:
         only_when_told(it)
         browser = await it.browser("viewer")
@@ -342,7 +342,7 @@ async def test_signing_out_closes_the_streams_of_that_browser() -> None:
 
 
 async def test_a_stream_ends_when_its_person_is_disabled() -> None:
-    """S20: what an admin does to a person reaches open streams at once."""
+    """What an admin does to a person reaches open streams at once."""
     async with world() as it:
         only_when_told(it)
         stream = RawStream(it.app, "/api/v1/events", {"Authorization": f"Bearer {it.secrets['viewer']}"})

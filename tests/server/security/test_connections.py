@@ -1,4 +1,4 @@
-"""S16: what strangers can do with connections alone, before they have sent a request."""
+"""What strangers can do with connections alone, before they have sent a request."""
 
 from __future__ import annotations
 
@@ -132,7 +132,7 @@ SMUGGLED = b"GET /healthz HTTP/1.1\r\nHost: 127.0.0.1:%d\r\n\r\n"
     ids=["both", "both, the other way round", "chunked in HTTP/1.0", "unknown encoding", "two lengths"],
 )
 async def test_a_request_with_two_ends_is_refused(head: bytes) -> None:
-    """S16: 400 and the end of the connection; what a proxy would take for the body is not answered as a request."""
+    """400 and the end of the connection; what a proxy would take for the body is not answered as a request."""
     async with served() as (port, _):
         reader, writer = await asyncio.open_connection("127.0.0.1", port)
         writer.write((head + b"0\r\n\r\n" + SMUGGLED).replace(b"%d", str(port).encode()))

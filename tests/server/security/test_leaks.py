@@ -29,7 +29,7 @@ async def limited(made: World) -> None:
 
 @pytest.mark.parametrize("asked", ["run={}", "request={}-2"])
 async def test_the_audit_log_does_not_tell_that_a_hidden_run_exists(asked: str) -> None:
-    """S3: asked for a run that a limited token does not see, it answers as for a run that there never was."""
+    """Asked for a run that a limited token does not see, it answers as for a run that there never was."""
     async with world() as made:
         await limited(made)
         hidden = await made.start("operator", "secluded", "x")
@@ -41,7 +41,7 @@ async def test_the_audit_log_does_not_tell_that_a_hidden_run_exists(asked: str) 
 
 
 async def test_a_limited_token_sees_and_revokes_itself_only() -> None:
-    """S3: other tokens of the same person, which tell of other workflows, are not there for it."""
+    """Other tokens of the same person, which tell of other workflows, are not there for it."""
     async with world() as made:
         await limited(made)
         other = await made.add_token("other", "operator", "operator", workflows=["secluded"])
@@ -54,7 +54,7 @@ async def test_a_limited_token_sees_and_revokes_itself_only() -> None:
 
 
 async def test_an_unknown_workflow_names_no_hidden_ones() -> None:
-    """S3: the error that lists what could be started lists what that token sees."""
+    """The error that lists what could be started lists what that token sees."""
     async with world() as made:
         await limited(made)
         answer = await call(made, "limited", "POST", "/runs", json={"workflow": "gone", "input": "x"})
@@ -78,7 +78,7 @@ async def guess(made: World, times: int = 70) -> None:
 
 
 async def test_guessing_keeps_no_stream_open() -> None:
-    """S20: the stream of a revoked token ends also while its address is refused for wrong tokens."""
+    """The stream of a revoked token ends also while its address is refused for wrong tokens."""
     async with world() as made:
         token = await made.add_token("leaked", "operator", "operator")
         stream = RawStream(made.app, "/api/v1/events", {"Authorization": f"Bearer {made.secrets['leaked']}"})
@@ -90,14 +90,14 @@ async def test_guessing_keeps_no_stream_open() -> None:
 
 
 async def test_guessing_locks_nobody_out() -> None:
-    """S23: a token that is good works also while others guess from the same address, behind one proxy for example."""
+    """A token that is good works also while others guess from the same address, behind one proxy for example."""
     async with world() as made:
         await guess(made)
         assert (await call(made, "operator", "GET", "/me")).status_code == 200
 
 
 async def test_a_stream_ends_when_its_person_gets_other_roles() -> None:
-    """S20: who becomes a viewer no longer gets what only others see, not even on a stream that was open before."""
+    """Who becomes a viewer no longer gets what only others see, not even on a stream that was open before."""
     async with world() as made:
         await made.add_person("ann", "viewer", "operator")
         stream = RawStream(made.app, "/api/v1/events", {"Authorization": f"Bearer {made.secrets['ann']}"})

@@ -1,4 +1,4 @@
-"""S3, S9, S11: whose runs, which request, whose vote."""
+"""Whose runs, which request, whose vote."""
 
 from __future__ import annotations
 
@@ -47,12 +47,12 @@ async def two_workflows(it: World) -> tuple[str, str, str, str]:
     return ours, theirs, (await it.question(ours)).id, (await it.question(theirs)).id
 
 
-# ---------------------------------------------------------------------------- S3
+# ---------------------------------------------------------------------------------------------------- access to objects
 
 
 @pytest.mark.parametrize(("method", "path", "body"), ON_A_RUN, ids=str)
 async def test_a_run_of_another_workflow_does_not_exist(method: str, path: str, body: Any) -> None:
-    """S3: for a token that is limited to a workflow each verb on another run answers as for a run that nobody has."""
+    """For a token that is limited to a workflow each verb on another run answers as for a run that nobody has."""
     async with world() as it:
         _, theirs, _, _ = await two_workflows(it)
         before = (await it.client.get(theirs)).status
@@ -66,7 +66,7 @@ async def test_a_run_of_another_workflow_does_not_exist(method: str, path: str, 
 
 @pytest.mark.parametrize(("method", "path", "body"), ON_A_REQUEST, ids=str)
 async def test_a_request_of_another_workflow_does_not_exist(method: str, path: str, body: Any) -> None:
-    """S3: the same for each verb on a request."""
+    """The same for each verb on a request."""
     async with world() as it:
         _, _, _, theirs = await two_workflows(it)
         async with it.http("limited") as http:
@@ -75,7 +75,7 @@ async def test_a_request_of_another_workflow_does_not_exist(method: str, path: s
 
 
 async def test_lists_leave_out_what_is_not_there() -> None:
-    """S3: runs, requests, events, workflows, statistics and audit of another workflow are in no list."""
+    """Runs, requests, events, workflows, statistics and audit of another workflow are in no list."""
     async with world() as it:
         ours, theirs, _, _ = await two_workflows(it)
         async with it.http("limited") as http:
@@ -103,7 +103,7 @@ async def test_lists_leave_out_what_is_not_there() -> None:
 
 
 async def test_pages_leave_out_what_is_not_there() -> None:
-    """S3: the console shows a limited token no more than the API does."""
+    """The console shows a limited token no more than the API does."""
     async with world() as it:
         _, theirs, _, question = await two_workflows(it)
         async with it.http("limited") as http:
@@ -123,7 +123,7 @@ async def test_pages_leave_out_what_is_not_there() -> None:
 
 
 async def test_every_member_of_a_batch_is_checked() -> None:
-    """S3: a batch that mixes runs or requests of one's own with others changes only one's own."""
+    """A batch that mixes runs or requests of one's own with others changes only one's own."""
     async with world() as it:
         ours, theirs, mine, other = await two_workflows(it)
         await it.add_person("voter", "approver")
@@ -143,7 +143,7 @@ async def test_every_member_of_a_batch_is_checked() -> None:
 
 
 async def test_a_limited_admin_cannot_reach_all_runs_at_once() -> None:
-    """S3: pruning and evicting touch runs of every workflow, so a token for some of them may do neither."""
+    """Pruning and evicting touch runs of every workflow, so a token for some of them may do neither."""
     async with world() as it:
         _, theirs, _, _ = await two_workflows(it)
         await (await it.client.get(theirs)).cancel("over", graceful=False)
@@ -157,7 +157,7 @@ async def test_a_limited_admin_cannot_reach_all_runs_at_once() -> None:
 
 
 async def test_a_stream_leaves_out_what_is_not_there() -> None:
-    """S3: events of other workflows are not in the live stream of a limited token."""
+    """Events of other workflows are not in the live stream of a limited token."""
     async with world() as it:
         ours, theirs, _, _ = await two_workflows(it)
         stream = RawStream(it.app, "/api/v1/events", {"Authorization": f"Bearer {it.secrets['limited']}"})
@@ -172,7 +172,7 @@ async def test_a_stream_leaves_out_what_is_not_there() -> None:
 
 
 async def test_tokens_are_no_way_up() -> None:
-    """S3: nobody makes a token with more than their own rights, and a token makes none at all unless it may."""
+    """Nobody makes a token with more than their own rights, and a token makes none at all unless it may."""
     async with world() as it:
         await it.add_token("narrow", "admin", "admin", workflows=["guarded"])
         browser = await it.browser("operator")
@@ -197,7 +197,7 @@ async def test_tokens_are_no_way_up() -> None:
 
 
 async def test_a_limited_admin_makes_nobody_who_sees_more() -> None:
-    """S3: a token for some workflows manages no people: a new person, a role or a sign-in link would lead out of it."""
+    """A token for some workflows manages no people: a new person, a role or a sign-in link would lead out of it."""
     async with world() as it:
         await it.add_token("narrow", "admin", "admin", workflows=["guarded"])
         everybody = ["viewer", "operator", "approver", "admin"]
@@ -221,7 +221,7 @@ async def test_a_limited_admin_makes_nobody_who_sees_more() -> None:
 
 
 async def test_a_settings_form_is_checked_like_the_api() -> None:
-    """S3: the forms of the settings give no role that is none, no token beyond one's own rights, and keep an admin."""
+    """The forms of the settings give no role that is none, no token beyond one's own rights, and keep an admin."""
     async with world() as it:
         admin, operator = await it.browser("admin"), await it.browser("operator")
         before = await it.services.users.all(), len(await it.services.tokens.all())
@@ -245,7 +245,7 @@ async def test_a_settings_form_is_checked_like_the_api() -> None:
 
 
 async def test_tokens_of_others_are_not_there() -> None:
-    """S3: a person sees and revokes their own tokens; those of others only as admin."""
+    """A person sees and revokes their own tokens; those of others only as admin."""
     async with world() as it, it.http("operator") as operator, it.http("admin") as admin:
         theirs = (await it.services.tokens.all("viewer"))[0].id
         assert {one["user"] for one in (await operator.get("/api/v1/tokens")).json()["items"]} == {"operator"}
@@ -291,11 +291,11 @@ async def test_two_admins_cannot_put_each_other_out(monkeypatch: pytest.MonkeyPa
         assert [user.name for user in await it.services.users.all() if "admin" in user.roles] == ["second"]
 
 
-# ---------------------------------------------------------------------------- S9
+# ---------------------------------------------------------------------------------------------------------- stale votes
 
 
 async def test_a_vote_on_something_else_is_refused() -> None:
-    """S9: a vote that saw another digest or revision is refused, nothing is counted, and it can be given again."""
+    """A vote that saw another digest or revision is refused, nothing is counted, and it can be given again."""
     async with world() as it:
         run = await it.start("operator", "guarded", "x")
         asked = await it.question(run)
@@ -311,7 +311,7 @@ async def test_a_vote_on_something_else_is_refused() -> None:
 
 
 async def test_the_audit_log_names_what_was_seen_and_what_it_was() -> None:
-    """S9: the record of a vote holds the digest that the person saw and the one that the request has."""
+    """The record of a vote holds the digest that the person saw and the one that the request has."""
     async with world() as it:
         run = await it.start("operator", "guarded", "x")
         asked = await it.question(run)
@@ -325,7 +325,7 @@ async def test_the_audit_log_names_what_was_seen_and_what_it_was() -> None:
 
 
 async def test_the_form_of_a_page_names_what_it_showed() -> None:
-    """S9: a form that shows an older state is refused, and the page shows the state of now."""
+    """A form that shows an older state is refused, and the page shows the state of now."""
     async with world() as it:
         run = await it.start("operator", "guarded", "x")
         asked = await it.question(run)
@@ -343,7 +343,7 @@ async def test_the_form_of_a_page_names_what_it_showed() -> None:
         await browser.aclose()
 
 
-# --------------------------------------------------------------------------- S11
+# --------------------------------------------------------------------------------------- self-approval and who may vote
 
 
 async def vote(it: World, key: str, request: str, verb: str = "approve") -> Any:
@@ -352,7 +352,7 @@ async def vote(it: World, key: str, request: str, verb: str = "approve") -> Any:
 
 
 async def test_nobody_approves_their_own_run() -> None:
-    """S11: whoever started a run does not vote on it, by whichever token, and nothing is counted."""
+    """Whoever started a run does not vote on it, by whichever token, and nothing is counted."""
     async with world() as it:
         await it.add_person("both", "operator", "approver")
         await it.add_token("other-token", "both", "approver")
@@ -376,7 +376,7 @@ async def test_nobody_approves_their_own_run() -> None:
 
 
 async def test_a_retry_or_fork_by_somebody_else_stays_the_starters_run() -> None:
-    """S11: who started the origin of a run does not vote on what was made from it, nor does who made it."""
+    """Who started the origin of a run does not vote on what was made from it, nor does who made it."""
     async with world() as it:
         await it.add_person("starter", "operator", "approver")
         await it.add_person("retrier", "operator", "approver")
@@ -393,7 +393,7 @@ async def test_a_retry_or_fork_by_somebody_else_stays_the_starters_run() -> None
 
 
 async def test_an_approver_by_name_may_vote_on_their_own_run() -> None:
-    """S11: the code that names a person wants that person's vote; the name is compared as people are."""
+    """The code that names a person wants that person's vote; the name is compared as people are."""
     async with world() as it:
         await it.add_person("Zoë", "operator", "approver")
         run = await it.start("Zoë", "guarded-by-name", ["ZOE\u0308"])
@@ -401,7 +401,7 @@ async def test_an_approver_by_name_may_vote_on_their_own_run() -> None:
 
 
 async def test_who_is_alone_may_vote_on_their_own_run() -> None:
-    """S11: where nobody else has the role there is nobody to wait for; a disabled person is nobody."""
+    """Where nobody else has the role there is nobody to wait for; a disabled person is nobody."""
     async with world() as it:
         await it.add_person("both", "operator", "approver")
         run = await it.start("both", "guarded", "x")
@@ -413,7 +413,7 @@ async def test_who_is_alone_may_vote_on_their_own_run() -> None:
 
 
 async def test_the_server_can_be_told_to_allow_it() -> None:
-    """S11: with allow_self_approval the rule is off."""
+    """With allow_self_approval the rule is off."""
     async with world(ServerSettings(allow_self_approval=True)) as it:
         await it.add_person("both", "operator", "approver")
         run = await it.start("both", "guarded", "x")
@@ -421,7 +421,7 @@ async def test_the_server_can_be_told_to_allow_it() -> None:
 
 
 async def test_a_role_that_is_gone_does_not_vote() -> None:
-    """S11: somebody who loses the role in the middle is refused; a vote that was given stays."""
+    """Somebody who loses the role in the middle is refused; a vote that was given stays."""
     async with world() as it:
         run = await it.start("operator", "guarded", "x")
         asked = (await it.question(run)).id
@@ -434,7 +434,7 @@ async def test_a_role_that_is_gone_does_not_vote() -> None:
 
 @pytest.mark.parametrize("twin", ["ANN", "ann ", "\uff41nn", "An\u006e"], ids=ascii)
 async def test_two_spellings_are_one_person(twin: str) -> None:
-    """S11: nobody gets a second vote by a name that differs in case or Unicode form only."""
+    """Nobody gets a second vote by a name that differs in case or Unicode form only."""
     async with world() as it, it.http("admin") as http:
         await it.add_person("ann", "approver")
         answer = await http.post("/api/v1/users", json={"name": twin, "roles": ["approver"]})
@@ -443,7 +443,7 @@ async def test_two_spellings_are_one_person(twin: str) -> None:
 
 
 async def test_the_body_does_not_say_who_votes() -> None:
-    """S11: a name in the body is refused; the vote is the signed-in person's."""
+    """A name in the body is refused; the vote is the signed-in person's."""
     async with world() as it:
         run = await it.start("operator", "guarded", "x")
         asked = (await it.question(run)).id

@@ -1,4 +1,4 @@
-"""S23: guessing is slowed down, and only whoever guesses is."""
+"""Guessing is slowed down, and only whoever guesses is."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def tries(throttle: RateLimiter, address: str, name: str, count: int) -> int:
 
 
 def test_of_many_guesses_few_are_judged() -> None:
-    """S23: of 10,000 guesses for one person in an hour from one address fewer than 100 are judged at all."""
+    """Of 10,000 guesses for one person in an hour from one address fewer than 100 are judged at all."""
     clock = Seconds()
     throttle = RateLimiter(clock)
     judged = 0
@@ -53,14 +53,14 @@ def test_of_many_guesses_few_are_judged() -> None:
 
 
 def test_many_names_from_one_address_are_one_attack() -> None:
-    """S23: guessing a password for 10,000 names is limited by the address."""
+    """Guessing a password for 10,000 names is limited by the address."""
     clock = Seconds()
     throttle = RateLimiter(clock)
     assert sum(tries(throttle, "192.0.2.1", f"user-{n}", 1) for n in range(10_000)) <= 30
 
 
 def test_another_address_is_not_locked_out() -> None:
-    """S23: while one address, or a thousand, guess for a person, that person still has tries from another."""
+    """While one address, or a thousand, guess for a person, that person still has tries from another."""
     throttle = RateLimiter(Seconds())
     tries(throttle, "192.0.2.1", "ann", 10_000)
     assert tries(throttle, "198.51.100.7", "ann", 3) == 3
@@ -70,7 +70,7 @@ def test_another_address_is_not_locked_out() -> None:
 
 
 def test_an_attack_from_many_addresses_gets_fewer_tries_each() -> None:
-    """S23: when many addresses guess for one person each of them has three tries instead of ten."""
+    """When many addresses guess for one person each of them has three tries instead of ten."""
     throttle = RateLimiter(Seconds())
     judged = [tries(throttle, f"203.0.113.{n}", "ann", 20) for n in range(100)]
     assert judged[0] == 10
@@ -78,14 +78,14 @@ def test_an_attack_from_many_addresses_gets_fewer_tries_each() -> None:
 
 
 def test_a_name_in_other_letters_is_the_same_person() -> None:
-    """S23: spelling a name in other capitals or Unicode forms gives no further tries."""
+    """Spelling a name in other capitals or Unicode forms gives no further tries."""
     throttle = RateLimiter(Seconds())
     names = ("ann", "ANN", "Ann", " ann ", "\uff41nn")
     assert sum(tries(throttle, "192.0.2.1", names[n % 5], 1) for n in range(50)) == 10
 
 
 def test_a_network_is_one_address() -> None:
-    """S23: an IPv6 attacker has as many addresses as he wants in his network, so the network counts."""
+    """An IPv6 attacker has as many addresses as he wants in his network, so the network counts."""
 
     def scope(host: str, *headers: tuple[bytes, bytes]) -> dict[str, Any]:
         return {"client": (host, 1), "headers": list(headers)}
@@ -96,7 +96,7 @@ def test_a_network_is_one_address() -> None:
 
 
 def test_what_a_client_says_about_its_address_counts_only_behind_a_proxy() -> None:
-    """S23: X-Forwarded-For is not looked at, except for what our own proxy on this machine added last."""
+    """X-Forwarded-For is not looked at, except for what our own proxy on this machine added last."""
 
     def scope(host: str, *values: bytes) -> dict[str, Any]:
         return {"client": (host, 1), "headers": [(b"x-forwarded-for", value) for value in values]}
@@ -110,7 +110,7 @@ def test_what_a_client_says_about_its_address_counts_only_behind_a_proxy() -> No
 
 
 def test_memory_is_bounded() -> None:
-    """S23: a million addresses and names leave a bounded number of entries behind."""
+    """A million addresses and names leave a bounded number of entries behind."""
     throttle = RateLimiter(Seconds(), bound=100)
     for n in range(5_000):
         tries(throttle, f"192.0.{n // 250}.{n % 250}", f"user-{n}", 1)
@@ -121,7 +121,7 @@ def test_memory_is_bounded() -> None:
 
 
 def test_tries_come_back_with_time() -> None:
-    """S23: who waits as long as told may try again; a right password makes the wrong ones before forgotten."""
+    """Who waits as long as told may try again; a right password makes the wrong ones before forgotten."""
     clock = Seconds()
     throttle = RateLimiter(clock)
     tries(throttle, "192.0.2.1", "ann", 50)
@@ -155,7 +155,7 @@ def test_a_bucket_holds_its_rate() -> None:
 
 
 async def test_guessing_is_refused_over_http_with_the_time_to_wait() -> None:
-    """S23: the page says when to try again, judges nothing meanwhile, and the true user signs in from elsewhere."""
+    """The page says when to try again, judges nothing meanwhile, and the true user signs in from elsewhere."""
     async with world() as it, it.http(address="192.0.2.1") as thief, it.http(address="198.51.100.1") as owner:
         await it.add_person("ann", "viewer", password=True)
         tries(gate(it).rate_limiter, "192.0.2.1", "ann", 100)
@@ -170,7 +170,7 @@ async def test_guessing_is_refused_over_http_with_the_time_to_wait() -> None:
 
 
 async def test_guessing_links_is_refused() -> None:
-    """S23: after some wrong links an address is told to wait, and a link of somebody else still works elsewhere."""
+    """After some wrong links an address is told to wait, and a link of somebody else still works elsewhere."""
     async with world() as it, it.http(address="192.0.2.1") as thief:
         statuses = [
             (await thief.post("/sign-in", data={"code": f"guess-{n}"}, headers=OURS)).status_code for n in range(40)
@@ -182,7 +182,7 @@ async def test_guessing_links_is_refused() -> None:
 
 
 async def test_guessing_tokens_is_refused() -> None:
-    """S23: an address that sends many wrong tokens or cookies is told to wait; others are not."""
+    """An address that sends many wrong tokens or cookies is told to wait; others are not."""
     async with world() as it, it.http(address="192.0.2.1") as thief:
         gate(it).rate_limiter = RateLimiter(Seconds())
         statuses = []
@@ -215,6 +215,6 @@ async def test_a_principal_that_asks_too_often_is_told_when_to_ask_again() -> No
 
 
 async def test_failed_sign_ins_do_not_fill_the_audit_log() -> None:
-    """S23: failures of a known person are recorded, a bounded number of them; a guessed name is not."""
+    """Failures of a known person are recorded, a bounded number of them; a guessed name is not."""
     throttle = RateLimiter(Seconds())
     assert sum(throttle.may_audit_failure() for _ in range(10_000)) == 100

@@ -1,4 +1,4 @@
-"""S1, S2, S15: every route declares who may use it, and there is one way to each."""
+"""Every route declares who may use it, and there is one way to each."""
 
 from __future__ import annotations
 
@@ -88,14 +88,14 @@ async def test_no_route_waits_for_a_thread() -> None:
 
 
 async def test_every_route_declares_its_permission() -> None:
-    """S1: a walk over the router, whatever is mounted in it included, finds no route without a permission."""
+    """A walk over the router, whatever is mounted in it included, finds no route without a permission."""
     async with world() as it:
         assert not undeclared(it.app.routes)
         assert len(list(declared(it.app.routes))) > 50
 
 
 def test_a_route_without_permission_is_found() -> None:
-    """S1: the walk finds a route that forgot it, behind a router and a mount too."""
+    """The walk finds a route that forgot it, behind a router and a mount too."""
     app, inner, mounted = (
         FastAPI(openapi_url=None, docs_url=None, redoc_url=None),
         APIRouter(),
@@ -118,7 +118,7 @@ def test_a_route_without_permission_is_found() -> None:
 
 
 async def test_who_may_only_look_changes_nothing() -> None:
-    """S1: whatever changes a run asks for more than to see it."""
+    """Whatever changes a run asks for more than to see it."""
     async with world() as it:
         changing = [one for one in declared(it.app.routes) if one[0] in ("POST", "PUT", "PATCH", "DELETE")]
         assert len(changing) > 30
@@ -127,14 +127,14 @@ async def test_who_may_only_look_changes_nothing() -> None:
 
 
 async def test_only_a_few_routes_are_public() -> None:
-    """S1: what everybody may reach is the sign-in, the static files and the health of the server."""
+    """What everybody may reach is the sign-in, the static files and the health of the server."""
     async with world() as it:
         public = {path for _, path, permissions in declared(it.app.routes) if Permission.PUBLIC in permissions}
         assert public == PUBLIC
 
 
 async def test_strangers_get_nothing() -> None:
-    """S1: without a token or session every route that is not public answers 401, and pages send to the sign-in."""
+    """Without a token or session every route that is not public answers 401, and pages send to the sign-in."""
     async with world() as it:
         for method, path, permissions in declared(it.app.routes):
             if Permission.PUBLIC in permissions:
@@ -150,7 +150,7 @@ async def test_strangers_get_nothing() -> None:
 
 @pytest.mark.parametrize("role", list(Role), ids=lambda role: role.value)
 async def test_a_role_is_refused_what_it_does_not_grant(role: Role) -> None:
-    """S1: for each route whose permission the role lacks the answer is 403, whatever the object."""
+    """For each route whose permission the role lacks the answer is 403, whatever the object."""
     async with world() as it:
         asked = 0
         for method, path, permissions in declared(it.app.routes):
@@ -216,14 +216,14 @@ async def raw(it: World, path: str, headers: list[tuple[bytes, bytes]] | None = 
 
 
 async def test_an_odd_path_is_no_way_around() -> None:
-    """S2: doubled, encoded, dotted and trailing variants of a path answer 404 or 401, never with data."""
+    """Doubled, encoded, dotted and trailing variants of a path answer 404 or 401, never with data."""
     async with world() as it:
         answers = {path: await raw(it, path) for path in ODD_PATHS}
         assert set(answers.values()) <= {401, 404}, answers
 
 
 async def test_there_is_one_way_to_write_a_path() -> None:
-    """S2: for somebody who may see the runs, too, a path that is written in another way leads nowhere."""
+    """For somebody who may see the runs, too, a path that is written in another way leads nowhere."""
     async with world() as it:
         headers = [(b"host", b"127.0.0.1:8321"), (b"authorization", f"Bearer {it.secrets['viewer']}".encode())]
         assert await raw(it, "/api/v1/runs", headers) == 200
@@ -253,14 +253,14 @@ async def test_there_is_one_way_to_write_a_path() -> None:
     ],
 )
 async def test_a_host_that_is_not_ours_is_refused(host: str) -> None:
-    """S2, S15: a Host header with a slash, question mark, hash or another name is refused, public paths included."""
+    """A Host header with a slash, question mark, hash or another name is refused, public paths included."""
     async with world() as it:
         for path in ("/healthz", "/api/v1/runs", "/sign-in"):
             assert await raw(it, path, [(b"host", host.encode())]) == 403
 
 
 async def test_two_host_headers_are_refused() -> None:
-    """S2: which of two would count differs between programs, so neither does."""
+    """Which of two would count differs between programs, so neither does."""
     async with world() as it:
         assert await raw(it, "/healthz", [(b"host", b"127.0.0.1:8321"), (b"host", b"evil.example")]) == 403
         assert await raw(it, "/healthz", []) == 403
@@ -268,13 +268,13 @@ async def test_two_host_headers_are_refused() -> None:
 
 @pytest.mark.parametrize("host", ["127.0.0.1:8321", "localhost:8321", "LOCALHOST:8321", "[::1]:8321"])
 async def test_the_names_of_this_machine_are_answered(host: str) -> None:
-    """S15: loopback names with the server's port are ours."""
+    """Loopback names with the server's port are ours."""
     async with world() as it:
         assert await raw(it, "/healthz", [(b"host", host.encode())]) == 200
 
 
 async def test_forwarded_headers_decide_nothing() -> None:
-    """S2: headers in which proxies tell where a request came from change neither path, host nor person."""
+    """Headers in which proxies tell where a request came from change neither path, host nor person."""
     async with world() as it, it.http() as http:
         for name in (
             "X-Forwarded-Host",
@@ -294,14 +294,14 @@ async def test_forwarded_headers_decide_nothing() -> None:
 
 @pytest.mark.parametrize("name", ["healthz", "readyz", "sign-in", "static", "login", "me", "openapi.json"])
 async def test_a_thing_named_like_a_public_path_is_not_public(name: str) -> None:
-    """S2: a run, request, workflow or user of that name is as guarded as any other."""
+    """A run, request, workflow or user of that name is as guarded as any other."""
     async with world() as it, it.http() as http:
         for path in (f"/api/v1/runs/{name}", f"/api/v1/requests/{name}", f"/api/v1/workflows/{name}"):
             assert (await http.get(path)).status_code == 401
 
 
 async def test_a_page_of_another_site_is_refused_before_routing() -> None:
-    """S15: a foreign Origin is refused on every route, whoever is signed in, paths that do not exist included."""
+    """A foreign Origin is refused on every route, whoever is signed in, paths that do not exist included."""
     async with world() as it:
         for method, path, _ in (*declared(it.app.routes), ("GET", "/nowhere", [])):
             async with it.http("admin") as http:
@@ -311,7 +311,7 @@ async def test_a_page_of_another_site_is_refused_before_routing() -> None:
 
 
 async def test_nobody_may_read_answers_from_another_site() -> None:
-    """S15: no answer carries a header that lets another origin read it."""
+    """No answer carries a header that lets another origin read it."""
     async with world() as it, it.http("viewer") as http:
         for path in ("/api/v1/runs", "/healthz", "/sign-in", "/nowhere"):
             answer = await http.get(path)
@@ -321,7 +321,7 @@ async def test_nobody_may_read_answers_from_another_site() -> None:
 
 
 async def test_the_public_address_is_ours() -> None:
-    """S15: behind a proxy the public name is answered and its origin may change things; others still may not."""
+    """Behind a proxy the public name is answered and its origin may change things; others still may not."""
     from osprotocol.server.settings import ServerSettings
 
     settings = ServerSettings(public_url="https://runs.example.org", allow_hosts=("inside.example:9000",))
@@ -336,7 +336,7 @@ async def test_the_public_address_is_ours() -> None:
 
 
 def test_every_permission_is_granted_by_some_role() -> None:
-    """S1: no permission is out of everybody's reach, and only the common ones are in everybody's."""
+    """No permission is out of everybody's reach, and only the common ones are in everybody's."""
     everybody = set(Permission)
     for role in Role:
         everybody &= GRANTS[role]

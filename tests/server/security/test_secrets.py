@@ -1,4 +1,4 @@
-"""S4, S18, S19, S21, S22: what leaks, what is forged, and what is readable for whom."""
+"""What leaks, what is forged, and what is readable for whom."""
 
 from __future__ import annotations
 
@@ -101,11 +101,11 @@ async def shown(it: World, person: str, run: str) -> str:
     return "\n".join([*texts, stream.received.decode()])
 
 
-# ---------------------------------------------------------------------------- S4
+# ---------------------------------------------------------------------------------------------------------- credentials
 
 
 async def test_the_database_holds_nothing_that_opens_a_door(tmp_path: Path) -> None:
-    """S4: no token, cookie, sign-in link or password is in the database, its journal or a dump of it."""
+    """No token, cookie, sign-in link or password is in the database, its journal or a dump of it."""
     path = tmp_path / "private" / "runs.db"
     async with world(path=path) as it:
         await it.add_person("ann", "viewer", "operator", password=True)
@@ -139,7 +139,7 @@ async def test_the_database_holds_nothing_that_opens_a_door(tmp_path: Path) -> N
 
 
 def test_secrets_are_compared_in_constant_time() -> None:
-    """S4: tokens, passwords and the tokens of forms are compared by hmac.compare_digest."""
+    """Tokens, passwords and the tokens of forms are compared by hmac.compare_digest."""
     for function in (Tokens.find, passwords.verify_password, csrf.check_token):
         assert "hmac.compare_digest" in inspect.getsource(function)
 
@@ -150,7 +150,7 @@ def _cheap_passwords() -> None:
 
 
 def test_a_password_is_hashed_with_salt_and_memory() -> None:
-    """S4: equal passwords have different hashes; scrypt uses 32 MiB; a long or strange password works or is refused."""
+    """Equal passwords have different hashes; scrypt uses 32 MiB; a long or strange password works or is refused."""
     one, two = passwords.hash_password(PASSWORD), passwords.hash_password(PASSWORD)
     assert one != two
     scheme, n, r, _, _, _ = one.split("$")
@@ -162,7 +162,7 @@ def test_a_password_is_hashed_with_salt_and_memory() -> None:
 
 
 def test_who_does_not_exist_is_judged_like_everybody(monkeypatch: pytest.MonkeyPatch) -> None:
-    """S4: for a name that nobody has, or without a password, the same work is done, and the answer is no."""
+    """For a name that nobody has, or without a password, the same work is done, and the answer is no."""
     work: list[tuple[int, int, int]] = []
     derive = passwords._derive
 
@@ -180,13 +180,13 @@ def test_who_does_not_exist_is_judged_like_everybody(monkeypatch: pytest.MonkeyP
 
 @pytest.mark.parametrize("password", ["short", "x" * 300, "aaaaaaaaaaaaaaaa", "           "])
 def test_a_weak_password_is_refused(password: str) -> None:
-    """S4: fewer than 12 characters, more than 256, or hardly any different ones."""
+    """Fewer than 12 characters, more than 256, or hardly any different ones."""
     with pytest.raises(InvalidOptionError):
         passwords.hash_password(password)
 
 
 async def test_a_wrong_name_looks_like_a_wrong_password() -> None:
-    """S4: status, page and record do not tell whether the name exists."""
+    """Status, page and record do not tell whether the name exists."""
     async with world() as it, it.http() as http:
         await it.add_person("ann", "viewer", password=True)
         answers = [
@@ -198,12 +198,12 @@ async def test_a_wrong_name_looks_like_a_wrong_password() -> None:
         assert "bob" not in json.dumps([entry.to_wire() for entry in await it.services.audit_log.entries()])
 
 
-# --------------------------------------------------------------------------- S18
+# ------------------------------------------------------------------------------------------------------------ redaction
 
 
 @pytest.mark.parametrize("shape", SHAPES)
 def test_known_token_shapes_are_blacked_out(shape: str) -> None:
-    """S18: in the middle of a sentence, in a list, and as a name."""
+    """In the middle of a sentence, in a list, and as a name."""
     secret = SHAPES[shape]
     part = secret.removeprefix("Bearer ").removeprefix("postgres://app:").removesuffix("@db.example/x")
     assert part not in redact_text(f"it said ({secret}), then stopped")
@@ -212,7 +212,7 @@ def test_known_token_shapes_are_blacked_out(shape: str) -> None:
 
 
 def test_plain_text_stays_as_it_is() -> None:
-    """S18: what only resembles a token is not touched, and unchanged values are the same objects."""
+    """What only resembles a token is not touched, and unchanged values are the same objects."""
     value = {
         "max_tokens": 5,
         "tokens": [1, 2],
@@ -251,14 +251,14 @@ def test_plain_text_stays_as_it_is() -> None:
     ],
 )
 def test_telling_names_are_blacked_out_for_viewers(name: str) -> None:
-    """S18: whatever the spelling, at any depth, text and structures alike."""
+    """Whatever the spelling, at any depth, text and structures alike."""
     assert redact({"a": [{name: "x"}]}, fully=True) == {"a": [{name: MASK}]}
     assert redact({name: {"inner": "x"}}, fully=True) == {name: MASK}
     assert redact({name: "x"}, fully=False) == {name: "x"}
 
 
 def test_declared_secrets_are_blacked_out_for_viewers() -> None:
-    """S18: format password and writeOnly, through references, lists, unions and mappings of a schema."""
+    """Format password and writeOnly, through references, lists, unions and mappings of a schema."""
     schema = {
         "$defs": {"Inner": {"properties": {"pin": {"format": "password", "type": "string"}}}},
         "properties": {
@@ -280,7 +280,7 @@ def test_declared_secrets_are_blacked_out_for_viewers() -> None:
 
 
 async def test_a_viewer_sees_no_declared_secret() -> None:
-    """S18: inputs, results, payloads, logs and streams, in the API and on every page, while the run waits and after."""
+    """Inputs, results, payloads, logs and streams, in the API and on every page, while the run waits and after."""
     async with world() as it:
         account = {"user": "ann", "pin_code": "canary-pin", "once": "canary-once", "password": "canary-password"}
         run = await it.start("operator", "with-secrets", account)
@@ -294,7 +294,7 @@ async def test_a_viewer_sees_no_declared_secret() -> None:
 
 
 async def test_a_viewer_sees_no_declared_secret_of_a_question() -> None:
-    """S18: neither in what people change, nor in what they answer, nor in what the journal tells of it."""
+    """Neither in what people change, nor in what they answer, nor in what the journal tells of it."""
     async with world() as it:
         run = await it.start("operator", "asking-for-secrets", {})
         waiting = await shown(it, "viewer", run)
@@ -311,7 +311,7 @@ async def test_a_viewer_sees_no_declared_secret_of_a_question() -> None:
 
 
 async def test_who_decides_sees_the_payload_exactly() -> None:
-    """S18: an approver is shown what is approved, letter by letter, and whoever works with a result gets it."""
+    """An approver is shown what is approved, letter by letter, and whoever works with a result gets it."""
     async with world() as it:
         run = await it.start("operator", "with-secrets", {"user": "ann", "pin_code": "1"})
         asked = await it.question(run)
@@ -327,7 +327,7 @@ async def test_who_decides_sees_the_payload_exactly() -> None:
 
 @pytest.mark.parametrize("person", ["viewer", "operator", "approver", "admin"])
 async def test_nobody_sees_token_shapes_in_what_a_run_says(person: str) -> None:
-    """S18: logs, progress, errors, events and pages of a run that fails are clean for everybody."""
+    """Logs, progress, errors, events and pages of a run that fails are clean for everybody."""
     async with world() as it:
         text = f"{OWN} and {SHAPES['github']} and {SHAPES['aws']}"
         run = await it.start("operator", "failing-with-secrets", text)
@@ -339,7 +339,7 @@ async def test_nobody_sees_token_shapes_in_what_a_run_says(person: str) -> None:
 
 @pytest.mark.parametrize("person", ["viewer", "operator"])
 async def test_live_events_are_clean(person: str) -> None:
-    """S18: what happens while somebody watches is as clean as what is read later, for one run and for all."""
+    """What happens while somebody watches is as clean as what is read later, for one run and for all."""
     async with world() as it:
         headers = {"Authorization": f"Bearer {it.secrets[person]}"}
         everything = RawStream(it.app, "/api/v1/events", headers)
@@ -363,7 +363,7 @@ async def test_live_events_are_clean(person: str) -> None:
 
 
 async def test_errors_quote_no_secrets(caplog: pytest.LogCaptureFixture) -> None:
-    """S18: an answer that quotes what was sent, and the server's log, have no token in them."""
+    """An answer that quotes what was sent, and the server's log, have no token in them."""
     caplog.set_level(logging.DEBUG)
     async with world() as it, it.http("admin") as http:
         for path, body in (
@@ -388,7 +388,7 @@ async def test_errors_quote_no_secrets(caplog: pytest.LogCaptureFixture) -> None
 
 
 def test_log_records_are_cleaned() -> None:
-    """S18: the filter for log handlers cleans messages, their arguments and the text of exceptions."""
+    """The filter for log handlers cleans messages, their arguments and the text of exceptions."""
     try:
         raise ValueError(f"bad token {OWN}")
     except ValueError as error:
@@ -400,11 +400,11 @@ def test_log_records_are_cleaned() -> None:
     assert SHAPES["aws"] not in text
 
 
-# --------------------------------------------------------------------------- S19
+# -------------------------------------------------------------------------------------------------------- log injection
 
 
 async def test_a_request_is_one_line_of_the_access_log(caplog: pytest.LogCaptureFixture) -> None:
-    """S19: line breaks and escapes in a path, name or header make no second line and no escape sequence."""
+    """Line breaks and escapes in a path, name or header make no second line and no escape sequence."""
     caplog.set_level(logging.INFO, "osprotocol.access")
     async with world() as it, it.http("viewer") as http:
         for path in (
@@ -422,7 +422,7 @@ async def test_a_request_is_one_line_of_the_access_log(caplog: pytest.LogCapture
 
 
 async def test_a_log_file_is_one_line_for_each_line() -> None:
-    """S19: what a run logs cannot look like another line, and has no control sequences, in the download."""
+    """What a run logs cannot look like another line, and has no control sequences, in the download."""
     async with world() as it:
         run = await it.start("operator", "breaking", "x\n2026-01-01 INFO forged \x1b]0;owned\x07 \u202e")
         async with it.http("operator") as http:
@@ -433,7 +433,7 @@ async def test_a_log_file_is_one_line_for_each_line() -> None:
 
 
 async def test_names_of_people_are_one_visible_line() -> None:
-    """S19: a person's name has no line break, control or invisible character."""
+    """A person's name has no line break, control or invisible character."""
     async with world() as it, it.http("admin") as http:
         for name in (
             "a\nb",
@@ -453,11 +453,11 @@ async def test_names_of_people_are_one_visible_line() -> None:
             assert 400 <= answer.status_code < 500, ascii(name)
 
 
-# --------------------------------------------------------------------------- S21
+# -------------------------------------------------------------------------------------------------------- the audit log
 
 
 async def test_tampering_with_the_audit_log_is_found_over_http(tmp_path: Path) -> None:
-    """S21: after an edit of the file the check names the record; a cut-off end shows by a head noted before."""
+    """After an edit of the file the check names the record; a cut-off end shows by a head noted before."""
     path = tmp_path / "private" / "runs.db"
     async with world(path=path) as it, it.http("admin") as http:
         run = await it.start("operator", "guarded", "x")
@@ -484,7 +484,7 @@ async def test_tampering_with_the_audit_log_is_found_over_http(tmp_path: Path) -
 
 
 async def test_what_the_server_does_for_people_is_recorded_as_theirs() -> None:
-    """S21: two people at the same moment, in one commit: each record names its own person and how they were known."""
+    """Two people at the same moment, in one commit: each record names its own person and how they were known."""
     async with world() as it:
         await it.add_person("second", "admin")
         browser = await it.browser("admin")
@@ -504,11 +504,11 @@ async def test_what_the_server_does_for_people_is_recorded_as_theirs() -> None:
         await browser.aclose()
 
 
-# --------------------------------------------------------------------------- S22
+# ------------------------------------------------------------------------------------------- other users of the machine
 
 
 async def test_files_are_private_whatever_the_mask(tmp_path: Path) -> None:
-    """S22: started with umask 000, the folder, the database and what lies beside it are for their owner only."""
+    """Started with umask 000, the folder, the database and what lies beside it are for their owner only."""
     before = os.umask(0)
     try:
         async with connect(tmp_path / "data" / "runs.db") as client:
@@ -526,7 +526,7 @@ async def test_files_are_private_whatever_the_mask(tmp_path: Path) -> None:
 
 
 def test_no_command_takes_a_secret_as_an_argument() -> None:
-    """S22: every user of a machine sees the arguments of its processes, so passwords and tokens come by other ways."""
+    """Every user of a machine sees the arguments of its processes, so passwords and tokens come by other ways."""
     import typer
 
     from osprotocol.cli.app import app

@@ -1,4 +1,4 @@
-"""S24, S25: what a server refuses to start with."""
+"""What a server refuses to start with."""
 
 from __future__ import annotations
 
@@ -43,14 +43,14 @@ async def check(settings: ServerSettings, *, people: str = "", path: Path | None
 @pytest.mark.parametrize("host", ["0.0.0.0", "::", "192.0.2.1", "runs.example.org", "127.0.0.1.example", "[::]", ""])
 @pytest.mark.parametrize("people", ["", "nobody-can", "password disabled", "token disabled", "old", "revoked"])
 async def test_an_open_address_needs_somebody_who_can_sign_in(host: str, people: str) -> None:
-    """S24: listening where other machines reach it, with no person who has a password or a token that counts."""
+    """Listening where other machines reach it, with no person who has a password or a token that counts."""
     with pytest.raises(InvalidOptionError, match="osp user add"):
         await check(ServerSettings(host=host), people=people)
 
 
 @pytest.mark.parametrize("people", ["password", "token"])
 async def test_an_open_address_with_people_starts_with_a_warning(people: str) -> None:
-    """S24: with people it starts, and says that plain http can be read on the way, unless TLS stands in front."""
+    """With people it starts, and says that plain http can be read on the way, unless TLS stands in front."""
     told = await check(ServerSettings(host="0.0.0.0"), people=people)
     assert len(told) == 1
     assert "sent unencrypted" in told[0]
@@ -61,7 +61,7 @@ async def test_an_open_address_with_people_starts_with_a_warning(people: str) ->
     "host", ["127.0.0.1", "127.8.9.1", "::1", "::ffff:127.0.0.1", "localhost", "LOCALHOST", "[::1]"]
 )
 async def test_loopback_needs_nobody(host: str) -> None:
-    """S24: on this machine alone a server starts without people."""
+    """On this machine alone a server starts without people."""
     assert is_loopback(host)
     assert not await check(ServerSettings(host=host))
 
@@ -86,7 +86,7 @@ async def test_loopback_needs_nobody(host: str) -> None:
     ids=repr,
 )
 async def test_names_that_would_let_everybody_in_are_refused(settings: ServerSettings) -> None:
-    """S24: no wildcard for the Host header, and a public address that is one."""
+    """No wildcard for the Host header, and a public address that is one."""
     with pytest.raises(InvalidOptionError):
         await check(settings)
 
@@ -96,7 +96,7 @@ async def test_names_that_would_let_everybody_in_are_refused(settings: ServerSet
     [(0o600, "ok"), (0o640, "told"), (0o660, "told"), (0o644, "refused"), (0o602, "refused"), (0o666, "refused")],
 )
 async def test_a_database_that_everybody_reads_is_refused(mode: int, outcome: str, tmp_path: Path) -> None:
-    """S24: it holds inputs, results and the key of forms; one that its group reads is told about."""
+    """It holds inputs, results and the key of forms; one that its group reads is told about."""
     tmp_path.chmod(0o755)
     path = tmp_path / "runs.db"
     path.touch()
@@ -109,7 +109,7 @@ async def test_a_database_that_everybody_reads_is_refused(mode: int, outcome: st
 
 
 async def test_a_private_folder_protects_what_is_in_it(tmp_path: Path) -> None:
-    """S24: nobody gets at a file through a folder that is closed to them."""
+    """Nobody gets at a file through a folder that is closed to them."""
     folder = tmp_path / "private"
     folder.mkdir(mode=0o700)
     (folder / "runs.db").touch(mode=0o644)
@@ -118,7 +118,7 @@ async def test_a_private_folder_protects_what_is_in_it(tmp_path: Path) -> None:
 
 
 async def test_the_key_of_forms_is_made_by_each_server() -> None:
-    """S24: there is no default secret: each database has its own, of 256 bits, and keeps it."""
+    """There is no default secret: each database has its own, of 256 bits, and keeps it."""
     keys = set()
     for _ in range(2):
         async with world() as it:
@@ -132,7 +132,7 @@ async def test_the_key_of_forms_is_made_by_each_server() -> None:
 
 
 async def test_nothing_runs_in_debug_mode() -> None:
-    """S24: the application shows no traces, and an unexpected failure is told without its text."""
+    """The application shows no traces, and an unexpected failure is told without its text."""
     async with world() as it, it.http("viewer") as http:
         assert it.app.debug is False
 
@@ -148,7 +148,7 @@ async def test_nothing_runs_in_debug_mode() -> None:
 
 @pytest.mark.parametrize("installed", ["1.0.0", "0.52.1", "0.9", "1.0.0rc1", "1"])
 def test_an_old_starlette_is_refused(installed: str) -> None:
-    """S25: with a version below 1.0.1 the server does not start, and says why and what to install."""
+    """With a version below 1.0.1 the server does not start, and says why and what to install."""
     with pytest.raises(InvalidOptionError, match="forged Host header") as refused:
         check_starlette(installed)
     assert installed in str(refused.value)
@@ -157,12 +157,12 @@ def test_an_old_starlette_is_refused(installed: str) -> None:
 
 @pytest.mark.parametrize("installed", ["1.0.1", "1.10.0", "2.0"])
 def test_a_safe_starlette_is_taken(installed: str) -> None:
-    """S25: the floor and what is above it."""
+    """The floor and what is above it."""
     check_starlette(installed)
 
 
 async def test_the_installed_starlette_is_checked_at_the_start(monkeypatch: pytest.MonkeyPatch) -> None:
-    """S25: what counts is the version that is installed when the server starts."""
+    """What counts is the version that is installed when the server starts."""
     from osprotocol.server import start_checks
 
     monkeypatch.setattr(start_checks, "version", lambda name: {"starlette": "1.0.0"}[name])

@@ -1,4 +1,4 @@
-"""Live streams: every event once and in order, whatever happens to the connection (B37)."""
+"""Live streams: every event once and in order, whatever happens to the connection."""
 
 from __future__ import annotations
 
