@@ -27,7 +27,7 @@ PORT ?= 8321
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help setup check test test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-sign-in chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses bench bench-server bench-growth bench-many bench-processes bench-agents docs pictures format lock clean
+.PHONY: help setup check check-macos test test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-sign-in chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses bench bench-server bench-growth bench-many bench-processes bench-agents docs pictures format lock clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' Makefile
@@ -55,6 +55,9 @@ check: setup ## Check style, types and layers
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-logo
+
+check-macos: setup ## Check the types as on macOS, which finds calls that only Linux has
+	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
 
 test: check ## Check, then run the quick tests
 	$(BIN)/pytest $(PYTEST_ARGS)
@@ -91,7 +94,7 @@ test-agents: setup ## Test with agent frameworks, which it installs, and with th
 test-agents-newest: setup ## Test with the newest releases of the agent frameworks, in an environment of its own
 	@PYTHON=$(BIN)/python bash .ci/newest-agents $(PYTEST_ARGS)
 
-test-django-newest: ## Test with the newest Django, in an environment of its own (needs Python 3.12 or micromamba)
+test-django-newest: ## Test with the newest Django and Python, in an environment of its own (needs Python 3.12 or micromamba)
 	@bash .ci/newest-django $(PYTEST_ARGS)
 
 test-sign-in: setup ## Test single sign-on in a browser, with an identity provider from npm

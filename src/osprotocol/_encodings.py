@@ -15,7 +15,7 @@ BYTE_ORDER_MARK: Final = "\ufeff"
 
 def is_wide(data: bytes) -> bool:
     """Return whether bytes begin like UTF-16 or UTF-32."""
-    return not json.detect_encoding(data).startswith("utf-8")
+    return b"\0" in data[:4] or not json.detect_encoding(data).startswith("utf-8")
 
 
 def decode_text(data: bytes, what: str, *, otherwise: str = "utf-8") -> str:

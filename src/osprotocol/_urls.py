@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from osprotocol.errors import InvalidOptionError
 
-PASSWORD_SETTING: Final = re.compile(r"(?:password|passwd|pwd)\s*=", re.IGNORECASE)
+PASSWORD_SETTING: Final = re.compile(r"(?:passw\w{0,9}|pwd)\s*=", re.IGNORECASE)
 _POSTGRES: Final = re.compile(r"postgres(?:ql)?(?:\+\w+)?:", re.IGNORECASE)
 _SQLITE_WITH_DRIVER: Final = re.compile(r"sqlite\+(?:pysqlite|aiosqlite)://", re.IGNORECASE)
 _SCHEME: Final = re.compile(r"([A-Za-z][A-Za-z0-9+]{0,30})://")

@@ -55,6 +55,11 @@ def test_workflows_and_check_need_no_target(facts):
     assert facts["check"][0] == 0
 
 
+def test_the_url_may_be_an_object_of_sqlalchemy(facts):
+    assert not facts["checks"]["object"]
+    assert facts["url object"] == "postgresql+asyncpg://app:secret@127.0.0.1/runs"
+
+
 def test_an_overridden_url_applies_and_is_restored(facts):
     assert facts["override"] == ["other.db", "runs.db"]
 

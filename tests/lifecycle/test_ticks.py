@@ -111,3 +111,19 @@ def test_a_rule_that_is_none_is_refused(rule: str, zone: str, problem: str) -> N
     """With what is wrong, and what to write."""
     with pytest.raises(InvalidOptionError, match=problem):
         check_rule(rule, zone, 0)
+
+
+@pytest.mark.parametrize(
+    ("typed", "stored"),
+    [
+        ("0 9 * * SAT-SUN", "0 9 * * SAT,SUN"),
+        ("0 9 ? nov-feb fri-mon", "0 9 * NOV,DEC,JAN,FEB FRI,SAT,SUN,MON"),
+        ("0 22-4/2 1 * ?", "0 22,0,2,4 1 * *"),
+        ("0 9 30-2 * 6-0", "0 9 30,31,1,2 * 6,0"),
+        ("0 9 * * 7-2", "0 9 * * 0,1,2"),
+        ("0 9-17 L * 5-7", "0 9-17 L * 5-7"),
+        ("@every 1w", "every 604800"),
+    ],
+)
+def test_a_rule_is_stored_as_the_workers_of_a_release_read_it(typed: str, stored: str) -> None:
+    assert check_rule(typed, "UTC", 0).text == stored

@@ -8,6 +8,7 @@ import time
 
 import psycopg
 import pytest
+from sqlalchemy import make_url
 
 from osprotocol import connect
 from osprotocol._clock import SystemClock
@@ -176,3 +177,14 @@ def test_the_doctor_names_a_transaction_that_holds_the_feed_back(
         time.sleep(0.01)
         level, message = findings(url)["transactions"]
         assert (level, f"pg_terminate_backend({idle.info.backend_pid})" in message) == ("bad", True)
+
+
+async def test_a_url_object_of_sqlalchemy_brings_its_password(server: Server) -> None:
+    """Its text does not, and the error says so."""
+    with server.asking_for_passwords():
+        sql(server, "CREATE ROLE alchemist LOGIN SUPERUSER PASSWORD 'p@ss /w?rd%'")
+        url = make_url(f"{server.url}?schema={new_schema()}&ssl=prefer&prepared_statement_cache_size=0")
+        url = url.set(drivername="postgresql+asyncpg", username="alchemist", password="p@ss /w?rd%")
+        async with connect(url, worker=False) as client:
+            assert not (await client.runs()).items
+        assert "pass the URL itself" in refusal(str(url))

@@ -136,6 +136,16 @@ def test_a_local_file_system_is_taken(tmp_path: Path, monkeypatch: pytest.Monkey
     check_filesystem(tmp_path)
 
 
+@pytest.mark.parametrize("kind", ["virtiofs", "fakeowner"])
+async def test_a_folder_of_docker_desktop_gets_a_warning(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, kind: str
+) -> None:
+    """Releases took it, so it still opens."""
+    monkeypatch.setattr(database, "filesystem_of", lambda path: kind)
+    async with connect(tmp_path / "runs.db", worker=False):
+        assert f"shares with its host ({kind})" in caplog.text
+
+
 def test_who_knows_better_may_insist(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """With an environment variable that says what it is."""
     monkeypatch.setattr(database, "filesystem_of", lambda path: "nfs")

@@ -77,7 +77,7 @@ def read_address(url: str) -> Address:
     if any(PASSWORD_SETTING.search(text) for text in in_plain_sight):
         raise _invalid("has password= inside another part; put '?' before the first parameter and '&' before others")
     if not _SCHEMA.fullmatch(schema):
-        raise InvalidOptionError("url", "the schema name is not valid; use up to 50 of a-z, 0-9 and _")
+        raise InvalidOptionError("url", f"the schema name {schema[:80]!r} is not valid; use a-z, 0-9 and _")
 
     is_ambiguous = "@" in (database or "")
     if is_postgres(listen):

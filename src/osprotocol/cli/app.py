@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
 from contextlib import suppress
 from importlib import import_module
@@ -94,7 +95,7 @@ def invoke(arguments: list[str]) -> int:
         if type(error).__name__ == "NoArgsIsHelpError":
             say(error.format_message())
         else:
-            problem = _without_passwords(error.format_message(), arguments)
+            problem = _up_to_passwords(error.format_message(), arguments)
             _tell("usage", f"{clean(problem).removesuffix('.')}; see 'osp --help'", as_json)
         return ExitCode.USAGE
     except (OSProtocolError, CommandError) as error:
@@ -128,6 +129,15 @@ def _fill_closed_streams() -> None:
             os.fstat(descriptor)
         except OSError:
             os.open(os.devnull, os.O_RDWR)  # the lowest free number, which is this one
+
+
+def _up_to_passwords(message: str, arguments: list[str]) -> str:
+    """End an error of Typer where it begins to repeat an argument with a password, which it escapes in its own way."""
+    for word in filter(may_have_password, arguments):
+        start = re.search(r"\w+", word.partition("=")[2] if word.startswith("--") else word)
+        if start is not None and (found := re.search(rf"\b{start[0]}\b", message)):
+            message = message[: found.start()].rstrip("('\" ") + f" {_HIDDEN}"
+    return message
 
 
 def _without_passwords(message: str, arguments: list[str]) -> str:

@@ -11,6 +11,7 @@ from django.conf import settings
 from django.core import checks
 from django.core.management import CommandError, call_command
 from django.test import override_settings
+from sqlalchemy import make_url
 
 django.setup()
 
@@ -40,6 +41,7 @@ facts = {
         "right": problems(deploy=True),
         **{name: problems(**{name: "x"}) for name in ("OSP_ULR", "OSPROTOCOL_URL", "OSP_WORKERS")},
         "scheme": problems(OSP_URL="mysql://127.0.0.1/runs"),
+        "object": problems(deploy=True, OSP_URL=make_url("postgresql+psycopg://app:secret@127.0.0.1/runs")),
         "type": problems(OSP_URL=5),
         "same file": problems(OSP_URL=settings.DATABASES["default"]["NAME"]),
         "token": problems(OSP_TOKEN="secret"),
@@ -49,5 +51,7 @@ facts = {
 }
 with override_settings(OSP_URL="other.db"):
     facts["override"] = [os.environ["OSP_URL"]]
+with override_settings(OSP_URL=make_url("postgresql+asyncpg://app:secret@127.0.0.1/runs")):
+    facts["url object"] = os.environ["OSP_URL"]
 facts["override"].append(Path(os.environ["OSP_URL"]).name)
 sys.stdout.write(json.dumps(facts))
