@@ -6,6 +6,7 @@ import ast
 import difflib
 import importlib
 import importlib.util
+import os
 import sys
 import traceback
 from collections.abc import Sequence
@@ -98,7 +99,7 @@ def _has_workflows(module: ModuleType | None) -> bool:
 
 
 def _split(target: str) -> tuple[str, str | None]:
-    if "://" in target or (may_have_password(target) and not Path(target.rpartition(":")[0]).exists()):
+    if "://" in target or (may_have_password(target) and not os.path.isfile(target.rpartition(":")[0])):
         raise CommandError(
             "a URL is not a target; pass it with --db, and use module:workflow or file.py:workflow", _CODE
         )
