@@ -456,7 +456,7 @@ def filter_of(
         text=text,
         started_after=started_after,
         started_before=started_before,
-        parent_id=parent,
+        parent_id=parent and typed_id(parent),
         continued=continued,
         children=children,
         ended_after=ended_after,

@@ -7,7 +7,7 @@ from contextvars import ContextVar
 from typing import Any, TypeVar
 
 from osprotocol import _compat, _limits
-from osprotocol._ids import check_name
+from osprotocol._ids import check_name, typed_id
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.request_checks import approval_text
 from osprotocol._values.attachments import Attachment
@@ -109,7 +109,9 @@ class Responder:
     ) -> Request:
         """Send one person's vote; see `Execution.approve`."""
         person, text = self._engine.person if by is None else by, approval_text(value, "value of approve", is_read=True)
-        vote = c.Vote(person, approved, request_id, check_text(reason, "reason"), seen, channel, text)
+        vote = c.Vote(
+            person, approved, request_id and typed_id(request_id), check_text(reason, "reason"), seen, channel, text
+        )
         return await self._send(vote)
 
     async def respond(self, value: Any, request_id: str | None, by: str | None, seen: str | None) -> Request:
@@ -122,12 +124,12 @@ class Responder:
             raise InvalidAnswerError(self._run_id, request_id or "", error.problems) from None
         parse(text, "answer")
         person = self._engine.person if by is None else by
-        return await self._send(c.Respond(person, text, request_id, seen))
+        return await self._send(c.Respond(person, text, request_id and typed_id(request_id), seen))
 
     async def delegate(self, to: str, reason: str | None, request_id: str | None, by: str | None) -> Request:
         """Let another person answer on behalf of `by`; see `Execution.delegate`."""
         person = self._engine.person if by is None else by
-        command = c.Delegate(person, to, request_id, check_text(reason, "reason"))
+        command = c.Delegate(person, to, request_id and typed_id(request_id), check_text(reason, "reason"))
         return self._answered_request(await execute(self._engine, self._run_id, command))
 
     async def read_file(self, request_id: str, attachment: Attachment) -> File:

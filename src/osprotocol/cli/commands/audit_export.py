@@ -34,7 +34,9 @@ async def audit_export(
     ] = None,
     format: Annotated[
         Literal["ndjson", "csv"],
-        typer.Option("--format", help="ndjson has a line for each request, csv a row for each vote."),
+        typer.Option(
+            "--format", case_sensitive=False, help="ndjson has a line for each request, csv a row for each vote."
+        ),
     ] = "ndjson",
     delimiter: Annotated[
         str | None,

@@ -55,6 +55,7 @@ async def inbox(
     closed: Annotated[bool, typer.Option("--closed", help="Closed requests instead of open ones.")] = False,
 ) -> None:
     """List open requests, oldest first."""
+    kind = kind and kind.lower()
     if kind not in (None, "approval", "input", "attention"):
         raise CommandError(f"--kind: must be approval, input or attention, not {kind!r}")
     async with session.connect() as client:

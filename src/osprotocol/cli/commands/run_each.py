@@ -55,7 +55,11 @@ def _read_inputs(workflow: Workflow[..., Any], file: str) -> list[bytes]:
         try:
             inputs.append(workflow.parameters.dump_given(parse(line, what)))
         except InvalidValueError as error:
-            problems = tuple((path, text.replace("at line 1 column", "at column")) for path, text in error.problems)
+            advice = "; --each needs one JSON value on each line"
+            problems = tuple(
+                (path, re.sub(r"at line 1 (column \d+)", rf"at \1{advice}", problem))
+                for path, problem in error.problems
+            )
             raise InvalidValueError(what, problems) from None
     if len(inputs) > _limits.MANY_STARTS:
         raise LimitExceededError(f"inputs in {file}", len(inputs), "MANY_STARTS", _limits.MANY_STARTS)

@@ -419,3 +419,8 @@ def test_no_entries_break_a_form(pair: tuple[dict[str, Any], Any], entries: dict
     """Whatever a browser sends is read or refused, and shown again."""
     reading = read(pair[0], entries)
     Form(pair[0], entries, reading.problems)
+
+
+@pytest.mark.parametrize("text", ["1h 30m", "90 Min", "5400", "pt90m", "PT1H30M"])
+def test_a_duration_is_read_as_people_type_it(text: str) -> None:
+    assert read(schema_of(dt.timedelta), {"v": [text]}).value == "PT1H30M"

@@ -26,6 +26,7 @@ _MAX_ONE_LINE_CHARACTERS = 160
 _LONG_FORMATS = ("textarea", "multi-line", "multiline", "markdown", "html")
 _KINDS_BY_FORMAT = {
     "date-time": "moment",
+    "duration": "text",
     "email": "email",
     "date": "date",
     "time": "time",
