@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import ssl
 from email import message_from_bytes, policy
 from email.message import EmailMessage
 from types import TracebackType
@@ -23,10 +24,13 @@ class MailServer:
     Attributes:
         answer: to each message.
         envelopes: the sender and the recipients of each message.
+        password: that it accepts.
     """
 
-    def __init__(self, answer: str = "250 OK") -> None:
-        self.answer = answer
+    def __init__(self, answer: str = "250 OK", *, tls: ssl.SSLContext | None = None, **options: Any) -> None:
+        """With `tls`, a connection is encrypted from its start. The options are those of aiosmtpd."""
+        self.answer, self.password = answer, PASSWORD
+        self._tls, self._options = tls, {"auth_require_tls": False, **options}
         self.envelopes: list[tuple[str | None, list[str]]] = []
         self._conversations: list[SMTP] = []
         self._received: asyncio.Queue[EmailMessage] = asyncio.Queue()
@@ -34,13 +38,13 @@ class MailServer:
     async def __aenter__(self) -> Self:
         def check(server: Any, session: Session, envelope: Envelope, mechanism: str, given: Any) -> AuthResult:
             assert isinstance(given, LoginPassword)
-            return AuthResult(success=given.password.decode() == PASSWORD, handled=False)
+            return AuthResult(success=given.password.decode() == self.password, handled=False)
 
         def new() -> SMTP:
-            self._conversations.append(SMTP(self, hostname="mail.test", authenticator=check, auth_require_tls=False))
+            self._conversations.append(SMTP(self, hostname="mail.test", authenticator=check, **self._options))
             return self._conversations[-1]
 
-        self._server = await asyncio.get_running_loop().create_server(new, "127.0.0.1", 0)
+        self._server = await asyncio.get_running_loop().create_server(new, "127.0.0.1", 0, ssl=self._tls)
         self.port: int = self._server.sockets[0].getsockname()[1]
         return self
 

@@ -506,7 +506,7 @@ class CurrentStep(ABC):
     def callback_url(self, name: str) -> str:
         """Return a URL for a service that answers later. What it posts there becomes a message to the run.
 
-        The workflow receives the JSON body with ``ctx.wait_for_message(name, Type)``. The same body counts only once.
+        The workflow receives the JSON or form with ``ctx.wait_for_message(name, Type)``. A repeat counts only once.
         Keep the URL secret: everyone who knows it can send the message.
 
         Raises:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 from typing import Any
 
 from pydantic_core import from_json
@@ -26,10 +27,29 @@ def parse(data: bytes | str, what: str, *, limit: int = _limits.VALUE_BYTES, nam
         value = from_json(data, allow_inf_nan=False)
     except (ValueError, TypeError) as error:  # a lone surrogate in a `str` is told as a wrong type
         raise InvalidValueError(what, (("$", f"is not JSON: {error}"),)) from None
-    problem = find_problem(value) or _find_repeated(data)
+    problem = (None if _is_shallow_and_finite(value) else find_problem(value)) or _find_repeated(data)
     if problem is not None:
         raise InvalidValueError(what, (problem,))
     return value
+
+
+def _is_shallow_and_finite(value: Any) -> bool:
+    """Parsed JSON can have no other problem. This builds no paths, and is several times as fast as `find_problem`."""
+    level = [value]
+    for _ in range(_limits.JSON_DEPTH):
+        below: list[Any] = []
+        for one in level:
+            kind = type(one)
+            if kind is dict:
+                below += one.values()
+            elif kind is list:
+                below += one
+            elif kind is float and not math.isfinite(one):
+                return False
+        if not below:
+            return True
+        level = below
+    return False
 
 
 class _Pairs(list[tuple[str, Any]]):

@@ -21,7 +21,7 @@ def _standard(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str
     """Standard Webhooks: id, time and body are signed."""
     told, at = headers.get("webhook-id", ""), headers.get("webhook-timestamp", "")
     _match((sign(secret, told, at, body),), headers.get("webhook-signature", "").split())
-    return told, _seconds(at)
+    return told or _digest(body), _seconds(at)
 
 
 def _stripe(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, int]:

@@ -5,13 +5,15 @@ from __future__ import annotations
 import json
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
-from osprotocol import Context, connect, workflow
+from osprotocol import Context, connect, testing, workflow
 from osprotocol._clock import US_PER_S
+from osprotocol._services.background import SendResult
 from osprotocol._services.services import Services
-from osprotocol._services.webhooks.dispatcher import WebhookSupervisor
+from osprotocol._services.webhooks.dispatcher import WebhookDispatcher, WebhookSupervisor
 from osprotocol.client import Client
 from osprotocol.server.outbound.webhooks import WebhookSender
 from tests.processes.waiting import until_it
@@ -45,6 +47,26 @@ async def told_all(services: Services) -> bool:
 
 async def is_off(services: Services) -> bool:
     return (await services.webhooks.info("ci")).off_at is not None
+
+
+async def test_retry_after_holds_back_the_messages_of_all_runs() -> None:
+    async with testing.connect(autojump=False) as client:
+        tried = list[str]()
+
+        async def send(webhook: Any, deliveries: list[Any]) -> list[SendResult]:
+            tried.extend(one.id for one in deliveries)
+            return [SendResult("answered 429", wait_us=600 * US_PER_S) for _ in deliveries]
+
+        await services_of(client).webhooks.set(
+            "ci", "https://ci.example.org", ("run.started",), private=False, by="ann"
+        )
+        dispatcher, counts = WebhookDispatcher(engine_of(client).database, "ci", send, ADDRESS), list[int]()
+        for seconds in (0, 599, 1):
+            await client.clock.advance(timedelta(seconds=seconds))
+            await quick.start()
+            await dispatcher.work()
+            counts.append(len(tried))
+        assert counts == [1, 1, 4]
 
 
 async def test_a_run_is_told_in_order_signed_and_without_its_data(tmp_path: Path) -> None:

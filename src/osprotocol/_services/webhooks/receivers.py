@@ -61,6 +61,13 @@ class Receivers:
 
         await self._database.write(put)
 
+    async def record_skipped(self, name: str, delivery: str, event: str | None, reason: str) -> None:
+        """Add an audit record for a delivery that was acknowledged, but became neither a run nor a message."""
+        detail = {"receiver": name, "delivery": delivery, "event": event, "reason": reason}
+        await self._database.write(
+            lambda transaction: transaction.audit("receiver.skip", None, None, detail, by=f"webhook:{name}")
+        )
+
     async def delete(self, name: str, *, by: str) -> None:
         """Delete a receiver.
 

@@ -36,7 +36,7 @@ async def receiver_add(
     key: Annotated[
         str | None,
         typer.Option(
-            "--key", metavar="PATH", help="Path of the message's key in the JSON body, such as data.order.id."
+            "--key", metavar="PATH", help="Path of the message's key in the JSON or form, such as data.order.id."
         ),
     ] = None,
     start: Annotated[

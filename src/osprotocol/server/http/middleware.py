@@ -29,6 +29,7 @@ from osprotocol.errors import EngineClosedError, LimitExceededError, NotPermitte
 from osprotocol.server.auth import csrf
 from osprotocol.server.auth.permissions import Permission
 from osprotocol.server.http.problems import error_response, http_problem
+from osprotocol.server.inbound.access import is_expected
 from osprotocol.server.settings import ServerSettings
 
 JSON_PATHS = ("/api/", "/mcp", "/a2a")
@@ -37,6 +38,8 @@ BODY_BYTES = _limits.PAYLOAD_BYTES + 65_536
 """The maximum body size: a payload and its envelope."""
 LARGE_BODY_BYTES = _limits.VALUE_BYTES + 65_536
 """The maximum body size for a token that may pass values to runs. One such request is handled at a time."""
+WEBHOOK_BODY_BYTES = 50 * 1_048_576
+"""The maximum body size at a receiver or a callback URL. GitHub sends up to 25 MB, which grow as a form."""
 _LARGE_BODY_PERMISSIONS = (Permission.START, Permission.RESPOND, Permission.STEER)
 SMALL_BYTES = 65_536
 ARRIVING_BYTES = 64 * 1_048_576
@@ -153,10 +156,11 @@ class SecurityMiddleware:
                     max_bytes = await self._max_body_bytes(scope)
                 if size > max_bytes:
                     return error_response(LimitExceededError("body of the request", size, "BODY_BYTES", max_bytes))
-                if max_bytes == BODY_BYTES:
+                is_counted = not scope.get(_HOLDS_LARGE_LOCK)
+                if is_counted:
                     counted += len(part)
                     self._arriving_bytes += len(part)
-                if size > SMALL_BYTES and max_bytes == BODY_BYTES and self._arriving_bytes > ARRIVING_BYTES:
+                if size > SMALL_BYTES and is_counted and self._arriving_bytes > ARRIVING_BYTES:
                     return http_problem(503, "too many large requests at the same time", {"Retry-After": "1"})
                 parts.append(part)
                 if not message.get("more_body", False):
@@ -167,6 +171,9 @@ class SecurityMiddleware:
     async def _max_body_bytes(self, scope: Scope) -> int:
         """Return the maximum body size of a request, which depends on its token. A large one takes the lock."""
         request = Request(scope)
+        if scope["path"].startswith("/webhooks/"):
+            services, token = request.app.state.shared.services, request.query_params.get("token", "")
+            return WEBHOOK_BODY_BYTES if await is_expected(services, scope["path"], token) else BODY_BYTES
         if not scope["path"].startswith("/api/") or "authorization" not in request.headers:
             return BODY_BYTES
         try:

@@ -1,42 +1,76 @@
-"""Webhooks that come in: signed deliveries of other services become messages or runs."""
+"""Incoming webhooks: deliveries of other services become messages or runs.
+
+A sender repeats whatever gets no 2xx, Stripe for days. So only a request that a repeat could cure, or that is not the
+sender's, gets an error.
+"""
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
-import hmac
 import logging
-from typing import Annotated, Any
+from collections.abc import Callable
+from functools import partial
+from typing import Annotated, Any, NamedTuple, TypeVar
 
 from fastapi import Query, Request
 from starlette.responses import Response
 
+from osprotocol import _limits
 from osprotocol import errors as e
 from osprotocol._client.responder import message_of
 from osprotocol._clock import US_PER_S
+from osprotocol._error_log import describe
+from osprotocol._ids import derived_id
 from osprotocol._services.webhooks.receivers import Receiver
-from osprotocol._store.callback_urls import SECRET, token_of
-from osprotocol._values.json import decode
-from osprotocol._values.parsing import parse
-from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.run import RunOptions
 from osprotocol.server.auth.permissions import Permission, allow
-from osprotocol.server.http.middleware import BODY_BYTES
 from osprotocol.server.http.openapi import responses_of
-from osprotocol.server.http.responses import reply
+from osprotocol.server.inbound.access import is_callback_token
+from osprotocol.server.inbound.bodies import read_body
+from osprotocol.server.inbound.events import (
+    Received,
+    Skipped,
+    acknowledgement,
+    event_id,
+    event_name,
+    handshake_response,
+)
 from osprotocol.server.routes import api_router
 from osprotocol.server.signatures import check_signature
 from osprotocol.server.state import Here, ScopedState
 from osprotocol.workflow import find_workflow
 
+T = TypeVar("T")
+
 _log = logging.getLogger("osprotocol.server")
 
 router = api_router("receivers", prefix="")
 
+Envelope = Annotated[bool, Query(description="Pass on an object with `event`, `id` and `body` in place of the body.")]
 
-class Received(Wire):
-    """The number of waiting runs that received the webhook. It is also kept for runs that wait for it later."""
 
-    runs: int
+class _Delivery(NamedTuple):
+    """An authenticated webhook.
+
+    Attributes:
+        id: the sender's name for it, which its repeats share.
+        event: the name of its event.
+        body: its value.
+        has_envelope: the workflow gets all three, and not only the body.
+        size: of the body, in bytes.
+    """
+
+    id: str
+    event: str | None
+    body: Any
+    has_envelope: bool
+    size: int
+
+    @property
+    def value(self) -> Any:
+        """What the workflow gets."""
+        return {"event": self.event, "id": self.id, "body": self.body} if self.has_envelope else self.body
 
 
 @router.post(
@@ -44,13 +78,19 @@ class Received(Wire):
     dependencies=[allow(Permission.PUBLIC)],
     responses=responses_of(Received, e.ReceiverNotFoundError, e.InvalidSignatureError, e.InvalidValueError),
 )
-async def receive_webhook(name: str, here: Here, request: Request) -> Response:
-    """Receive a webhook from another service, signed with the receiver's secret. Repeated deliveries count once."""
-    receiver, body = await here.services.receivers.find(name), await request.body()
+async def receive_webhook(name: str, here: Here, request: Request, envelope: Envelope = False) -> Response:
+    """Receive JSON or a form from another service, signed with the receiver's secret. A repeat counts once."""
+    receiver, body, headers = await here.services.receivers.find(name), await request.body(), request.headers
     now_s = here.services.clock.now() // US_PER_S
-    delivery = check_signature(receiver.scheme, receiver.secret, request.headers, body, now_s)
-    parse(body, "body", limit=BODY_BYTES, name="BODY_BYTES")
-    return reply(Received(runs=await _take(here, receiver, delivery, decode(body))))
+    signed_id = check_signature(receiver.scheme, receiver.secret, headers, body, now_s)
+    value = await _read(request)
+    if (response := handshake_response(request, value)) is not None:
+        return response
+    id = (event_id(headers, None) if receiver.scheme == "github" else None) or signed_id
+    delivery = _Delivery(id, event_name(headers, value), value, envelope, len(body))
+    if receiver.workflow is None:
+        return acknowledgement(request, await _send(here, receiver, delivery, signed_id))
+    return acknowledgement(request, await _start(here, receiver, receiver.workflow, delivery, signed_id))
 
 
 @router.post(
@@ -64,30 +104,75 @@ async def receive_callback(
     here: Here,
     request: Request,
     token: Annotated[str, Query(description="The token in the URL.")] = "",
+    envelope: Envelope = False,
 ) -> Response:
-    """Receive the answer of a service at the ``callback_url`` of a step. The same body counts once."""
-    secret, body = await here.services.settings.get(SECRET), await request.body()
-    if secret is None or not hmac.compare_digest(token.encode(), token_of(secret, key, name).encode()):
+    """Receive JSON or a form at the ``callback_url`` of a step. A repeat counts once."""
+    if not await is_callback_token(here.services, key, name, token):
         raise e.InvalidSignatureError("the URL was not created by a step")
-    parse(body or b"null", "body", limit=BODY_BYTES, name="BODY_BYTES")
-    delivery = f"{key}/{hashlib.sha256(body).hexdigest()}"
-    message = message_of(name, decode(body or b"null"), key, delivery, "callback-url")
-    return reply(Received(runs=await here.unscoped.engine.send(message)))
+    body, value = await request.body(), await _read(request)
+    if (response := handshake_response(request, value)) is not None:
+        return response
+    id = event_id(request.headers, value) or hashlib.sha256(body).hexdigest()
+    delivery = _Delivery(id, event_name(request.headers, value), value, envelope, len(body))
+    message = await _convert(len(body), partial(message_of, name, delivery.value, key, f"{key}/{id}", "callback-url"))
+    return acknowledgement(request, Received(runs=await here.unscoped.engine.send(message)))
 
 
-async def _take(here: ScopedState, receiver: Receiver, delivery: str, value: Any) -> int:
-    engine, by = here.unscoped.engine, f"webhook:{receiver.name}"
-    if receiver.workflow is not None:
-        workflow = find_workflow(receiver.workflow)
-        options = RunOptions(idempotency_key=f"{receiver.name}/{delivery}"[:256], labels={"webhook": receiver.name})
-        await engine.start(workflow, workflow.parameters.dump((value,), {}), options)
-        return 1
-    key = value_at(value, receiver.key_path) if receiver.key_path is not None else ""
+async def _read(request: Request) -> Any:
+    body = await request.body()
+    return await _convert(len(body), partial(read_body, body, request.headers.get("content-type", "")))
+
+
+async def _convert(size: int, job: Callable[[], T]) -> T:
+    """Do work that grows with a body; for a large one in a thread, so that runs and other requests continue."""
+    return await asyncio.to_thread(job) if size > _limits.PAYLOAD_BYTES else job()
+
+
+async def _send(here: ScopedState, receiver: Receiver, delivery: _Delivery, signed_id: str) -> Received:
+    key = value_at(delivery.body, receiver.key_path) if receiver.key_path is not None else ""
     if key is None:
-        # A service sends more than one kind of event to an address, and would send what is refused again.
-        _log.warning("webhook %s, %s: the body has no value at %s", receiver.name, delivery, receiver.key_path)
-        return 0
-    return await engine.send(message_of(receiver.name, value, str(key), delivery, by))
+        return await _skip(here, receiver, delivery, f"the body has no value at {receiver.key_path}")
+    compose = partial(message_of, receiver.name, delivery.value, str(key), signed_id, f"webhook:{receiver.name}")
+    return Received(runs=await here.unscoped.engine.send(await _convert(delivery.size, compose)))
+
+
+async def _start(here: ScopedState, receiver: Receiver, name: str, delivery: _Delivery, signed_id: str) -> Received:
+    workflow, key = find_workflow(name), f"{receiver.name}/{signed_id}"
+    if len(key) > _limits.IDEMPOTENCY_KEY_CHARACTERS:
+        key = f"{receiver.name}/{hashlib.sha256(signed_id.encode()).hexdigest()}"
+    labels = {"webhook": receiver.name, "delivery": delivery.id[: _limits.LABEL_VALUE_CHARACTERS]}
+    if await _has_run(here, name, key, None if delivery.id == signed_id else labels):
+        return Received(runs=0)
+    try:
+        data = await _convert(delivery.size, partial(workflow.parameters.dump, (delivery.value,), {}))
+    except e.InvalidValueError as error:
+        return await _skip(here, receiver, delivery, describe(error))
+    labels |= {} if delivery.event is None else {"event": delivery.event}
+    # A label that the workflow sets itself keeps its value.
+    labels = {
+        label: text for label, text in labels.items() if label == "webhook" or label not in workflow.options.labels
+    }
+    try:
+        await here.unscoped.engine.start(workflow, data, RunOptions(idempotency_key=key, labels=labels))
+    except e.IdempotencyConflictError:  # a repeat with another body has arrived at the same time
+        return Received(runs=0)
+    return Received(runs=1)
+
+
+async def _has_run(here: ScopedState, workflow: str, key: str, labels: dict[str, str] | None) -> bool:
+    """Return whether a delivery has started a run: by its signed id, or by the labels with GitHub's unsigned one."""
+    try:
+        await here.unscoped.engine.find(derived_id(workflow, key))
+    except e.RunNotFoundError:
+        return labels is not None and bool((await here.unscoped.client.runs(label=labels, limit=1)).items)
+    return True
+
+
+async def _skip(here: ScopedState, receiver: Receiver, delivery: _Delivery, reason: str) -> Skipped:
+    """Acknowledge an event that does not fit, and record it. Its id stays unused, so it can be sent again."""
+    await here.services.receivers.record_skipped(receiver.name, delivery.id, delivery.event, reason)
+    _log.warning("receiver %s skipped delivery %r of event %r: %s", receiver.name, delivery.id, delivery.event, reason)
+    return Skipped(runs=0, skipped=reason)
 
 
 def value_at(value: Any, path: str) -> Any:

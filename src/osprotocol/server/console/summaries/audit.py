@@ -48,6 +48,7 @@ _VERB_AND_TARGET_BY_ACTION = {
     "device.add": ("switched on notifications on", "device"),
     "device.remove": ("switched off notifications on device", "device"),
     "receiver.set": ("set receiver", "receiver"),
+    "receiver.skip": ("skipped delivery", "delivery"),
     "receiver.delete": ("deleted receiver", "receiver"),
     "webhook.set": ("set webhook", "webhook"),
     "webhook.on": ("switched on webhook", "webhook"),

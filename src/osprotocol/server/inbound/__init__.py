@@ -1,0 +1,1 @@
+"""What other services post to receivers and callback URLs: bodies, events and handshakes."""

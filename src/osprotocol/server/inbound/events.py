@@ -1,0 +1,75 @@
+"""What an incoming webhook says of itself: the name of its event, its id, and whether it only tests the URL."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from starlette.requests import Request
+from starlette.responses import JSONResponse, PlainTextResponse, Response
+
+from osprotocol import _limits
+from osprotocol.protocol._wire import Wire
+
+_NAME_HEADERS: Final = ("x-github-event", "x-gitlab-event", "x-event-key", "x-shopify-topic", "ce-type")
+_ID_HEADERS: Final = ("webhook-id", "svix-id", "x-github-delivery", "i-twilio-idempotency-token", "idempotency-key")
+_PINGS: Final = (("x-github-event", "ping"), ("x-event-key", "diagnostics:ping"))
+_EMPTY_TWIML: Final = '<?xml version="1.0" encoding="UTF-8"?><Response/>'
+
+
+class Received(Wire):
+    """How many runs the webhook started or reached. A message is also kept for runs that wait for it later."""
+
+    runs: int
+
+
+class Skipped(Received):
+    """A webhook that is acknowledged, but does not fit its receiver."""
+
+    skipped: str
+
+
+def event_name(headers: Mapping[str, str], value: Any) -> str | None:
+    """Return the name of the event, from a header or from the ``type`` in the body; None if it has none."""
+    named = (*map(headers.get, _NAME_HEADERS), value.get("type") if isinstance(value, dict) else None)
+    return next((one for one in named if _is_short_text(one)), None)
+
+
+def event_id(headers: Mapping[str, str], value: Any) -> str | None:
+    """Return the id that every repeat of the event has; None if the sender names none.
+
+    A plain ``id`` in the body is not one: it is often that of a job, and the same in all its events.
+    """
+    named = [*map(headers.get, _ID_HEADERS)]
+    match value:
+        case {"object": "event", "id": id} | {"type": "event_callback", "event_id": id}:  # Stripe, Slack
+            named.append(id)
+    return next((one for one in named if _is_short_text(one)), None)
+
+
+def _is_short_text(value: object) -> bool:
+    return isinstance(value, str) and 0 < len(value) <= _limits.LABEL_VALUE_CHARACTERS and value.isprintable()
+
+
+def handshake_response(request: Request, value: Any) -> Response | None:
+    """Return what a sender expects if it only tests the URL; None for an event."""
+    headers = request.headers
+    if "validationToken" in request.query_params:  # Microsoft Graph
+        return PlainTextResponse(request.query_params["validationToken"])
+    if any(headers.get(name) == event for name, event in _PINGS):  # GitHub, Bitbucket
+        return acknowledgement(request, Received(runs=0))
+    match value:
+        case {"type": "url_verification", "challenge": str(challenge)}:  # Slack
+            return PlainTextResponse(challenge)
+        case {"ssl_check": "1"} | {"type": "v2.core.event_destination.ping"}:  # Slack, Stripe
+            return acknowledgement(request, Received(runs=0))
+        case [{"eventType": "Microsoft.EventGrid.SubscriptionValidationEvent", "data": {"validationCode": str(code)}}]:
+            return JSONResponse({"validationResponse": code})
+    return None
+
+
+def acknowledgement(request: Request, received: Received) -> Response:
+    """Return the response to an event. Twilio executes its body, and Slack shows it to the person."""
+    if "x-twilio-signature" in request.headers:
+        return Response(_EMPTY_TWIML, media_type="text/xml")
+    return Response() if "x-slack-signature" in request.headers else JSONResponse(received.model_dump())
