@@ -15,15 +15,18 @@ import requests
 
 from osprotocol._http.documents import fetch
 from osprotocol._services.background import SendResult
+from osprotocol._services.notifications.devices import Device
 from osprotocol.errors import EngineError, InvalidOptionError
 from osprotocol.server.channels.apprise import AppriseSender
 from osprotocol.server.channels.slack.api import Slack
 from osprotocol.server.outbound.http import Poster
 from osprotocol.server.outbound.proxy import OutgoingProxy, proxy_for
+from osprotocol.server.outbound.push import push
 from osprotocol.server.settings import SlackSettings
 from tests.certificates import server_context
 from tests.receiving import Receiving
 from tests.server.channels.test_channels import letter, settings
+from tests.server.outbound.test_push import AUTH, BROWSER
 
 SIGNED_IN = f"Basic {b64encode(b'ann:p@ss').decode()}"
 
@@ -118,6 +121,15 @@ async def test_webhooks_ignore_the_proxy_of_the_environment(monkeypatch: pytest.
         monkeypatch.setenv("http_proxy", at(proxy.port).url)
         await post(inside.url, None, private=True)
         assert (proxy.connections, inside.connections) == (0, 1)
+
+
+async def test_web_push_uses_it_and_learns_how_long_to_wait() -> None:
+    async with Receiving(429, "Retry-After: 7\r\n") as proxy:
+        device = Device("x", "ann", "phone", "http://push.example.org/d", BROWSER, AUTH, 0)
+        result = await push(
+            device, "Pay?", "/", secret="s", address="https://runs.example", now=0, proxy=at(proxy.port)
+        )
+        assert ((await proxy.next()).path, result.wait_us) == (device.endpoint, 7_000_000)
 
 
 async def test_sign_in_and_slack_use_it() -> None:
