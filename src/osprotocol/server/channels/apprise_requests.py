@@ -49,7 +49,7 @@ def _request(self: Session, method: Any, url: Any, *args: Any, **options: Any) -
     return response
 
 
-Session.request = _request  # type: ignore[method-assign, assignment]
+Session.request = _request  # type: ignore[method-assign]
 
 
 @contextmanager

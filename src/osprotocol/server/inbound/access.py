@@ -29,4 +29,5 @@ async def is_expected(services: Services, path: str, token: str) -> bool:
             except ReceiverNotFoundError:
                 return False
             return True
-    return False
+        case _:
+            return False

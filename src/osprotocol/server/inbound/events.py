@@ -44,6 +44,8 @@ def event_id(headers: Mapping[str, str], value: Any) -> str | None:
     match value:
         case {"object": "event", "id": id} | {"type": "event_callback", "event_id": id}:  # Stripe, Slack
             named.append(id)
+        case _:
+            pass
     return next((one for one in named if _is_short_text(one)), None)
 
 
@@ -65,7 +67,8 @@ def handshake_response(request: Request, value: Any) -> Response | None:
             return acknowledgement(request, Received(runs=0))
         case [{"eventType": "Microsoft.EventGrid.SubscriptionValidationEvent", "data": {"validationCode": str(code)}}]:
             return JSONResponse({"validationResponse": code})
-    return None
+        case _:
+            return None
 
 
 def acknowledgement(request: Request, received: Received) -> Response:
