@@ -113,6 +113,8 @@ BLOCKED_LOOP_MS: Final = 1_000
 """The time that a step may block the event loop."""
 SILENT_WORKER_MS: Final = 10_000
 """The time that the event loop of a worker may stand still while it holds runs, or after a heartbeat was due."""
+STALLED_WORKER_MS: Final = 60_000
+"""The time for which the event loop of a worker may be blocked before its liveness probe fails."""
 IDLE_HEARTBEAT_MS: Final = 30_000
 """The time between two heartbeats of a worker that holds no runs."""
 REHEARSAL_MS: Final = 10_000

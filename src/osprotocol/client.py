@@ -347,10 +347,21 @@ class Client:
         """
         await self._engine.delete(run_id)
 
-    async def prune(self, *, older_than: float | timedelta | datetime) -> int:
+    async def prune(
+        self,
+        *,
+        older_than: float | timedelta | datetime,
+        workflow: str | Workflow[..., Any] | None = None,
+        label: Labels | None = None,
+    ) -> int:
         """Delete final runs that ended before a time, or longer ago than a duration. Returns their number.
 
-        A number is seconds. A child run goes with its parent, or by itself once the parent is in a later chapter.
+        A child run goes with its parent, or by itself once the parent is in a later chapter.
+
+        Args:
+            older_than: a time with a time zone, or a duration. A number is seconds.
+            workflow: only runs of this workflow.
+            label: only runs with these labels, as in `runs`.
         """
         if not isinstance(older_than, datetime | timedelta):
             seconds = older_than
@@ -359,7 +370,12 @@ class Client:
                 raise InvalidOptionError("older_than", f"must be at least 0 seconds, not {seconds}")
         if isinstance(older_than, datetime) and older_than.tzinfo is None:
             raise InvalidOptionError("older_than", "a datetime needs a time zone; add tzinfo, for example datetime.UTC")
-        return await self._engine.prune(older_than)
+        if workflow is None and label is None:
+            return await self._engine.prune(older_than)
+        only = filter_of(None, workflow, label, None)
+        if label is not None and not only.labels:
+            raise InvalidOptionError("label", "is empty; name a label, or leave it out to prune runs with any labels")
+        return await self._engine.prune(older_than, only)
 
     async def backup(self, target: str | Path) -> None:
         """Copy the whole database to a new file. Workers can keep running."""

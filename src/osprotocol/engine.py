@@ -405,8 +405,11 @@ class Engine(Protocol):
     async def delete(self, run_id: str) -> None:
         """Remove a final run, its children and everything of them."""
 
-    async def prune(self, older_than: datetime | timedelta) -> int:
-        """Remove the final runs that ended before an instant, or longer ago; gives how many."""
+    async def prune(self, older_than: datetime | timedelta, only: Filter | None = None) -> int:
+        """Remove the final runs that ended before an instant, or longer ago, and return their number.
+
+        With `only`, remove just the runs with its workflow and labels.
+        """
 
     async def backup(self, target: Path) -> None:
         """Copy everything while work goes on."""

@@ -70,6 +70,14 @@ class SharedClient(VirtualClient):
         return engine
 
 
+def connect_shared(url: str, *, worker: bool = True) -> SharedClient:
+    """As `testing.connect`, with a clock that only the test moves."""
+    made = connect(clock=SharedClock(), worker=worker)
+    client = SharedClient(clock=made.clock, people=made.people, ids=made.ids, path=Path(), settings=made._settings)
+    client.url = url
+    return client
+
+
 class PostgresHarness(EmbeddedHarness):
     """An engine in this process on a server.
 

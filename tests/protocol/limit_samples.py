@@ -64,6 +64,7 @@ BEYOND: Final[dict[str, type[e.OSProtocolError] | str]] = {
     "WARM_MS": "The copy is dropped.",
     "BLOCKED_LOOP_MS": "The log of the process has a warning.",
     "SILENT_WORKER_MS": "`osp doctor`, Today and the metrics show the worker as blocked.",
+    "STALLED_WORKER_MS": "`/healthz` of `osp worker --health` answers 503.",
     "IDLE_HEARTBEAT_MS": "The worker writes the next one.",
     "REHEARSAL_MS": "`osp check` reports the run.",
 }

@@ -84,7 +84,7 @@ async def test_of_a_deleted_run_the_votes_are_left() -> None:
         assert old["requestId"] == new["requestId"]
         assert (old["deleted"], old["status"], old["question"], old["payloadAsked"]) == (True, "rejected", None, None)
         assert [[(one["by"], one["reason"]) for one in entry["votes"]] for entry in (old, new)] == [
-            [("ann", "twice")],
+            [("ann", None)],  # the reason is deleted with its run
             [("bo", None)],
         ]
 

@@ -60,6 +60,10 @@ ALLOWED_SCANS = {
     "stop_webhooks": "all of them, in a copy",
     "stopped_runs": "only the index of open attention, when a worker joins",
     "whole_audit": "verifying all of it, in a thread",
+    "whole_audit_texts": "likewise",
+    "troubled_schedules": "all schedules, while somebody subscribes to problems",
+    "forget_orphaned_deliveries": "what webhooks have yet to get or have given up, once for each prune",
+    "ready_by_workflow": "only the index of ready runs, when metrics are asked for",
     "closed_between": "for an export, in a thread",
     "code_of_workers": "a table of processes, when workers come or go",
     "schedules_set_by": "all schedules, when workers come or go",
@@ -174,7 +178,7 @@ def test_every_table_is_strict() -> None:
     outside = ("messages", "taken", "schedules", "deleted_ticks", "receivers", "parts", "large_values", "large_uses")
     told = ("webhooks", "deliveries", "devices", "reach", "addresses", "notifications")
     limits = ("deleted_starts", "joined_keys")
-    books = ("users", "tokens", "sessions", "links", "replies", "audit", "settings")
+    books = ("users", "tokens", "sessions", "links", "replies", "audit", "audit_texts", "settings")
     assert {row[1]: row[5] for row in tables} == dict.fromkeys((*runs, *outside, *told, *limits, *books), 1)
 
 

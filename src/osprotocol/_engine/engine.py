@@ -28,7 +28,7 @@ from osprotocol._engine.runs.start import (
 from osprotocol._engine.views import events as listing
 from osprotocol._engine.views import failures as endings
 from osprotocol._engine.views import schedules as schedule_views
-from osprotocol._engine.views.lists import RequestPage, RunPage
+from osprotocol._engine.views.lists import RequestPage, RunPage, prunable_keys
 from osprotocol._engine.views.lookup import find_request, find_run
 from osprotocol._engine.views.parts import PartsReader
 from osprotocol._engine.views.snapshots import StoredUpdate, whole_update, wire_request, with_whole_value
@@ -96,6 +96,7 @@ T = TypeVar("T")
 _EVENTS_AT_ONCE = 500
 _CACHED_KEYS = 1_000
 _STARTS_AT_ONCE = 250
+_PRUNE_AT_ONCE = 100
 _SYNCED_COMMANDS = (c.Vote, c.Respond, c.Delegate, c.Cancel, c.OpenRequest, c.Pause, c.Resume)
 
 
@@ -617,7 +618,7 @@ class EmbeddedEngine:
         )
         self.router.notify_deleted()
 
-    async def prune(self, older_than: datetime | timedelta) -> int:
+    async def prune(self, older_than: datetime | timedelta, only: Filter | None = None) -> int:
         self._check_open()
         if isinstance(older_than, timedelta):
             older_than = to_datetime(self.clock.now()) - older_than
@@ -625,11 +626,15 @@ class EmbeddedEngine:
         if who is not None:
             who = dataclasses.replace(who, reply_key=None)  # a prune is several independent commits
         self.run_logs.flush()
-        after: int | None = 0
-        while after is not None:
-            some = partial(retention.prune, before=before, who=who, after=after)
-            count, after = await self.writer.execute(some, force_sync=True)
-            removed += count
+        chosen = dataclasses.replace(only or Filter(), ended_before=older_than)
+        find = partial(prunable_keys, filter=chosen, dialect=self.store.dialect, limit=_PRUNE_AT_ONCE)
+        after = 0
+        while keys := await self.readers.read(partial(find, after=after)):
+            some = partial(retention.prune, keys=keys, before=before, who=who)
+            removed += await self.writer.execute(some, force_sync=True)
+            after = keys[-1]
+        while await self.writer.execute(retention.forget_expired, force_sync=True):
+            pass
         self.router.notify_deleted()
         await retention.reclaim_space(self.store, self._backend.new_thread())
         return removed

@@ -442,10 +442,12 @@ class HttpEngine:
         await self.calls.delete(bodies.run_path(run_id))
 
     @_asking
-    async def prune(self, older_than: datetime | timedelta) -> int:
+    async def prune(self, older_than: datetime | timedelta, only: Filter | None = None) -> int:
         if isinstance(older_than, timedelta):
             older_than = to_datetime(self._clock.now()) - older_than
-        answer = await self.calls.post("/runs/prune", bodies.body_of(PruneBody(older_than=older_than)))
+        only = only or Filter()
+        body = PruneBody(older_than=older_than, workflow=only.workflow, labels=dict(only.labels) or None)
+        answer = await self.calls.post("/runs/prune", bodies.body_of(body))
         return int(answer["runs"])
 
     async def backup(self, target: Path) -> None:

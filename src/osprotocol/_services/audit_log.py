@@ -13,9 +13,10 @@ from osprotocol._engine.views.lists import one_of
 from osprotocol._engine.views.lookup import find_run
 from osprotocol._services.accounts.users import Users
 from osprotocol._services.audit_export import read_decisions
-from osprotocol._store.audit import entry_of_row, first_break
+from osprotocol._store.audit import entry_of_row, first_altered
 from osprotocol._store.database import Database
 from osprotocol._store.interface import Reader
+from osprotocol._store.queries import AUDIT_COLUMNS
 from osprotocol.engine import Acting
 from osprotocol.errors import RunNotFoundError
 from osprotocol.protocol.audit import Decision
@@ -99,7 +100,7 @@ class AuditLog:
 
 def first_altered_record(reader: Reader, head: tuple[int, str] | None) -> int | None:
     """Return the number of the first record that breaks the hash chain or differs from `head`."""
-    broken = first_break(reader.each("whole_audit"))
+    broken = first_altered(reader.each)
     if broken is None and head is not None and head != (0, ""):
         number, expected_hash = head
         broken = None if reader.rows("audit_hash", (number,)) == [(expected_hash,)] else number
@@ -111,7 +112,7 @@ def _rows_of_workflows(
 ) -> list[tuple[Any, ...]]:
     in_workflows = one_of("(SELECT workflow FROM runs WHERE id = a.run)", workflows)
     sql = (
-        "SELECT id, at, by, via, action, run, request, detail, hash FROM audit a "  # noqa: S608 - fixed
+        f"SELECT {AUDIT_COLUMNS} FROM audit a "  # noqa: S608 - fixed
         f"WHERE id < ? AND by = coalesce(?, by) AND {in_workflows} ORDER BY id DESC LIMIT ?"
     )
     return reader.rows_for_display(sql, (before, by, *workflows, limit))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from osprotocol._engine.runs.deadlocks import Holder, all_cycles
+from osprotocol._engine.views.backlog import Backlog, read_backlog
 from osprotocol._engine.views.statistics import Decisions, count_decisions
 from osprotocol._store.database import Database
 
@@ -16,6 +17,10 @@ class Diagnostics:
     async def decision_statistics(self) -> Decisions:
         """Return statistics on how promptly requests are answered."""
         return await self._database.read(lambda reader: count_decisions(reader, self._database.clock.now()))
+
+    async def backlog(self) -> Backlog:
+        """Return the work that waits for a worker, and the workers for it."""
+        return await self._database.read(lambda reader: read_backlog(reader, self._database.clock.now()))
 
     async def deadlocks(self) -> list[tuple[Holder, ...]]:
         """Return the cycles of runs that wait for each other's slots."""

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from osprotocol._store.database import Database
 from osprotocol._store.transaction import REPLY_KEPT_US, Transaction
+from osprotocol._values.json import decode_or
 
 
 class StoredResponse(NamedTuple):
@@ -36,10 +37,21 @@ class IdempotencyKeys:
         return StoredResponse._make(rows[0]) if rows else None
 
     async def store_response(self, key: str, digest: str, status: int, body: str | None) -> None:
-        """Store the response to a request. If the request changed a run, its key was committed with that change."""
+        """Store the response to a request. If the request changed a run, its key was committed with that change.
+
+        A body that describes a run or one of its requests is deleted with that run.
+        """
+        run = _run_in(body)
 
         def store(transaction: Transaction) -> None:
             transaction.execute("forget_replies", transaction.now - REPLY_KEPT_US)
-            transaction.execute("answer_reply", key, digest, transaction.now, status, body)
+            transaction.execute("answer_reply", key, digest, transaction.now, status, body, run)
 
         await self._database.write(store)
+
+
+def _run_in(body: str | None) -> str | None:
+    """Return the id of the run that a response describes: a request has ``runId``, a run ``id`` and ``status``."""
+    fields = decode_or(body or "{}", dict, {})
+    run = fields.get("runId", fields.get("id") if "status" in fields else None)
+    return run if isinstance(run, str) else None

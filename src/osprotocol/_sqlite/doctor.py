@@ -9,7 +9,7 @@ import apsw
 
 from osprotocol._sqlite.database import SCHEMA_VERSION, check_filesystem, check_platform, filesystem_of, give_up
 from osprotocol._sqlite.queries import QUERIES
-from osprotocol._store.audit import first_break
+from osprotocol._store.audit import first_altered
 from osprotocol._store.doctor import Finding, examine_values
 from osprotocol.errors import EngineError
 
@@ -81,7 +81,7 @@ def _inside(path: Path) -> Iterator[Finding]:
 def _chain(connection: apsw.Connection) -> Finding:
     connection.execute("BEGIN")
     newest = connection.execute(QUERIES["newest_audit"], (1,)).fetchone()
-    broken = first_break(connection.execute(QUERIES["whole_audit"]))
+    broken = first_altered(lambda query: connection.execute(QUERIES[query]))
     connection.execute("COMMIT")
     if broken is not None:
         return Finding("audit", "bad", f"record {broken} of the audit log was changed or removed")

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
 from osprotocol._clock import to_datetime
+from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import payload_of
 from osprotocol._lifecycle.state import RequestState, RunState
@@ -19,13 +20,16 @@ from osprotocol.protocol.http import AuditEntry
 LOCAL = "local"
 """The ``via`` of an actor who opened the database directly, from the library or the terminal."""
 _CHANGES = 20
+_ERASABLE = ("reason", "changes")
+"""The details that can hold the data of a run. They are stored beside the chain, and deleted with the run."""
+_TEXT_DIGEST = "textDigest"
 
 
 class AuditRecord(NamedTuple):
     """One change that a person made. It gets its number and hash when it is written.
 
     `detail` is JSON. Payloads stay in the run, and it has only their digest. For an edit it has the changed fields,
-    shortened and without secrets.
+    shortened and without secrets, until `split_text` moves them out.
     """
 
     at: int
@@ -112,17 +116,56 @@ def _edit(command: c.Command, request: RequestState | None, before: RunState | N
     return {"changes": named, **more} if named else {}
 
 
+def split_text(record: AuditRecord) -> tuple[AuditRecord, str | None]:
+    """Return a record with a digest in place of its erasable details, and the JSON of these; None if it has none.
+
+    The JSON has a salt, so that the digest cannot confirm a guess once the text is deleted.
+    """
+    if record.run is None or ('"reason":' not in record.detail and '"changes":' not in record.detail):
+        return record, None
+    detail = decode(record.detail)
+    erasable = {name: detail.pop(name) for name in _ERASABLE if name in detail}
+    if not erasable:
+        return record, None
+    text = encode({**erasable, "salt": Ids().secret()})
+    return record._replace(detail=encode({**detail, _TEXT_DIGEST: _digest_of(text)})), text
+
+
+def _digest_of(text: str) -> str:
+    return hashlib.sha256(text.encode("utf-8", "replace")).hexdigest()
+
+
 def chained(previous: str, number: int, record: AuditRecord) -> str:
     """Return the hash of a record, which covers the hash of the previous one."""
     return hashlib.sha256(encode([previous, number, *record]).encode()).hexdigest()
 
 
-def first_break(rows: Iterable[tuple[object, ...]]) -> int | None:
-    """Return the number of the first record that was changed, removed or moved; None if the chain is intact.
+def first_altered(rows_of: Callable[[str], Iterable[tuple[Any, ...]]]) -> int | None:
+    """Return the number of the first record that was changed, removed or moved; None if the log is intact.
 
     The chain alone does not reveal that it was truncated or rebuilt entirely. For that, compare the number and hash of
     the newest record with a copy that was kept elsewhere.
+
+    Args:
+        rows_of: iterates over the rows of a named query.
     """
+    found = _first_break(rows_of("whole_audit")), _first_altered_text(rows_of("whole_audit_texts"))
+    return min((number for number in found if number is not None), default=None)
+
+
+def _first_altered_text(rows: Iterable[tuple[Any, ...]]) -> int | None:
+    """Return the first record whose text was changed, or is missing although its run exists."""
+    number = 0
+    try:
+        for number, detail, text, has_run in rows:
+            if has_run if text is None else _digest_of(text) != decode_or(detail, dict, {}).get(_TEXT_DIGEST):
+                return int(number)
+    except (UnicodeDecodeError, CorruptDatabaseError):
+        return int(number) + 1  # a later row has bytes that are not valid text
+    return None
+
+
+def _first_break(rows: Iterable[tuple[object, ...]]) -> int | None:
     previous, expected = "", 1
     try:
         for number, *columns, stored in rows:
@@ -136,8 +179,8 @@ def first_break(rows: Iterable[tuple[object, ...]]) -> int | None:
 
 
 def entry_of_row(row: tuple[Any, ...]) -> AuditEntry:
-    """Return the wire model of a row of ``audit``."""
-    number, at, by, via, action, run, request, detail, hashed = row
+    """Return the wire model of a row with the `AUDIT_COLUMNS`."""
+    number, at, by, via, action, run, request, detail, hashed, text = row
     return AuditEntry(
         number=number,
         at=to_datetime(at),
@@ -146,6 +189,16 @@ def entry_of_row(row: tuple[Any, ...]) -> AuditEntry:
         action=action,
         run_id=run,
         request_id=request,
-        detail=decode_or(detail, dict, {"damaged": True}),
+        detail=_with_text(decode_or(detail, dict, {"damaged": True}), text),
         hash=hashed,
     )
+
+
+def _with_text(detail: dict[str, Any], text: str | None) -> dict[str, Any]:
+    """Return the details of a record with its text in place of the digest, or with the reason why that is missing."""
+    digest = detail.pop(_TEXT_DIGEST, None)
+    if digest is None:
+        return detail
+    if text is None or _digest_of(text) != digest:
+        return {**detail, "erased" if text is None else "damaged": True}
+    return detail | {name: value for name, value in decode(text).items() if name in _ERASABLE}

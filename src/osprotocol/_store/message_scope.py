@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Any, NamedTuple
 
 from osprotocol._clock import US_PER_S
@@ -85,18 +85,45 @@ def detach(transaction: Transaction, deleted: Collection[RunState]) -> None:
     transaction.execute("forget_setting", _WATERMARK)
 
 
-def forget_old(transaction: Transaction) -> None:
-    """Delete a batch of the messages that are over a week old and in the scope of no run that can still execute."""
+def erase(transaction: Transaction, deleted: Collection[RunState]) -> None:
+    """Erase the messages to runs that are about to be deleted, except those that a remaining retry or fork can read."""
+    gone, seeds = {state.key for state in deleted}, [(seed,) for seed in {state.seed for state in deleted}]
+    transaction.prefetch("runs_from_or_of_seed", seeds)
+    related = {key for seed in seeds for key in transaction.keys("runs_from_or_of_seed", *seed)}
+    addressed = _keys_of(transaction, deleted) - _keys_of(transaction, map(transaction.state, related - gone))
+    transaction.prefetch("messages_with_key", ((key,) for key in addressed))
+    messages = sorted(message for key in addressed for message in transaction.keys("messages_with_key", key))
+    if messages:
+        transaction.change_many("erase_message", [(message,) for message in messages])
+        transaction.release_values({digest for one in messages for (digest,) in transaction.rows("delete_uses", -one)})
+
+
+def _keys_of(transaction: Transaction, states: Iterable[RunState]) -> set[str]:
+    """Return the run ids that some runs receive messages under: their own, and those that they inherited."""
+    keys = set[str]()
+    for state in states:
+        inherited = () if state.origin is None else scope_of(transaction, state).inherited
+        keys.update((state.id, state.root_of_keys), (key for key, _ in inherited))
+    return keys
+
+
+def forget_old(transaction: Transaction) -> bool:
+    """Delete a batch of the messages that are over a week old and in the scope of no run that can still execute.
+
+    Return whether there were any.
+    """
     now, oldest = transaction.now, transaction.rows("oldest_message")
     if not oldest or scalar(oldest) >= now - KEPT_US:
-        return
+        return False
     stored = transaction.rows("find_setting", _WATERMARK)
     watermark, found_at = decode(scalar(stored)) if stored else (0, 0)
     if abs(now - found_at) >= _RECHECK_US:
         watermark, found_at = _watermark(transaction), now
         transaction.execute("put_setting", _WATERMARK, encode([watermark, found_at]))
-    if transaction.execute("forget_messages", min(now, found_at) - KEPT_US, watermark):
-        transaction.release_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
+    if not transaction.execute("forget_messages", min(now, found_at) - KEPT_US, watermark):
+        return False
+    transaction.release_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
+    return True
 
 
 def _watermark(transaction: Transaction) -> int:

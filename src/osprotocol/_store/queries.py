@@ -16,12 +16,14 @@ _LONG = ("payload", "schema", "answer")
 """The large columns of a request, which not every query needs."""
 _IS_READY = "ready_at IS NOT NULL"
 _IS_READY_CHILD = f"{_IS_READY} AND parent IS NOT NULL"
-_IN_PAST_CHAPTER = """EXISTS (
+IN_PAST_CHAPTER = """EXISTS (
   SELECT 1 FROM runs p JOIN journal chapter ON chapter.run = p.key AND chapter.number = p.chapter
   JOIN journal started ON started.run = r.key AND started.number = 1
   WHERE p.key = r.parent AND p.chapter > 1 AND started.id < chapter.id
 )"""
 """Whether the child run ``r`` was started before the current chapter of its parent."""
+AUDIT_COLUMNS = "id, at, by, via, action, run, request, detail, hash, (SELECT text FROM audit_texts WHERE id = a.id)"
+"""The record ``a`` of the audit log, with its text."""
 
 
 class Dialect(NamedTuple):
@@ -76,7 +78,8 @@ def load_queries(package: str, greatest: str) -> dict[str, str]:
         "{runs_now}": runs_now("runs", greatest),
         "{runs_values}": ", ".join("?" * len(RUN_COLUMNS)),
         "{runs_assign}": ", ".join(f"{column} = ?" for column in MUTABLE_COLUMNS),
-        "{in_past_chapter}": _IN_PAST_CHAPTER,
+        "{in_past_chapter}": IN_PAST_CHAPTER,
+        "{audit}": AUDIT_COLUMNS,
         "{requests}": ", ".join(REQUEST_COLUMNS),
         "{requests_values}": ", ".join("?" * len(REQUEST_COLUMNS)),
         "{requests_taken}": ", ".join(f"{column} = excluded.{column}" for column in REQUEST_COLUMNS if column != "key"),
@@ -86,7 +89,7 @@ def load_queries(package: str, greatest: str) -> dict[str, str]:
         "{schedules_taken}": ", ".join(f"{column} = excluded.{column}" for column in Schedule._fields[1:]),
     }
     queries = read_queries("_store", "queries.sql") | read_queries("_store", "limits.sql")
-    queries |= read_queries("_store", "people.sql")
+    queries |= read_queries("_store", "people.sql") | read_queries("_store", "outboxes.sql")
     queries |= read_queries(package, "queries.sql")
     ready, selected = queries["ready_runs"], queries.pop("and_is_selected")
     for name, is_ready, also in (("ready_runs", _IS_READY, ""), ("ready_children", _IS_READY_CHILD, selected)):

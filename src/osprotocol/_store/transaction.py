@@ -38,7 +38,7 @@ from osprotocol._lifecycle.state import (
     made_of,
     reader_of,
 )
-from osprotocol._store.audit import LOCAL, AuditRecord, chained, record_of
+from osprotocol._store.audit import LOCAL, AuditRecord, chained, record_of, split_text
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.quorum import with_eligibility
 from osprotocol._values.attachments import WithFiles
@@ -638,12 +638,16 @@ class Transaction(ABC):
     def _write_audit(self) -> tuple[int, str]:
         """Append the audit records to the chain. Returns the number and hash of the last."""
         number, before = next(iter(self.rows("newest_audit", 1)), (0, ""))
-        rows = []
-        for record in self._audit:
+        rows, texts = [], []
+        for record, text in map(split_text, self._audit):
             number += 1
+            if text is not None:
+                texts.append((number, record.run, text))
             before = chained(before, number, record)
             rows.append((number, *record, before))
         self.change_many("add_audit", rows)
+        if texts:
+            self.change_many("add_audit_text", texts)
         return number, before
 
     def committed(self) -> dict[int, Change]:

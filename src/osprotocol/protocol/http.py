@@ -274,9 +274,16 @@ class BulkVoteResults(Wire):
 
 
 class PruneBody(Wire):
-    """Delete the final runs that ended before a time."""
+    """Delete the final runs that ended before a time.
+
+    Attributes:
+        workflow: only runs of this workflow.
+        labels: only runs with all of these labels.
+    """
 
     older_than: GivenInstant
+    workflow: str | None = None
+    labels: dict[str, str] | None = None
 
 
 class RunDetail(RunSnapshot):
@@ -369,7 +376,8 @@ class AuditEntry(Wire):
         number: number of the record, from 1, without gaps.
         by: who acted.
         via: how the person signed in: ``local``, ``session`` or ``token ID``; ``link ID`` for the link in a message.
-        detail: more about the action. Payloads appear only as digests.
+        detail: more about the action. Payloads appear only as digests. It has ``erased`` in place of a reason and
+            changes that were deleted with their run.
         hash: SHA-256 of this record and the hash of the previous one.
     """
 

@@ -16,12 +16,14 @@ class Address(Wire):
         to: the address in that channel, for example an e-mail address. Empty if the channel needs none.
         after_ms: milliseconds to wait. The notification is sent only if the request is still open then.
         outcomes: whether to also notify the person of how their runs end, and how people decide on them.
+        problems: whether to also send failed runs, runs that need attention, and schedules that start no runs.
     """
 
     channel: str
     to: str = ""
     after_ms: int = Field(default=0, ge=0, le=_limits.DURATION_MS)
     outcomes: bool = False
+    problems: bool = False
 
 
 class FailingAddress(Wire):

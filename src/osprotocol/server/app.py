@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import cache
@@ -11,6 +12,7 @@ from fastapi import FastAPI
 
 from osprotocol import __version__
 from osprotocol._client.engine_access import engine_of
+from osprotocol._engine.readiness import Readiness
 from osprotocol.client import Client
 from osprotocol.server import console, error_handlers
 from osprotocol.server.agents import a2a, mcp_mount
@@ -67,7 +69,7 @@ def create_app(client: Client, books: Services, settings: ServerSettings) -> Fas
     app.state.authenticator = Authenticator(settings, services)
     metrics = app.state.metrics = Metrics(hub)
     app.state.channels = Channels(settings.channels, services, metrics.notified, proxy=settings.outgoing_proxy)
-    app.state.readiness = health.Readiness()
+    app.state.readiness = Readiness(logging.getLogger("osprotocol.server"))
     app.state.timelines = TimelineCache()
     error_handlers.install(app)
     app.router.routes.extend(console.routes())

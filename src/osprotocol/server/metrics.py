@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -11,7 +11,8 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from osprotocol._clock import monotonic_s
+from osprotocol._clock import monotonic_s, to_datetime
+from osprotocol._engine.views.backlog import Backlog
 from osprotocol._engine.views.statistics import Decisions
 from osprotocol.protocol.events import WorkerInfo
 from osprotocol.protocol.schedule import ScheduleInfo
@@ -77,8 +78,9 @@ class Metrics:
         problems: int,
         webhooks: Iterable[WebhookInfo],
         decisions: Decisions,
-        schedules: Iterable[ScheduleInfo],
+        schedules: Sequence[ScheduleInfo],
         workers: Iterable[WorkerInfo],
+        backlog: Backlog,
     ) -> bytes:
         """Everything in Prometheus's text format."""
         runs = GaugeMetricFamily("osp_runs", "Runs by status.", labels=["status"])
@@ -100,6 +102,11 @@ class Metrics:
             waits.add_metric(names, median_s)
         wait_s = _age_s(statistics.oldest_request_at, statistics.at)
         gauges = (
+            (
+                "osp_runs_failed_last_day",
+                "Failed runs of the last day without a retry.",
+                statistics.failed_last_day,
+            ),
             ("osp_requests_open", "Open requests.", statistics.open_requests),
             ("osp_requests_oldest_wait_seconds", "Age of the oldest open request.", wait_s),
             ("osp_requests_late", "Open requests past half of the time until they expire.", decisions.late),
@@ -111,21 +118,43 @@ class Metrics:
             ("osp_stream_resets", "Live streams that fell too far behind and were restarted.", self._hub.resets),
         )
         now = [*(GaugeMetricFamily(*one) for one in gauges), *(CounterMetricFamily(*one) for one in counters)]
-        now += _schedule_gauges(schedules, statistics.at) + _worker_gauges(workers, statistics.at)
+        now += _schedule_gauges(schedules, backlog, statistics.at) + _worker_gauges(workers, statistics.at)
+        known = [*(one.workflow for one in statistics.workflows), *(one.workflow for one in schedules)]
+        now += _backlog_gauges(backlog, known, statistics.at)
         return generate_latest(_Told([runs, ages, waits, *now, *self._registry.collect()]))
 
 
-def _schedule_gauges(schedules: Iterable[ScheduleInfo], now: datetime) -> list[GaugeMetricFamily]:
+def _backlog_gauges(backlog: Backlog, known: Iterable[str], now: datetime) -> list[GaugeMetricFamily]:
+    """Return gauges with a value for every workflow, also 0: an autoscaler takes a missing one for an error."""
+    workflows = sorted({*known, *backlog.ready, *backlog.executing, *backlog.workers})
+    ages = {workflow: _age_s(to_datetime(since), now) for workflow, since in backlog.ready_since.items()}
+    gauges: tuple[tuple[str, str, Mapping[str, float]], ...] = (
+        ("osp_runs_ready", "Runs that wait only for a worker, including due timers and schedules.", backlog.ready),
+        ("osp_runs_executing", "Runs that a worker holds.", backlog.executing),
+        ("osp_ready_oldest_seconds", "Time for which the oldest ready run has waited for a worker.", ages),
+        ("osp_workers", "Workers that take runs of a workflow.", backlog.workers),
+    )
+    families = []
+    for name, text, value_by_workflow in gauges:
+        families.append(GaugeMetricFamily(name, text, labels=["workflow"]))
+        for workflow in workflows:
+            families[-1].add_metric([workflow], value_by_workflow.get(workflow, 0))
+    return families
+
+
+def _schedule_gauges(schedules: Iterable[ScheduleInfo], backlog: Backlog, now: datetime) -> list[GaugeMetricFamily]:
     overdue, skipped, failing = (
         GaugeMetricFamily(name, text, labels=["schedule"])
         for name, text in (
-            ("osp_schedule_overdue_seconds", "Time since a schedule should have started a run."),
+            ("osp_schedule_overdue_seconds", "Time since the first tick that started no run, even if it was skipped."),
             ("osp_schedule_skipped_in_a_row", "Newest runs of a schedule that were all skipped."),
             ("osp_schedule_failing", "1 if a schedule is overdue or cannot start its runs."),
         )
     )
     for schedule in schedules:
-        overdue.add_metric([schedule.name], _age_s(schedule.overdue_since, now))
+        skipped_at = backlog.skipping_since.get(schedule.name)
+        since = schedule.overdue_since if skipped_at is None else to_datetime(skipped_at)
+        overdue.add_metric([schedule.name], _age_s(since, now))
         skipped.add_metric([schedule.name], schedule.skipped_in_a_row)
         failing.add_metric([schedule.name], int(schedule.problem is not None))
     return [overdue, skipped, failing]

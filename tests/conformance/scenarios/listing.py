@@ -228,6 +228,29 @@ async def prune_removes_what_ended_long_ago(h: Harness) -> None:
         await h.client.get(old.id)
 
 
+@scenario(1, CLOCK)
+async def prune_takes_a_workflow_and_labels(h: Harness) -> None:
+    """client.prune with a workflow or labels removes only the final runs that match all of them."""
+    asks, ends = _two(h)
+    acme, other = RunOptions(labels={"customer": "acme"}), RunOptions(labels={"customer": "other"})
+    waiting, cancelled = await h.start(asks, "a", options=acme), await h.start(asks, "b", options=acme)
+    await cancelled.cancel()
+    await h.start(ends, "c", options=acme)
+    kept = await h.start(ends, "d", options=other)
+    await h.advance(timedelta(days=2))
+    assert await h.client.prune(older_than=timedelta(days=1), workflow=ends, label="customer=acme") == 1
+    assert await h.client.prune(older_than=timedelta(days=1), workflow="another") == 0
+    assert await h.client.prune(older_than=timedelta(days=1), label={"customer": "acme"}) == 1
+    assert {one.id for one in (await h.client.runs()).items} == {waiting.id, kept.id}
+
+
+@scenario(1)
+async def prune_rejects_an_empty_set_of_labels(h: Harness) -> None:
+    """client.prune does not take an empty set of labels for all runs."""
+    with refused(InvalidOptionError):
+        await h.client.prune(older_than=0, label={})
+
+
 @scenario(1)
 async def events_of_all_runs_have_rising_cursors(h: Harness) -> None:
     """client.events gives the events of all runs with rising cursors, and goes on from any of them."""

@@ -31,7 +31,7 @@ async def test_a_person_chooses_addresses_and_tries_them() -> None:
         answer = await browser.put("/api/v1/me/reach", json={"addresses": [MAIL]})
         assert answer.json() == {
             "owner": "approver",
-            "addresses": [MAIL],
+            "addresses": [MAIL | {"problems": False}],
             "failing": [],
             "channels": ["mail"],
             "unconfirmed": [],

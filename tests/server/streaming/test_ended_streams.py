@@ -127,7 +127,7 @@ async def test_reading_goes_on_while_another_process_writes_for_long(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A change waits for the other process; health and reads do not, readiness says so, and the change is made."""
-    monkeypatch.setattr("osprotocol.server.routes.health.PATIENCE_S", 0.02)
+    monkeypatch.setattr("osprotocol._engine.readiness.TIMEOUT_S", 0.02)
     async with world(path=tmp_path / "runs.db") as made, made.http("operator") as http:
         other = apsw.Connection(str(tmp_path / "runs.db"))
         other.set_busy_timeout(10_000)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Sequence
 
 from osprotocol._engine.runs import admission, deleted_ticks
 from osprotocol._lifecycle import commands as c
@@ -14,7 +15,7 @@ from osprotocol._store.interface import Store
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader import last_successor
 from osprotocol._store.thread import DatabaseThread
-from osprotocol._store.transaction import Transaction
+from osprotocol._store.transaction import REPLY_KEPT_US, Transaction
 from osprotocol._values.json import decode
 from osprotocol.engine import Acting, operating_system_user
 from osprotocol.errors import (
@@ -24,7 +25,6 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol.run import RunStatus
 
-_PRUNE_AT_ONCE = 100
 _TOUCHED_CHARACTERS = 32_768
 _DELETE_QUERIES = (
     "delete_run",
@@ -36,7 +36,10 @@ _DELETE_QUERIES = (
     "delete_taken",
     "delete_parts",
     "delete_joined_keys",
+    "delete_abandoned_deliveries",
 )
+_ERASE_QUERIES = ("erase_replies", "delete_audit_texts")
+"""These take the id of a run, and the others its key."""
 
 _log = logging.getLogger("osprotocol")
 
@@ -64,14 +67,11 @@ def delete(transaction: Transaction, key: int, run: str, who: Acting | None) -> 
     transaction.audit("run.delete", who, run, {"runs": len(family)}, by=operating_system_user())
 
 
-def prune(transaction: Transaction, before: int, who: Acting | None, after: int = 0) -> tuple[int, int | None]:
-    """Remove a batch of the final runs that ended before an instant, except those that a webhook has yet to read.
+def prune(transaction: Transaction, keys: Sequence[int], before: int, who: Acting | None) -> int:
+    """Remove some runs that ended before an instant, with their children, and return how many runs that were.
 
-    A child run is removed with its parent, or separately once the parent has begun a later chapter.
-
-    Return how many were removed, and the cursor for the next batch; None if there are no more.
+    Runs stay if another run needs them, or a webhook has yet to read their events.
     """
-    keys = transaction.keys("prunable", after, before, _PRUNE_AT_ONCE)
     transaction.prefetch("family", ((key,) for key in keys))
     families = [transaction.rows("family", key) for key in keys]
     ended = [{key for key, _, _ in one} for one in families if all(at is not None for _, _, at in one)]
@@ -84,7 +84,14 @@ def prune(transaction: Transaction, before: int, who: Acting | None, after: int 
     if removed:
         _remove(transaction, members)
         transaction.audit("runs.prune", who, None, {"runs": removed}, by=operating_system_user())
-    return removed, keys[-1] if len(keys) == _PRUNE_AT_ONCE else None
+    return removed
+
+
+def forget_expired(transaction: Transaction) -> bool:
+    """Delete expired responses, deliveries that nobody needs, and some old messages. Return whether more are left."""
+    transaction.execute("forget_replies", transaction.now - REPLY_KEPT_US)
+    transaction.execute("forget_orphaned_deliveries")
+    return message_scope.forget_old(transaction)
 
 
 async def reclaim_space(store: Store, thread: DatabaseThread) -> None:
@@ -148,11 +155,14 @@ def _remove(transaction: Transaction, members: set[int]) -> None:
     states = [transaction.state(member) for member in members]
     deleted_ticks.record(transaction, states)
     message_scope.detach(transaction, states)
+    message_scope.erase(transaction, states)
     keys, quotas = [(member,) for member in sorted(members)], admission.Quotas(admission.rows_in(transaction))
     transaction.execute("forget_deleted_starts", transaction.now)
     admission.remember_starts(transaction, states, quotas)
     for query in _DELETE_QUERIES:
         transaction.change_many(query, keys)
+    for query in _ERASE_QUERIES:
+        transaction.change_many(query, sorted((state.id,) for state in states))
     transaction.prefetch("uses_of", keys)
     holders = [key for key in keys if transaction.rows("uses_of", *key)]
     values = {digest for key in holders for (digest,) in transaction.rows("delete_uses", *key)}

@@ -19,7 +19,7 @@ from osprotocol._lifecycle.snapshot import damaged_run, reason_in
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS, RequestState, RunState
 from osprotocol._store.directory import eligibility_of, may_answer
 from osprotocol._store.interface import Reader
-from osprotocol._store.queries import ALL_ROWS, Dialect, scalar
+from osprotocol._store.queries import ALL_ROWS, IN_PAST_CHAPTER, Dialect, scalar
 from osprotocol._values.json import encode
 from osprotocol.engine import Filter, RequestFilter, page_size
 from osprotocol.errors import CorruptDatabaseError, InvalidOptionError
@@ -125,6 +125,17 @@ class RunPage:
         if self._oldest_first and page.next_cursor is not None:
             return Page(items=page.items, next_cursor=f"{page.next_cursor}-{self._before}")
         return page
+
+
+def prunable_keys(reader: Reader, filter: Filter, dialect: Dialect, after: int, limit: int) -> list[int]:
+    """Return the next keys of the runs that match a filter and may be pruned without a parent.
+
+    A child run may be once its parent has begun a later chapter.
+    """
+    where, values = conditions(filter, dialect)
+    condition = " AND ".join(("r.key > ?", *where, f"(r.parent IS NULL OR {IN_PAST_CHAPTER})"))
+    sql = f"SELECT r.key FROM runs r WHERE {condition} ORDER BY r.key LIMIT {limit}"  # noqa: S608 - fixed
+    return [key for (key,) in reader.rows(sql, (after, *values))]
 
 
 def _shown_run(reader: Reader, row: tuple[Any, ...]) -> RunSnapshot:

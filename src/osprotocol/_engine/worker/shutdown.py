@@ -31,6 +31,11 @@ class Shutdown:
         self._deadline_s: float | None = None
 
     @property
+    def has_begun(self) -> bool:
+        """Whether the worker is stopping."""
+        return self._deadline_s is not None
+
+    @property
     def left_s(self) -> float:
         """The time until the deadline."""
         assert self._deadline_s is not None, "only after begin"

@@ -11,7 +11,7 @@ from osprotocol._clock import US_PER_MS, to_datetime
 from osprotocol._lifecycle.eligibility import GROUP, identity, is_group
 from osprotocol._services.accounts import slack
 from osprotocol._services.accounts.stored_addresses import EVERYBODY, is_person
-from osprotocol._services.notifications import outbox, run_results
+from osprotocol._services.notifications import outbox, problems, run_results
 from osprotocol._services.notifications.recipients import (
     CHANNELS_SETTING,
     PUSH,
@@ -162,6 +162,8 @@ def _replace_addresses(transaction: Transaction, owner: str, addresses: Sequence
         destination_owner, *_ = decode(destination_id)
         if destination_owner == owner and (pace.failures or destination_id not in stored_by_id):
             transaction.execute("delete_address", destination_id)  # a failing address is tried again at once
+            if destination_id not in stored_by_id:
+                problems.forget(transaction, destination_id)
     run_results.update_subscription(transaction)
     detail = {"owner": name, "channels": [one.channel for one in addresses]}
     transaction.audit("reach.set", acting.get(), None, detail, by=by)
@@ -204,7 +206,13 @@ def _reach(reader: Reader, recipients: Recipients, owner: str, name: str) -> Rea
             since, problem = to_datetime(pace.failing_since), pace.problem or ""
             failing.append(FailingAddress(channel=one.channel, to=one.to, since=since, problem=problem))
     addresses = [
-        Address(channel=one.channel, to=one.to, after_ms=one.after_us // US_PER_MS, outcomes=one.wants_results)
+        Address(
+            channel=one.channel,
+            to=one.to,
+            after_ms=one.after_us // US_PER_MS,
+            outcomes=one.wants_results,
+            problems=one.wants_problems,
+        )
         for one in destinations
     ]
     confirmed = slack.confirmed_accounts(reader.query, owner)

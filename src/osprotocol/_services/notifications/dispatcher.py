@@ -12,7 +12,7 @@ from osprotocol._clock import US_PER_S
 from osprotocol._error_log import is_outage
 from osprotocol._services.background import BackgroundService, RetryLaterError, SendResult
 from osprotocol._services.journal_cursor import Batch, JournalCursor
-from osprotocol._services.notifications import outbox, run_results
+from osprotocol._services.notifications import outbox, problems, run_results
 from osprotocol._services.notifications.outbox import Digest, Notification, Pace, Settlement
 from osprotocol._services.notifications.recipients import Destination, OpenRequestRow, Recipients
 from osprotocol._store.database import Database
@@ -134,14 +134,21 @@ class NotificationDispatcher(BackgroundService):
                 self._errors.report(f"cannot find whom the request in row {request.key} asks", error)
                 checkpoint = self._checkpoint
                 continue
-            for owner in owners:
-                for one in recipients.destinations_of(owner):
-                    if one.channel in self._semaphore_by_channel and (
-                        stored_revisions.get((request.key, one.id), 0) < request.revision
-                    ):
-                        new.append(Notification(request.run, request.key, one.id, request.revision, now + one.after_us))
+            destinations = [one for owner in owners for one in recipients.destinations_of(owner)]
+            if request.kind == "attention":
+                destinations += recipients.problem_destinations
+            for one in dict.fromkeys(destinations):
+                if one.channel in self._semaphore_by_channel and (
+                    stored_revisions.get((request.key, one.id), 0) < request.revision
+                ):
+                    new.append(Notification(request.run, request.key, one.id, request.revision, now + one.after_us))
         closed = sorted({row.run for row in stored if row.revision and row.request not in open_keys})
         due_at_by_address = {} if closed else dict(reader.rows("next_notifications"))
+        if recipients.problem_destinations and not closed:
+            current = problems.read_schedule_problems(reader, now)
+            for one in recipients.problem_destinations:
+                if problems.unknown_at(reader, one, recipients, current):
+                    due_at_by_address[one.id] = now
         due, due_at = self._find_due(reader, recipients.all_destinations(), due_at_by_address, now)
         results, has_more = run_results.read_batch(reader, self._journal, recipients, now, self._errors)
         return _Work(new, closed, results, has_more, due, due_at, checkpoint)
@@ -199,13 +206,15 @@ class NotificationDispatcher(BackgroundService):
             digest, settlements = await database.read(
                 partial(outbox.read_digest, destination=destination, now=now, strict=self._strict, errors=self._errors)
             )
-            sent = bool(digest.requests or digest.results)
+            sent = digest.size > 0
             problem, _, wait_us = await self._try_send(digest) if sent else SendResult()
             if sent:
                 self._log_first_failure(destination.channel, problem)
             if problem is not None:
                 abandoned = outbox.abandoned(settlements, claimed.pace, database.clock.now())
                 settlements = [*(one for one in settlements if not one.is_sent), *abandoned]
+            elif digest.episodes:
+                await database.commit(partial(problems.remember, address=destination.id, episodes=digest.episodes))
             await self._settle(destination.id, settlements)
             await database.commit(
                 partial(

@@ -15,7 +15,9 @@ from osprotocol._error_log import ErrorLog, is_outage
 from osprotocol._lifecycle.eligibility import VoterSlot
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import TITLE, RequestState
+from osprotocol._services.accounts.stored_addresses import EVERYBODY
 from osprotocol._services.background import backoff_us
+from osprotocol._services.notifications.problems import Problem, failure_of, read_schedule_problems, unknown_at
 from osprotocol._services.notifications.recipients import Destination, Recipients
 from osprotocol._store.directory import Query
 from osprotocol._store.interface import Reader
@@ -28,7 +30,7 @@ MIN_GAP_US: Final = 60 * US_PER_S
 MAX_GAP_US: Final = 3_600 * US_PER_S
 RETRY_WINDOW_US: Final = 86_400 * US_PER_S
 MAX_LISTED: Final = 10
-"""A message names at most this many requests, and this many results."""
+"""A message names at most this many requests, and as many results and problems."""
 MAX_DIGEST_SIZE: Final = 1_000
 """A digest has at most this many notifications; the rest follow in the next one."""
 
@@ -107,6 +109,7 @@ class Digest(NamedTuple):
     Attributes:
         person: the name of the recipient; None for a group.
         at: when it was compiled.
+        episodes: of the schedules' problems that the destination knows of once the message has arrived.
     """
 
     destination: Destination
@@ -114,6 +117,13 @@ class Digest(NamedTuple):
     at: int
     requests: tuple[PendingRequest, ...] = ()
     results: tuple[RunResult, ...] = ()
+    problems: tuple[Problem, ...] = ()
+    episodes: tuple[str, ...] = ()
+
+    @property
+    def size(self) -> int:
+        """The number of things that it notifies of."""
+        return len(self.requests) + len(self.results) + len(self.problems)
 
 
 class Settlement(NamedTuple):
@@ -180,9 +190,13 @@ def read_digest(
     requests = {row.request_key: row.request for row in rows if row.request is not None}
     recipients = Recipients(reader, now, strict=strict, requests=tuple(requests.values()), errors=errors)
     pending, results, settlements = list[PendingRequest](), list[RunResult](), list[Settlement]()
+    problems, episodes = _schedule_problems(reader, destination, recipients, now)
     for row in rows:
         request, due_at, was_sent = row.request, None, row.sent_at is not None
-        if row.revision == 0:
+        if destination.wants_problems and (problem := _problem_in(reader, row, destination, len(problems))):
+            is_sent = recipients.sees(destination.owner, row.workflow)
+            problems += [problem] if is_sent else []
+        elif row.revision == 0:
             # A closed request may have been opened again.
             has_ended = row.request_key == 0 or (request is not None and not request.is_open)
             is_sent = has_ended and recipients.sees(destination.owner, row.workflow)
@@ -205,7 +219,29 @@ def read_digest(
         else:
             continue  # the next scan of the open requests updates or deletes this row
         settlements.append(Settlement(row.run, row.request_key, row.revision, row.due_at, due_at, is_sent))
-    return Digest(destination, recipients.name_of(destination.owner), now, tuple(pending), tuple(results)), settlements
+    person = recipients.name_of(destination.owner)
+    return Digest(destination, person, now, tuple(pending), tuple(results), tuple(problems), episodes), settlements
+
+
+def _schedule_problems(
+    reader: Reader, destination: Destination, recipients: Recipients, now: int
+) -> tuple[list[Problem], tuple[str, ...]]:
+    """Return the problems of schedules that are new to a destination, and if there are any, all current episodes."""
+    current = read_schedule_problems(reader, now) if destination.wants_problems else []
+    new = [one.problem for one in unknown_at(reader, destination, recipients, current)]
+    return new, tuple(one.episode for one in current) if new else ()
+
+
+def _problem_in(reader: Reader, row: _DueRow, destination: Destination, position: int) -> Problem | None:
+    """Return the problem that a notification is about; None if it is about something else."""
+    title, request = decode_or(row.labels, dict, {}).get(TITLE), row.request
+    name = f"{row.run_id} of {row.workflow}" if title is None else f"“{title}” of {row.workflow}"
+    if row.request_key == 0 and row.status == "failed":
+        return failure_of(reader.load(row.run) if position < MAX_LISTED else None, row.run_id, name)
+    is_current = request is not None and request.is_open and request.revision == row.revision
+    if request is not None and is_current and request.kind == "attention" and destination.owner != EVERYBODY:
+        return Problem(f"Run {name} needs attention", request.prompt, f"requests/{request.id}")
+    return None
 
 
 def _with_edit(reader: Reader, request: RequestState, position: int) -> RequestState:

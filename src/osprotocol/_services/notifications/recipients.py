@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from contextlib import nullcontext, suppress
+from functools import cached_property
 from typing import Final, Literal, NamedTuple
 
 from osprotocol._clock import US_PER_MS, from_datetime
@@ -20,7 +21,7 @@ from osprotocol._lifecycle.eligibility import (
 )
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import RequestState
-from osprotocol._services.accounts.stored_addresses import EVERYBODY, addresses_by_owner, is_person
+from osprotocol._services.accounts.stored_addresses import EVERYBODY, StoredAddress, addresses_by_owner, is_person
 from osprotocol._services.settings import read_setting
 from osprotocol._store.directory import Query, eligibility_of, user_of_row
 from osprotocol._store.interface import Reader
@@ -44,6 +45,7 @@ class Destination(NamedTuple):
         owner: the identity of a user, a group with its ``@``, or `EVERYBODY`.
         after_us: how long a request must be open before it is sent there.
         wants_results: whether the results of the owner's runs are also sent there.
+        wants_problems: whether the problems of all runs and schedules that the owner may see are also sent there.
     """
 
     owner: str
@@ -51,6 +53,7 @@ class Destination(NamedTuple):
     to: str
     after_us: int = 0
     wants_results: bool = False
+    wants_problems: bool = False
 
     @property
     def id(self) -> str:
@@ -66,6 +69,7 @@ class OpenRequestRow(NamedTuple):
     revision: int
     approvers: str
     rules: str
+    kind: str
 
 
 class Recipients:
@@ -138,6 +142,11 @@ class Recipients:
         owners = dict.fromkeys((*self._addresses_by_owner, *self._user_by_owner))
         return [destination for owner in owners for destination in self.destinations_of(owner)]
 
+    @cached_property
+    def problem_destinations(self) -> list[Destination]:
+        """The destinations that subscribe to problems."""
+        return [one for owner in self._addresses_by_owner for one in self.destinations_of(owner) if one.wants_problems]
+
     def destinations_of(self, owner: str) -> tuple[Destination, ...]:
         """Return an owner's addresses and devices. The default address is a single sign-on account's e-mail address."""
         destinations = self._destinations_by_owner.get(owner)
@@ -157,10 +166,7 @@ class Recipients:
             return ()
         stored = self._addresses_by_owner.get(owner)
         if stored is not None:
-            return tuple(
-                Destination(owner, one["channel"], one["to"], one["afterMs"] * US_PER_MS, one["outcomes"])
-                for one in stored
-            )
+            return tuple(_destination_of(owner, one) for one in stored)
         mail = next((name for name, kind in self.channels.items() if kind == "mail"), None)
         if user is None or user.account is None or "@" not in user.account or mail is None:
             return ()
@@ -255,6 +261,11 @@ class Recipients:
             slot = voter_slot_of(request, user.name, self._eligibility_by_owner[owner])
             return slot if isinstance(slot, VoterSlot) else None
         return None
+
+
+def _destination_of(owner: str, stored: StoredAddress) -> Destination:
+    after_us, wants_problems = stored["afterMs"] * US_PER_MS, stored.get("problems", False)
+    return Destination(owner, stored["channel"], stored["to"], after_us, stored["outcomes"], wants_problems)
 
 
 def names_in(request: OpenRequestRow) -> list[str]:

@@ -1,4 +1,4 @@
-"""Run results: reads the journal for the users who want to be notified of how the runs that they started end."""
+"""Run results: reads the journal for those who want to know how their own runs end, or which runs fail."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode_or
 
 _CURSOR_SETTING: Final = "outcomes"
-"""Has the journal cursor. It does not exist while no address subscribes to results."""
+"""Has the journal cursor. It does not exist while no address subscribes to results or problems."""
 _RUN_ENDS: Final = ("run.completed", "run.failed", "run.cancelled")
 _RESULT_EVENTS: Final = (*_RUN_ENDS, "request.closed")
 _CAUSED_BY_PEOPLE: Final = ("request.closed", "run.cancelled")
@@ -25,9 +25,9 @@ _DECIDED: Final = ("approved", "rejected", "answered", "expired")
 
 
 def update_subscription(transaction: Transaction) -> None:
-    """Start reading the journal at its end if an address subscribes to results; stop reading if none does."""
-    is_wanted = any(one["outcomes"] for addresses in addresses_by_owner(transaction.rows).values() for one in addresses)
-    if not is_wanted:
+    """Start reading the journal at its end if an address subscribes to results or problems; otherwise stop."""
+    addresses = (one for of_owner in addresses_by_owner(transaction.rows).values() for one in of_owner)
+    if not any(one["outcomes"] or one.get("problems") for one in addresses):
         transaction.execute("forget_setting", _CURSOR_SETTING)
     elif read_setting(transaction.rows, _CURSOR_SETTING) is None:
         transaction.execute("put_setting", _CURSOR_SETTING, str(end_of_journal(transaction)))
@@ -59,13 +59,18 @@ def read_batch(
 
 
 def _notifications_of(reader: Reader, recipients: Recipients, header: EventHeader, now: int) -> list[Notification]:
-    """Return the notifications of an event: for the starters of its run, except the person who caused it."""
+    """Return the notifications of an event: for the starters of its run, except the person who caused it.
+
+    A failed run is also a problem.
+    """
     rows = reader.rows("started_run", (header.run,))
     if not rows:
         return []
     [(parent, policy)] = rows
     owners = dict.fromkeys(map(recipients.owner_of, parse_policy(policy).starters))
     subscribed = [one for owner in owners for one in recipients.destinations_of(owner) if one.wants_results]
+    if header.type == "run.failed":
+        subscribed += recipients.problem_destinations
     if not subscribed or (header.type in _RUN_ENDS and parent is not None):  # a child run is part of its parent
         return []
     event = read_event(reader, header) if header.type in _CAUSED_BY_PEOPLE else None

@@ -12,6 +12,8 @@
 --               and body come after it; a row without them tells that the change happened.
 -- audit         Append-only: every change made by a person, written in the commit of the change. `hash` covers the row and
 --               the hash before it.
+-- audit_texts   The reason and the changes in a record of `audit`, with a salt. The record has only their digest, so they
+--               can be deleted with their run.
 -- settings      What a server keeps about itself.
 -- webhooks      Other systems that are told what happens. Each has read the journal up to `place`. `failures` counts those
 --               in a row, since `failing_since`; then no try is made before `next_at`.
@@ -84,6 +86,7 @@ CREATE TABLE replies (
   body TEXT
 ) STRICT;
 CREATE INDEX replies_at ON replies (at);
+CREATE INDEX replies_run ON replies (run) WHERE run IS NOT NULL;
 
 CREATE TABLE audit (
   id INTEGER PRIMARY KEY,
@@ -101,6 +104,14 @@ CREATE TRIGGER audit_grows BEFORE INSERT ON audit WHEN EXISTS (SELECT 1 FROM aud
 BEGIN SELECT RAISE(ABORT, 'the audit log is append-only'); END;
 CREATE TRIGGER audit_stays BEFORE UPDATE ON audit BEGIN SELECT RAISE(ABORT, 'the audit log is append-only'); END;
 CREATE TRIGGER audit_keeps BEFORE DELETE ON audit BEGIN SELECT RAISE(ABORT, 'the audit log is append-only'); END;
+
+CREATE TABLE audit_texts (
+  id INTEGER PRIMARY KEY,
+  run TEXT NOT NULL,
+  text TEXT NOT NULL
+) STRICT;
+
+CREATE INDEX audit_texts_run ON audit_texts (run);
 
 CREATE TABLE settings (
   name TEXT PRIMARY KEY,

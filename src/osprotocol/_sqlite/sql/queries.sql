@@ -114,6 +114,9 @@ DELETE FROM parts WHERE rowid IN (
 SELECT topic, count(*) FROM messages m WHERE substr(topic, instr(topic, ',')) = ?1 AND event >= ?2 AND event < ?3
 AND NOT EXISTS (SELECT 1 FROM taken WHERE run = ?4 AND message = m.key) GROUP BY topic;
 
+-- name: messages_with_key
+SELECT key FROM messages WHERE substr(topic, instr(topic, ',')) = ',"' || ?1 || '"]';
+
 -- Those of some runs that have ended, each with its final event. The sum keeps the planner to the index of the ids.
 -- name: ended_among
 SELECT {runs_now}, j.number, j.at, j.type, j.status, j.position, j.name, j.digest, j.started_at, j.value, j.title, j.checksum
@@ -158,7 +161,7 @@ AND wake_at IS NULL AND pause_at IS NULL ORDER BY created_at - head_start, key L
 SELECT key, id FROM runs WHERE key IN (SELECT value FROM json_each(?));
 
 -- name: open_questions_of_runs
-SELECT run, key, revision, approvers, rules FROM requests
+SELECT run, key, revision, approvers, rules, kind FROM requests
 WHERE run IN (SELECT value FROM json_each(?)) AND status = 'open' AND kind <> 'message';
 
 -- name: notifications_of_runs

@@ -77,7 +77,7 @@ class Channels:
         Raises:
             RetryLaterError: it failed, and the service has said when to try again.
         """
-        is_single_request = len(digest.requests) == 1 and not digest.results
+        is_single_request = len(digest.requests) == digest.size == 1
         if is_single_request and self.message_sync is not None and digest.destination.channel == SLACK:
             problem = await self.message_sync.post(digest)
             self._count(SLACK, problem is None)

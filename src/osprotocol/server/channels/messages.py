@@ -114,12 +114,14 @@ def compose_message(digest: Digest, address: str, links: Sequence[str]) -> Notif
     """Return the message for a destination's pending notifications.
 
     Args:
-        digest: at least one request or result.
+        digest: at least one request, result or problem.
         address: the server's URL.
         links: for answering the first requests, in their order.
     """
-    if len(digest.requests) + len(digest.results) > 1:
+    if digest.size > 1:
         return _digest_message(digest, address, links)
+    if digest.problems:
+        return _problem_message(digest, address)
     return _request_message(digest, links[0]) if digest.requests else _result_message(digest, address)
 
 
@@ -223,6 +225,18 @@ def _result_sentence(result: RunResult) -> str:
     return f"{request.status.capitalize()} by {listed([clean(one['by']) for one in decode(request.responses)])}."
 
 
+# ------------------------------------------------------------------------ one problem
+
+
+def _problem_message(digest: Digest, address: str) -> NotificationMessage:
+    [problem] = digest.problems
+    paragraphs = (f"{clean(problem.summary)}.", clean(problem.detail)[:_MAX_PROMPT_CHARACTERS])
+    notes = ("You get this because this address subscribes to problems.",)
+    return NotificationMessage(
+        _one_line(problem.summary), paragraphs, f"{address}/{problem.path}", "Look at it", notes, digest.at
+    )
+
+
 # ----------------------------------------------------------------------------- digest
 
 
@@ -239,7 +253,15 @@ def _digest_message(digest: Digest, address: str, links: Sequence[str]) -> Notif
     if results:
         paragraphs.append(_listing(ended, [_result_item(one) for one in results[:MAX_LISTED]], len(results)))
     subject, page, button = waiting, "inbox", "Open your inbox"
-    if not requests:
+    if digest.problems:
+        named, title = digest.problems[:MAX_LISTED], count(len(digest.problems), "problem")
+        lines = [f"{_one_line(one.summary)}: {_one_line(one.detail)}" for one in named]
+        paragraphs.append(_listing(title, lines, len(digest.problems), [f"{address}/{one.path}" for one in named]))
+        if requests:
+            subject = f"{waiting}; {title}"
+        else:
+            subject, page, button = f"{title}, such as: {_one_line(named[0].summary)}", "", "Open the console"
+    elif not requests:
         subject, page, button = ended, "runs", "Look at the runs"
         if len({one.run_id for one in results}) == 1:
             subject, page, button = _result_sentence(results[-1])[:-1], f"runs/{results[-1].run_id}", "Look at the run"

@@ -2,31 +2,22 @@
 
 from __future__ import annotations
 
-import asyncio
-import logging
 from typing import Annotated, Any
 
 from fastapi import Request
 from pydantic_core import to_json
 from starlette.responses import Response
 
-from osprotocol import errors as e
-from osprotocol._clock import monotonic_s
+from osprotocol._engine.readiness import Readiness
 from osprotocol.protocol._wire import Wire
 from osprotocol.server.auth.permissions import Permission, Principal, allow
 from osprotocol.server.http.openapi import READ_ERRORS, responses_of
 from osprotocol.server.http.responses import API, JSON, reply
 from osprotocol.server.metrics import CONTENT_TYPE
 from osprotocol.server.routes import api_router
-from osprotocol.server.state import AppState, Here
+from osprotocol.server.state import Here
 
 router = api_router("health", prefix="")
-
-_log = logging.getLogger("osprotocol.server")
-
-_KEPT_S = 1.0
-PATIENCE_S = 2.0
-"""Whoever asks gives up soon: an answer that comes later helps nobody."""
 
 
 class Health(Wire):
@@ -37,32 +28,6 @@ class Health(Wire):
     """
 
     status: str
-
-
-class Readiness:
-    """Whether the engine can accept anything, asked at most once a second."""
-
-    def __init__(self) -> None:
-        self._problems: list[str] = []
-        self._asked_at: float | None = None
-
-    async def problems(self, app_state: AppState) -> list[str]:
-        """Why nothing can be accepted at the moment."""
-        now = monotonic_s()
-        if self._asked_at is not None and now - self._asked_at < _KEPT_S:
-            return self._problems
-        self._asked_at = now
-        try:
-            async with asyncio.timeout(PATIENCE_S):
-                found = await app_state.engine.problems()
-        except TimeoutError:
-            found = [f"the database did not store a change within {PATIENCE_S:g} s"]
-        except e.OSProtocolError as error:
-            found = [str(error)]
-        if found != self._problems:
-            _log.warning("%s", "; ".join(f"not ready: {one}" for one in found) or "ready again")
-        self._problems = found
-        return found
 
 
 @router.get("/healthz", dependencies=[allow(Permission.PUBLIC)], responses=responses_of(Health))
@@ -77,7 +42,7 @@ async def is_alive() -> Response:
 async def is_ready(request: Request, here: Here) -> Response:
     """Check that the server can start runs: 200, or 503 with the reason in the server's log."""
     readiness: Readiness = request.app.state.readiness
-    if await readiness.problems(here.unscoped):
+    if await readiness.problems(here.unscoped.engine.problems):
         return reply(Health(status="unavailable"), 503)
     return reply(Health(status="ok"))
 
@@ -90,11 +55,11 @@ async def get_metrics(request: Request, here: Here, who: Annotated[Principal, al
     """Get metrics in the Prometheus text format."""
     who.check_unlimited("see metrics")
     readiness: Readiness = request.app.state.readiness
-    problems = await readiness.problems(here.unscoped)
+    problems = await readiness.problems(here.unscoped.engine.problems)
     statistics, webhooks = await here.engine.statistics(), await here.services.webhooks.all()
     decisions, schedules = await here.services.diagnostics.decision_statistics(), await here.engine.schedules()
-    workers = await here.engine.workers()
-    text = request.app.state.metrics.text(statistics, len(problems), webhooks, decisions, schedules, workers)
+    workers, backlog = await here.engine.workers(), await here.services.diagnostics.backlog()
+    text = request.app.state.metrics.text(statistics, len(problems), webhooks, decisions, schedules, workers, backlog)
     return Response(text, headers={"Content-Type": CONTENT_TYPE})
 
 

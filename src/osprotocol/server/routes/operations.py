@@ -203,7 +203,9 @@ async def prune_runs(
     who.check_unlimited("prune runs")
 
     async def act() -> Response:
-        return reply(Removed(runs=await here.client.prune(older_than=call.body.older_than)))
+        body = call.body
+        count = await here.client.prune(older_than=body.older_than, workflow=body.workflow, label=body.labels)
+        return reply(Removed(runs=count))
 
     return await execute_once(here, call, act, lambda _: act())
 

@@ -92,4 +92,5 @@ def _address(given: Given) -> Address:
     if given["after"] not in DELAYS:
         raise InvalidOptionError("after", "choose one of the listed times")
     after_ms = int(given["after"]) * _MINUTE_MS
-    return Address(channel=given["channel"], to=given["to"], after_ms=after_ms, outcomes=given["outcomes"] == "yes")
+    outcomes, problems = given["outcomes"] == "yes", given["problems"] == "yes"
+    return Address(channel=given["channel"], to=given["to"], after_ms=after_ms, outcomes=outcomes, problems=problems)
