@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable
 from typing import Annotated, Any, TypeVar
 
 import typer
+from typer.core import TyperCommand
 
 from osprotocol._exit import CLEANUP_S, flush_output, process_exit
 from osprotocol.cli.exits import CommandError, ExitCode, PipeClosedError
@@ -131,7 +132,7 @@ async def _run_with_exit_deadline(work: Awaitable[int | None]) -> int | None:
             flush_output()
 
 
-def command(name: str, within: typer.Typer = app) -> Callable[[F], F]:
+def command(name: str, within: typer.Typer = app, *, kind: type[TyperCommand] | None = None) -> Callable[[F], F]:
     """Register a function, sync or async, as the command `name`. Its first parameter is the `Session`."""
 
     def decorate(function: F) -> F:
@@ -161,7 +162,7 @@ def command(name: str, within: typer.Typer = app) -> Callable[[F], F]:
         invoke.__signature__ = signature  # type: ignore[attr-defined]
         invoke.__annotations__ = {name: one.annotation for name, one in signature.parameters.items()}
         del invoke.__wrapped__
-        within.command(name)(invoke)
+        within.command(name, cls=kind)(invoke)
         return function
 
     return decorate

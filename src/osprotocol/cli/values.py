@@ -45,6 +45,11 @@ def is_duration(text: str) -> bool:
     return read_duration(text, is_bare_allowed=True) is not None and compact_date(text) is None
 
 
+def is_bare_number(text: str) -> bool:
+    """Whether a text is a duration without a unit, which means seconds."""
+    return is_duration(text) and not any(map(str.isalpha, text))
+
+
 def moment(text: str, option: str, zone: tzinfo = UTC) -> datetime:
     """A date or instant (in this time zone unless it says otherwise), or a duration before now."""
     if is_duration(text):

@@ -108,3 +108,10 @@ def test_a_server_with_a_wrong_channel_does_not_start(
         monkeypatch.setenv(name, value)
     said = osp("serve", "--port", "0")
     assert (said.code, told in said.err, "hunter2" in said.err) == (2, True, False)
+
+
+def test_problems_can_be_added_to_new_or_current_addresses(osp: Osp, mail: None) -> None:
+    osp("user", "add", "ann", "--reach", "mail=ann@example.org")
+    assert osp("reach", "ann", "--problems").out == "ann gets notifications and problems at mail=ann@example.org\n"
+    assert osp("reach", "@ops", "phone=pager", "--problems", "--json").json["addresses"][0]["problems"] is True
+    assert "has no address" in osp("reach", "@nobody", "--problems").err

@@ -70,7 +70,9 @@ def _slack_settings() -> SlackSettings | None:
     return SlackSettings(*tokens.values())
 
 
-async def read_addresses(services: Services, words: Iterable[str], *, outcomes: bool = False) -> list[Address]:
+async def read_addresses(
+    services: Services, words: Iterable[str], *, outcomes: bool = False, problems: bool = False
+) -> list[Address]:
     """Parse and validate arguments such as ``mail=ann@example.org:10m``, and return the addresses.
 
     Raises:
@@ -82,7 +84,7 @@ async def read_addresses(services: Services, words: Iterable[str], *, outcomes: 
         destination, colon, delay = word.partition(":")
         channel, _, to = destination.partition("=")
         after_ms = round(read_duration(delay, word).total_seconds() * 1_000) if colon else 0
-        addresses.append(Address(channel=channel, to=to, after_ms=after_ms, outcomes=outcomes))
+        addresses.append(Address(channel=channel, to=to, after_ms=after_ms, outcomes=outcomes, problems=problems))
     if addresses:
         # Register the channels now: the server may not have started with this environment yet.
         await services.addresses.set_channels({one.name: one.kind for one in channel_settings()})

@@ -11,9 +11,10 @@ import typer
 
 from osprotocol._urls import is_postgres
 from osprotocol.cli.exits import CommandError, ExitCode
+from osprotocol.cli.output import say
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
-from osprotocol.cli.values import moment
+from osprotocol.cli.values import is_bare_number, moment
 from osprotocol.connect import require_postgres
 
 
@@ -58,11 +59,39 @@ async def prune(
     older_than: Annotated[
         str, typer.Option("--older-than", metavar="WHEN", help="Age since the end, such as 30d, or an ISO 8601 date.")
     ],
+    workflow: Annotated[
+        str | None, typer.Option("--workflow", "-w", metavar="NAME", help="Only runs of this workflow.")
+    ] = None,
+    label: Annotated[
+        list[str] | None,
+        typer.Option("--label", "-l", metavar="NAME=VALUE", help="Only runs with this label. Repeatable."),
+    ] = None,
 ) -> None:
-    """Delete old runs that have ended."""
+    """Delete old runs that have ended, with their child runs.
+
+    An age without a unit is seconds; in a terminal, the command then asks first.
+    """
+    before = moment(older_than, "--older-than")
     async with session.connect() as client:
-        count = await client.prune(older_than=moment(older_than, "--older-than"))
+        if is_bare_number(older_than):
+            await _confirm_seconds(session, older_than.strip())
+        count = await client.prune(older_than=before, workflow=workflow, label=label or None)
     session.write({"runs": count}, f"{count} runs deleted")
+
+
+async def _confirm_seconds(session: Session, number: str) -> None:
+    """Say that a number is taken for seconds, and in a terminal ask whether that was meant.
+
+    Raises:
+        CommandError: the answer is not yes.
+    """
+    say(f"--older-than {number} has no unit, so it means {number} seconds; for days, write {number}d")
+    if session.interactive:
+        from osprotocol.cli.interactive.terminal import Terminal
+
+        answer = await Terminal().ask(f"Delete the runs that ended over {number} seconds ago? [y/N] ", fresh=True)
+        if (answer or "").strip().lower() not in ("y", "yes"):
+            raise CommandError("nothing was deleted; add a unit to --older-than")
 
 
 @command("migrate")

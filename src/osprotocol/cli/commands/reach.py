@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from osprotocol._text.format import listed
 from osprotocol.cli.commands.channels import address_text, channel_settings, read_addresses
 from osprotocol.cli.commands.outgoing_proxy import ProxyUrl, proxy_of
 from osprotocol.cli.exits import CommandError, ExitCode
@@ -39,6 +40,14 @@ async def reach(
     outcomes: Annotated[
         bool, typer.Option("--outcomes", help="Also send the results of runs that the user started.")
     ] = False,
+    problems: Annotated[
+        bool,
+        typer.Option(
+            "--problems",
+            help="Also send failed runs, runs that need attention, and schedules that start no runs. Without new "
+            "addresses, it applies to the current ones.",
+        ),
+    ] = False,
     remove: Annotated[bool, typer.Option("--remove", help="Remove all addresses.")] = False,
     test: Annotated[
         bool, typer.Option("--test", help="Send a test notification to each address from this machine.")
@@ -49,23 +58,27 @@ async def reach(
 
     Each OSP_CHANNEL_... variable of 'osp serve' is a channel.
     """
-    if who is None and (outcomes or remove or test):
+    if who is None and (outcomes or problems or remove or test):
         raise CommandError("name a user, a group or '*', such as 'osp reach ann --test'")
     if (remove and addresses) or (outcomes and not addresses):
         raise CommandError("--remove takes no addresses, and --outcomes needs one")
+    if remove and problems:
+        raise CommandError("--remove and --problems cannot be used together")
     async with session.services() as services:
         if who is None:
             found = await services.addresses.all()
             session.write_list(found, ("WHO", "ADDRESSES", "STATE"), _row, "no addresses; 'osp reach WHO mail=ADDRESS'")
             return ExitCode.SUCCESS
         if addresses or remove:
-            new_addresses = await read_addresses(services, addresses or (), outcomes=outcomes)
+            new_addresses = await read_addresses(services, addresses or (), outcomes=outcomes, problems=problems)
             await services.addresses.set(who, new_addresses, by=operating_system_user())
+        elif problems:
+            await _subscribe_to_problems(services, who)
         current = await services.addresses.get(who)
         if test:
             return await _send_test(session, services, current, outgoing_proxy)
     where = ", ".join(map(address_text, current.addresses))
-    what = "notifications and results of runs" if any(one.outcomes for one in current.addresses) else "notifications"
+    what = listed(["notifications", *_subscriptions(current)])
     session.write(
         current, f"{current.owner} gets {what} at {where}" if where else f"{current.owner} gets no notifications"
     )
@@ -74,10 +87,25 @@ async def reach(
     return ExitCode.SUCCESS
 
 
+async def _subscribe_to_problems(services: Services, who: str) -> None:
+    current = (await services.addresses.get(who)).addresses
+    if not current:
+        raise CommandError(f"{who} has no address; add one, as in 'osp reach {who} mail=ADDRESS --problems'")
+    subscribed = [one.model_copy(update={"problems": True}) for one in current]
+    await services.addresses.set(who, subscribed, by=operating_system_user())
+
+
+def _subscriptions(found: Reach) -> list[str]:
+    """Return what some address gets besides requests."""
+    results, problems = any(one.outcomes for one in found.addresses), any(one.problems for one in found.addresses)
+    return ["results of runs"] * results + ["problems"] * problems
+
+
 def _row(found: Reach) -> tuple[object, ...]:
     problems = [f"{one.channel}: {one.problem}" for one in found.failing]
     problems += [f"slack: {member} is not confirmed" for member in found.unconfirmed]
-    return found.owner, ", ".join(map(address_text, found.addresses)), "; ".join(problems)
+    addresses = [address_text(one) + (" (with problems)" if one.problems else "") for one in found.addresses]
+    return found.owner, ", ".join(addresses), "; ".join(problems)
 
 
 async def _send_test(session: Session, services: Services, found: Reach, proxy_url: str | None) -> ExitCode:

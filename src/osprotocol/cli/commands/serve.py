@@ -26,6 +26,7 @@ from osprotocol.cli.commands.sso import (
 )
 from osprotocol.cli.commands.workers import DEFAULT_GRACE, Concurrency, Grace
 from osprotocol.cli.django_project import or_project
+from osprotocol.cli.environment import ConfigurableCommand
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.log_output import show_warnings
@@ -34,6 +35,7 @@ from osprotocol.cli.output import say, to_json, write
 from osprotocol.cli.queues import Queues, served_by
 from osprotocol.cli.registry import command
 from osprotocol.cli.reload import Reload, is_supervised, supervise
+from osprotocol.cli.retention import Keep, pruning, read_keep
 from osprotocol.cli.session import Session, embedded_engine_of, services_of
 from osprotocol.cli.target import load_selection
 from osprotocol.cli.values import duration
@@ -55,7 +57,7 @@ Targets = Annotated[
 ]
 
 
-@command("serve")
+@command("serve", kind=ConfigurableCommand)
 async def serve(
     session: Session,
     targets: Targets = None,
@@ -92,12 +94,15 @@ async def serve(
     queue: Queues = None,
     concurrency: Concurrency = 100,
     grace: Grace = DEFAULT_GRACE,
+    keep: Keep = None,
     reload: Reload = False,
     access_log: Annotated[bool, typer.Option("--access-log", help="Log each HTTP request.")] = False,
 ) -> int:
     """Serve the console and the HTTP API, and execute runs.
 
     Stop it with Ctrl-C or SIGTERM: running steps may finish within --grace, and the next start continues all runs.
+
+    Each option can also be set by a variable: --public-url by OSP_PUBLIC_URL. The command line takes precedence.
     """
     check_embedded(needs_file_locks=not session.is_shared)
     from osprotocol.server.settings import ServerSettings
@@ -116,7 +121,7 @@ async def serve(
         raise CommandError(
             f"{session.shown!r} is a server, not a database; choose a database with --db, or unset OSP_URL"
         )
-    grace_s = duration(grace, "--grace").total_seconds()
+    grace_s, retention = duration(grace, "--grace").total_seconds(), read_keep(keep)
     targets = or_project(targets)
     if reload and not is_supervised():
         return supervise(targets)
@@ -134,7 +139,7 @@ async def serve(
         async with session.connect(worker=bool(targets), create=True, queues=served.queues, **worker_options) as client:
             if served.left_out and not session.json:
                 say(served.notice)
-            await _serve(session, client, services_of(client), settings, served.workflows, interrupts)
+            await _serve(session, client, services_of(client), settings, served.workflows, interrupts, retention)
     return 0
 
 
@@ -145,13 +150,14 @@ async def _serve(
     settings: ServerSettings,
     workflow_names: list[str],
     interrupts: Interrupts,
+    retention: timedelta | None,
 ) -> None:
     from osprotocol._http.address import is_loopback
     from osprotocol.server.http.connections import raise_descriptor_limit
     from osprotocol.server.serve import address_of, serving
 
     raise_descriptor_limit()
-    async with serving(client, services, settings) as bound:
+    async with serving(client, services, settings) as bound, pruning(client, retention):
         address = address_of(bound)
         link = await _sign_in_link(services, address) if is_loopback(bound.host) else None
         if session.json:

@@ -2,27 +2,33 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+from contextlib import AbstractContextManager, nullcontext
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from osprotocol import _limits
 from osprotocol._platform import check_embedded
 from osprotocol.cli.django_project import has_app, or_project
+from osprotocol.cli.environment import ConfigurableCommand
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interrupt import Interrupts
 from osprotocol.cli.log_output import show_warnings
 from osprotocol.cli.memory import share_memory
 from osprotocol.cli.output import clean, say, short, to_json, when, write
-from osprotocol.cli.queues import Queues, served_by
+from osprotocol.cli.queues import Queues, Served, served_by
 from osprotocol.cli.registry import command
 from osprotocol.cli.reload import Reload, is_supervised, supervise
-from osprotocol.cli.session import Session
+from osprotocol.cli.retention import Keep, pruning, read_keep
+from osprotocol.cli.session import Session, embedded_engine_of
 from osprotocol.cli.target import load_selection, load_workflows
 from osprotocol.cli.values import duration
 from osprotocol.errors import NotSupportedError
 from osprotocol.protocol.events import WorkflowInfo
 from osprotocol.workflow import known_queues
+
+if TYPE_CHECKING:
+    from osprotocol.cli.health import HealthServer
 
 Targets = Annotated[
     list[str] | None,
@@ -42,13 +48,18 @@ Grace = Annotated[
 DEFAULT_GRACE = f"{_limits.SHUTDOWN_GRACE_MS // 1_000}s"
 
 
-@command("worker")
+@command("worker", kind=ConfigurableCommand)
 async def worker(
     session: Session,
     targets: Targets = None,
     queue: Queues = None,
     concurrency: Concurrency = 100,
     grace: Grace = DEFAULT_GRACE,
+    keep: Keep = None,
+    health: Annotated[
+        str | None,
+        typer.Option("--health", metavar="HOST:PORT", help="Answer the probes /healthz and /readyz at this address."),
+    ] = None,
     reload: Reload = False,
 ) -> int:
     """Start a worker, which executes runs.
@@ -57,6 +68,8 @@ async def worker(
     Workflows with a queue need --queue.
 
     Stop it with Ctrl-C or SIGTERM: running steps may finish within --grace, and the next worker continues all runs.
+
+    Each option can also be set by a variable: --grace by OSP_GRACE. The command line takes precedence.
     """
     if session.is_remote:
         raise NotSupportedError("worker", "http", "start 'osp serve' with the workflows on the server's machine")
@@ -66,27 +79,47 @@ async def worker(
         raise CommandError("no app has a workflow or task; define them in its workflows.py or tasks.py", "input")
     if not targets:
         raise CommandError("no TARGET; use a module or file with workflows, such as: osp worker flow.py", "input")
-    grace_s = duration(grace, "--grace").total_seconds()
+    grace_s, retention = duration(grace, "--grace").total_seconds(), read_keep(keep)
     if reload and not is_supervised():
         return supervise(targets)
     share_memory()
-    selected = load_selection(targets)
-    served = served_by(targets, selected, queue)
-    if not served.workflows:
-        queues = ",".join(sorted(known_queues()))
-        raise CommandError(f"this worker would execute nothing: all workflows have a queue; use --queue {queues}")
-    settings: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
-    show_warnings()
-    with Interrupts(grace_s) as interrupts:
-        async with session.connect(worker=True, create=True, queues=served.queues, **settings):
-            if session.json:
-                write(to_json({"workflows": served.workflows}))
-            else:
-                say(f"executing runs of {', '.join(served.workflows)}; press Ctrl-C to stop")
-                if served.left_out:
-                    say(served.notice)
-            await interrupts.wait_for_stop(quiet=session.json)
+    with _health_server(health) as probes:  # first: importing the targets can take long
+        selected = load_selection(targets)
+        served = served_by(targets, selected, queue)
+        if not served.workflows:
+            queues = ",".join(sorted(known_queues()))
+            raise CommandError(f"this worker would execute nothing: all workflows have a queue; use --queue {queues}")
+        settings: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
+        show_warnings()
+        with Interrupts(grace_s) as interrupts:
+            async with (
+                session.connect(worker=True, create=True, queues=served.queues, **settings) as client,
+                pruning(client, retention),
+            ):
+                if probes is not None:
+                    probes.watch(embedded_engine_of(client))
+                _announce(session, served, None if probes is None else probes.url)
+                await interrupts.wait_for_stop(quiet=session.json)
     return ExitCode.SUCCESS
+
+
+def _health_server(address: str | None) -> AbstractContextManager[HealthServer | None]:
+    if address is None:
+        return nullcontext()
+    from osprotocol.cli.health import HealthServer, read_address
+
+    return HealthServer(*read_address(address))
+
+
+def _announce(session: Session, served: Served, health_url: str | None) -> None:
+    if session.json:
+        write(to_json({"workflows": served.workflows} | ({} if health_url is None else {"health": health_url})))
+        return
+    say(f"executing runs of {', '.join(served.workflows)}; press Ctrl-C to stop")
+    if served.left_out:
+        say(served.notice)
+    if health_url is not None:
+        say(f"answering probes at {health_url}/healthz and /readyz")
 
 
 @command("workers")
