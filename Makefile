@@ -27,7 +27,7 @@ PORT ?= 8321
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help setup check check-macos test test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-sign-in chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses bench bench-server bench-growth bench-many bench-processes bench-agents docs pictures format lock clean
+.PHONY: help setup check check-macos test test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses bench bench-server bench-growth bench-many bench-processes bench-agents docs pictures format lock clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' Makefile
@@ -63,10 +63,10 @@ test: check ## Check, then run the quick tests
 	$(BIN)/pytest $(PYTEST_ARGS)
 
 test-slow: setup ## Run the slow tests: processes, browsers, examples, public types, HTTP conformance, the small lab
-	$(BIN)/pytest -m 'slow and not long and not postgres and not agents and not provider' $(PYTEST_ARGS)
+	$(BIN)/pytest -m 'slow and not long and not postgres and not agents and not provider and not image' $(PYTEST_ARGS)
 
 test-all: check ## Check, then run the quick and the slow tests
-	$(BIN)/pytest -m 'not long and not postgres and not agents and not provider' $(PYTEST_ARGS)
+	$(BIN)/pytest -m 'not long and not postgres and not agents and not provider and not image' $(PYTEST_ARGS)
 
 test-long: setup ## Run the suites that take minutes (BUDGET_S seconds each)
 	OSP_TEST_BUDGET_S=$(BUDGET_S) $(BIN)/pytest -m long -o faulthandler_timeout=0
@@ -100,6 +100,9 @@ test-django-newest: ## Test with the newest Django and Python, in an environment
 test-sign-in: setup ## Test single sign-on in a browser, with an identity provider from npm
 	$(BIN)/python -m tests.npm oidc-provider@9.16.1
 	$(BIN)/pytest -m provider tests/browser
+
+test-image: setup ## Execute the commands of deploy/Dockerfile and compose.yaml without a container engine (needs root)
+	$(BIN)/pytest -m image tests/deploy/test_image.py
 
 chaos-postgres: setup ## Kill, freeze and cut workers, servers and database nodes for five minutes, and check that nothing is lost
 	$(BIN)/python -m tests.postgres.chaos

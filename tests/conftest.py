@@ -29,6 +29,7 @@ ASYNC_TEST_LIMIT_S = 2 * PATIENCE_S
 TESTS = Path(__file__).parent
 MARK_BY_FOLDER = {
     TESTS / "browser": "slow",
+    TESTS / "deploy": "slow",
     TESTS / "examples": "slow",
     TESTS / "lab": "slow",
     TESTS / "typing": "slow",

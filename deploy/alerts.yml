@@ -1,0 +1,92 @@
+# Prometheus alerting rules for the /metrics of `osp serve`. Every server of a database reports the same gauges, so the
+# rules take their maximum. They expect one job for each database, with a name that begins with "osp".
+groups:
+  - name: osprotocol
+    rules:
+      - alert: OspServerDown
+        expr: max by (job) (up{job=~"osp.*"}) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No server answers, or none can read its database. The other alerts are blind.
+
+      - alert: OspDatabaseRejectsChanges
+        expr: max by (job) (osp_problems) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The database accepts no changes. The server's log has the reason.
+
+      - alert: OspNoWorker
+        expr: >-
+          max by (job, workflow) (osp_ready_oldest_seconds) > 300
+          and max by (job, workflow) (osp_workers) == 0
+        labels: {severity: critical}
+        annotations:
+          summary: Runs of {{ $labels.workflow }} are waiting, and no worker executes that workflow.
+
+      - alert: OspBacklog
+        expr: >-
+          max by (job, workflow) (osp_ready_oldest_seconds) > 900
+          and max by (job, workflow) (osp_workers) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Runs of {{ $labels.workflow }} wait over 15 minutes for a worker. Add workers.
+
+      - alert: OspWorkerBlocked
+        expr: max by (job, worker, name) (osp_worker_blocked_seconds) > 60
+        labels: {severity: critical}
+        annotations:
+          summary: Worker {{ $labels.name }} is blocked or frozen. Restart it, or use osp evict.
+
+      - alert: OspAbandonedThreads
+        expr: max by (job, worker, name) (osp_worker_abandoned_threads) > 100
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Sync steps hang on worker {{ $labels.name }} after their timeout. Its log names them.
+
+      - alert: OspScheduleFailing
+        expr: max by (job, schedule) (osp_schedule_failing) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Schedule {{ $labels.schedule }} is overdue, or cannot start its runs.
+
+      - alert: OspScheduleSkipping
+        expr: max by (job, schedule) (osp_schedule_skipped_in_a_row) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Schedule {{ $labels.schedule }} keeps skipping runs, because an earlier one has not ended.
+
+      - alert: OspRunsFailed
+        expr: max by (job) (osp_runs_failed_last_day) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Runs failed in the last day, and nobody has retried them. See osp failures.
+
+      - alert: OspRequestsLate
+        expr: max by (job) (osp_requests_late) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Open requests are past half of their time. See osp inbox.
+
+      - alert: OspWebhookBehind
+        expr: max by (job, webhook) (osp_webhook_oldest_wait_seconds) > 900
+        labels: {severity: warning}
+        annotations:
+          summary: Webhook {{ $labels.webhook }} has not received events that are over 15 minutes old.
+
+      # A failing address is tried about once an hour. The second term finds a counter that began with a failure.
+      - alert: OspNotificationsFailing
+        expr: >-
+          sum by (job, channel) (
+            increase(osp_notification_tries_total{outcome="failed"}[90m]) > 0
+            or osp_notification_tries_total{outcome="failed"}
+              unless osp_notification_tries_total{outcome="failed"} offset 90m
+          ) > 2
+        labels: {severity: warning}
+        annotations:
+          summary: Notifications by {{ $labels.channel }} do not arrive. See osp reach.
