@@ -7,6 +7,7 @@ from typing import Any
 from typer.main import get_command
 
 from osprotocol.cli import app
+from osprotocol.cli.environment import variables_of
 from osprotocol.cli.exits import ExitCode
 
 _BAR = "\\|"
@@ -22,6 +23,17 @@ def reference() -> str:
     for name in root.list_commands(None):
         lines += _command(root.commands[name])
     return "\n".join(lines)
+
+
+def variables() -> str:
+    """The options of `osp serve` and `osp worker` with their variables, as a Markdown table."""
+    root: Any = get_command(app.app)
+    found = {name: variables_of(root.commands[name]) for name in ("serve", "worker")}
+    lines = ["| Variable | Option | Of | Meaning |", "|---|---|---|---|"]
+    for variable, option in (found["serve"] | found["worker"]).items():
+        commands = ", ".join(name for name, options in found.items() if variable in options)
+        lines.append(f"| `{variable}` | `{option.opts[0]}` | {commands} | {option.help}{_default(option)} |")
+    return "\n".join(lines) + "\n"
 
 
 def _command(command: Any, group: str = "") -> list[str]:

@@ -127,6 +127,7 @@ PARTS: dict[str, Callable[[], str]] = {
     "errors": errors,
     "http": http_reference.reference,
     "cli": cli_reference.reference,
+    "variables": cli_reference.variables,
     "python": python_reference.reference,
     "events": event_reference.reference,
     "limits": limit_reference.reference,

@@ -36,7 +36,13 @@ def test_the_version_is_the_same_everywhere():
 
 
 def test_the_proxy_lets_the_largest_request_through():
-    assert int(re.search(r"client_max_body_size (\d+)m", text_of("docs/deploy.md"))[1]) << 20 >= LARGE_BODY_BYTES
+    assert int(re.search(r"client_max_body_size (\d+)m", text_of("deploy/nginx.conf"))[1]) << 20 >= LARGE_BODY_BYTES
+
+
+def test_the_configuration_has_every_variable():
+    source = "".join(text_of(path) for path in ROOT.glob("src/osprotocol/**/*.py"))
+    variables = set(re.findall(r'"(OSP_[A-Z_]*[A-Z])"', source)) - {"OSP_THREADS"}  # a Django setting
+    assert [one for one in sorted(variables) if f"`{one}`" not in text_of("docs/configuration.md")] == []
 
 
 def test_the_design_names_every_table():
