@@ -16,7 +16,7 @@ from osprotocol.errors import MissingExtraError
 
 PROJECT = tomllib.loads(Path(__file__).parent.with_name("pyproject.toml").read_text(encoding="utf-8"))["project"]
 
-_MODULES = {"openai_agents": "agents", "pydantic_ai_slim": "pydantic_ai"}
+_MODULES = {"openai_agents": "agents", "opentelemetry_api": "opentelemetry", "pydantic_ai_slim": "pydantic_ai"}
 """What a requirement installs, where that has another name."""
 
 

@@ -49,6 +49,7 @@ DOORS = {
     "apprise": ("server/channels/apprise.py",),
     "requests": ("server/channels/apprise_requests.py",),
     "apsw": ("_sqlite/", "testing/"),
+    "opentelemetry": ("_tracing/tracer.py",),
     "psycopg": ("_postgres/",),
     "jsonschema_rs": ("_lifecycle/schema.py", "_lifecycle/schema_errors.py", "_lifecycle/schema_patterns.py"),
     "gevent": ("_blocking/call.py",),

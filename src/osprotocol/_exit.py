@@ -21,11 +21,13 @@ class ProcessExit:
     Attributes:
         is_ours: osprotocol ends the process once its engines are closed.
         code: the exit code.
+        format_line: puts a message into the format of the log.
         has_leftovers: the code of steps that were given up may still execute.
         releases: functions that let other workers take over runs, which is safe only when nothing else follows.
     """
 
     def __init__(self) -> None:
+        self.format_line: Callable[[str], str] = str
         self.reset()
 
     def reset(self) -> None:
@@ -42,10 +44,16 @@ class ProcessExit:
             timer.name, timer.daemon = "osprotocol-exit", True
             timer.start()
 
+    def last_line(self, message: str) -> bytes:
+        """Return a line of the log for `os.write`, which needs no lock that a thread could hold."""
+        return f"{self.format_line(message)}\n".encode()
+
     def _force(self) -> None:
         with suppress(OSError, ValueError):
             if select.select([], [_STDERR], [], 0)[1]:  # a full pipe must not hold this up too
-                os.write(_STDERR, b"osprotocol: code is still running after the time to stop; exiting anyway\n")
+                os.write(
+                    _STDERR, self.last_line("osprotocol: code is still running after the time to stop; exiting anyway")
+                )
         os._exit(self.code)
 
     def release_runs(self) -> None:

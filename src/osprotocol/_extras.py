@@ -17,6 +17,7 @@ MODULES_BY_EXTRA = {
     "langchain": ("langchain", "genai_prices"),
     "langgraph": ("langgraph", "genai_prices"),
     "openai-agents": ("agents", "genai_prices"),
+    "otel": ("opentelemetry",),
     "postgres": ("psycopg",),
     "pydantic-ai": ("pydantic_ai", "genai_prices"),
     "reload": ("watchfiles",),

@@ -18,6 +18,7 @@ from typing import Any, Literal, NamedTuple, Protocol, TypeVar, cast
 from osprotocol import _limits
 from osprotocol._lifecycle.commands import Command
 from osprotocol._text.alerts import Alerts
+from osprotocol._tracing.contexts import given_context
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._previews import Holder
 from osprotocol.protocol.events import Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
@@ -97,6 +98,7 @@ def for_nobody() -> Variables:
     variables.run(acting.set, None)
     variables.run(running.set, None)
     variables.run(callback_starters.set, ())
+    variables.run(given_context.set, None)
     return variables
 
 

@@ -105,7 +105,10 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
     "Waiting": {
         "run.parked": Sample(
             "The worker gave the waiting run back, so any worker may continue it.",
-            {"wakeAt": "when its next timer is due, or null"},
+            {
+                "wakeAt": "when its next timer is due, or null",
+                "undelivered": "true if the code may not have seen every recorded outcome",
+            },
             {"status": "awaiting", "data": {"wakeAt": None}},
         ),
         "run.woken": Sample(

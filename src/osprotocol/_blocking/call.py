@@ -14,6 +14,8 @@ from typing import Any, Final, Generic, TypeVar
 from osprotocol._blocking.forks import held_lock
 from osprotocol._client.caller import current_caller
 from osprotocol._client.responder import current_prompt
+from osprotocol._tracing.contexts import given_context
+from osprotocol._tracing.provider import caller_context
 from osprotocol.engine import acting, callback_starters
 from osprotocol.errors import BlockingCallError, EngineClosedError
 from osprotocol.workflow import running
@@ -51,6 +53,7 @@ class Call(Generic[T]):
         self._variables = variables.copy()
         for variable in PASSED_ON:
             self._variables.run(variable.set, variable.get())
+        self._variables.run(given_context.set, caller_context() or "")
         switches = _is_greenlet() and not (keeps_thread is not None and keeps_thread())
         self._wakeup = _GreenletWakeup() if switches else _ThreadWakeup()
         self._ticket = [True]  # taken by the loop to begin, or by the caller to withdraw

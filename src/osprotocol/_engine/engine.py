@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+import sys
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
@@ -18,6 +19,7 @@ from osprotocol._engine.backend import Backend
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.runs import overflow, retention, retry_fork, schedules
 from osprotocol._engine.runs.request_files import read_file, writes_files
+from osprotocol._engine.runs.spans import RunSpans
 from osprotocol._engine.runs.start import (
     accept_many,
     accept_within,
@@ -57,6 +59,7 @@ from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, Transaction, run_of_row
 from osprotocol._store.writer import Writer
 from osprotocol._text.alerts import Alerts
+from osprotocol._tracing.provider import API
 from osprotocol._values.large import is_large, placeholder_for
 from osprotocol.engine import (
     EventHead,
@@ -172,6 +175,7 @@ class EmbeddedEngine:
         self.timers = DueTimers(self.worker, self.writer, self.clock)
         self.notices = Alerts()
         self.reporter = AlertReporter(self.store, self.readers, self.clock, self.notices, queues)
+        self._spans = RunSpans(self.clock, self.writer.errors)
         self._membership: Membership | None = None
         self._stop_monitoring: Callable[[], None] = lambda: None
         self.router: ChangeRouter = ChangeRouter(
@@ -220,16 +224,20 @@ class EmbeddedEngine:
     def _before_commit(self, admit: Callable[[Transaction], None], transaction: Transaction) -> None:
         admit(transaction)
         messages.log_unread(transaction)
+        if API in sys.modules:
+            self._spans.before_commit(transaction)
         for problem, error in transaction.item_errors:
             self.writer.errors.report(problem, error)
 
     def _on_commit(self, group: CommitBatch) -> None:
+        if API in sys.modules:
+            self._spans.on_commit(group.changes)
         for state in group.doubtful:
             self.worker.release_claim(state)
         self.worker.claimer.on_commit(group)
         self.router.distribute(group.external_changes)
         self.router.distribute(group.changes)
-        self.reporter.on_changes(group.changes)
+        self.reporter.on_changes(group.changes, self.worker.errors_by_run)
         if group.claimed:
             self.worker.begin(group.claimed)
 
@@ -707,3 +715,4 @@ class EmbeddedEngine:
             self._closed = True
             self.shutdown.close_store()
             self.router.close()
+        await self._spans.flush()

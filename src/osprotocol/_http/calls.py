@@ -15,6 +15,8 @@ from osprotocol._http.address import Address, Token
 from osprotocol._http.problems import error_of
 from osprotocol._http.updates import ANNEX
 from osprotocol._ids import Ids
+from osprotocol._tracing.contexts import to_headers
+from osprotocol._tracing.provider import caller_context
 from osprotocol._values.annex import annex_of, annexes_in
 from osprotocol._version import __version__
 from osprotocol.errors import (
@@ -134,6 +136,7 @@ class Calls:
             UnreachableError: nobody answers; whether it was done is not known. Any error of ours: the server's answer.
         """
         headers = {"Content-Type": _JSON, "Idempotency-Key": f"{self._ids.bits(128):032x}"}
+        headers |= to_headers(caller_context())
         return await self._call("POST", path, body=body, headers=headers, token=token, again=True)
 
     async def delete(self, path: str) -> None:

@@ -6,6 +6,7 @@ from osprotocol._lifecycle.commands import CarryOver, ContinueWith, ReuseRequest
 from osprotocol._lifecycle.open_request import request_event_data
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.transition import Transition
+from osprotocol._tracing.contexts import after
 from osprotocol.errors import RequestNotFoundError
 
 CONTINUED = "run.continued"
@@ -45,6 +46,7 @@ def _continue_with(transition: Transition, command: ContinueWith) -> None:
         active_since=None,
         timed_out=False,
         deaths=0,
+        trace_context=after(transition.state.trace_context),
         owner=None,
         executing=False,
         wake_at=None,

@@ -103,7 +103,8 @@ class Yield(NamedTuple):
     """Nothing of the attempt executes any more.
 
     `seen` is the last event that the attempt has taken up; a wake after it stays. `release` gives the run back;
-    `runnable` says that there is code to go on with as soon as nothing holds the run.
+    `runnable` says that there is code to go on with as soon as nothing holds the run; `is_caught_up` that the
+    code has nevertheless seen every outcome in the journal.
     """
 
     epoch: int
@@ -111,6 +112,7 @@ class Yield(NamedTuple):
     wake_at: int | None = None
     release: bool = False
     runnable: bool = False
+    is_caught_up: bool = False
 
 
 class Activate(NamedTuple):

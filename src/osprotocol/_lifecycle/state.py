@@ -91,7 +91,7 @@ class RunState:
         limit_source: `OWN_LIMIT`, or a digest of the code that put it in its line. None without a limit, and in
             runs that a release stored.
         when_full: ``cancel`` or ``replace`` of a start in the caller's transaction, which applies after the commit.
-        trace_context: the parent of its spans: a W3C ``traceparent``, then a space and the ``tracestate``, if any.
+        trace_context: the parent of its spans, or the cause of a trace that has not begun; see `_tracing.contexts`.
     """
 
     key: int = 0

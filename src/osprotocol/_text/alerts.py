@@ -5,21 +5,44 @@ from __future__ import annotations
 import asyncio
 import logging
 import shlex
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple, TypeAlias
 
+from osprotocol._clock import monotonic_s
 from osprotocol._invisible import escape_invisible
+from osprotocol._values.redaction import redact_text
 
 _LOGGED_INDIVIDUALLY = 3
 _GRACE_S = 0.1
 """Failure alerts wait this long, so that a caller who awaits the run has received its error by then."""
 _PAUSE_S = 2.0
 _MAX_PAUSE_S = 60.0
+_STACK_EVERY_S = 600.0
 _MAX_REMEMBERED = 10_000
 _MAX_CHARACTERS = 300
 
 _log = logging.getLogger("osprotocol")
+
+_Kind: TypeAlias = tuple[Hashable, ...]
+_Line: TypeAlias = tuple[Any, ...]
+"""A template and its arguments. Error trackers group records by their templates."""
+
+
+class Cause(NamedTuple):
+    """Why a run failed. Failures that differ in one of the first three fields are logged apart.
+
+    Attributes:
+        step: the step that failed, if one did.
+        error_type: the class of what that step raised, else of what the workflow raised.
+        places: the files and lines at which the exception and its causes were raised.
+        error: a redacted copy of the exception.
+    """
+
+    step: str | None
+    error_type: str
+    places: tuple[tuple[str, int], ...] = ()
+    error: BaseException | None = None
 
 
 @dataclass(slots=True)
@@ -28,15 +51,17 @@ class _Series:
 
     Attributes:
         level: the log level.
+        about: the attributes that all its records share.
+        summary: the line that reports a count, without that first argument.
         suppressed: how many alerts were not logged since the last line.
-        summarize: builds the line that reports their count.
-        pause_s: the delay before that line.
+        pause_s: the delay before the next summary.
     """
 
     level: int
+    about: dict[str, Any]
+    summary: _Line
     written: int = 0
     suppressed: int = 0
-    summarize: Callable[[int], str] = str
     pause_s: float = _PAUSE_S
     timer: asyncio.TimerHandle | None = None
 
@@ -44,7 +69,7 @@ class _Series:
 class Alerts:
     """Logs alerts about runs: the first few of each kind individually, then periodic counts of the rest.
 
-    A record has the run's id as its attribute ``run_id``.
+    A record has the run's id as its attribute ``run_id``, and is marked with ``is_alert``.
 
     Attributes:
         command: how to invoke `osp` for these runs.
@@ -56,10 +81,11 @@ class Alerts:
         self.command = command
         self.is_silent = False
         self.on_wait: Callable[[Any, asyncio.Future[None]], None] | None = None
-        self._series: dict[tuple[str, ...], _Series] = {}
+        self._series: dict[_Kind, _Series] = {}
+        self._stack_logged_at: dict[_Kind, float] = {}
         self._logged: dict[str, None] = {}
         self._awaited: dict[str, None] = {}
-        self._failures: list[tuple[str, str, str, str]] = []
+        self._failures: list[tuple[str, str, str, str, Cause]] = []
 
     def await_result(self, run_id: str) -> None:
         """Record that a caller in this process awaits a run's result, and so will see its failure."""
@@ -70,31 +96,40 @@ class Alerts:
         """Record that the run's result is no longer awaited."""
         self._awaited.pop(run_id, None)
 
-    def failed(self, run_id: str, workflow: str, error_type: str, message: str) -> None:
+    def failed(self, run_id: str, workflow: str, error_type: str, message: str, cause: Cause) -> None:
         """Log that a run ended `failed`: at INFO if this process awaits its result, otherwise at ERROR."""
         if not self._failures:
             asyncio.get_running_loop().call_later(_GRACE_S, self._log_failures)
-        self._failures.append((run_id, workflow, error_type, message))
+        self._failures.append((run_id, workflow, error_type, message, cause))
 
     def _log_failures(self) -> None:
         failures, self._failures = self._failures, []
         for failure in failures:
             self._log_failure(*failure)
 
-    def _log_failure(self, run_id: str, workflow: str, error_type: str, message: str) -> None:
+    def _log_failure(self, run_id: str, workflow: str, error_type: str, message: str, cause: Cause) -> None:
         level = logging.INFO if run_id in self._awaited else logging.ERROR
         why = _one_line(f"{error_type}: {message}".replace(f" (run {run_id})", ""))
-        line = f"run {run_id} of workflow {workflow!r} failed: {why}; see: {self.command} logs {run_id}"
-        listing = f"{self.command} list --status failed --workflow {shlex.quote(workflow)}"
+        kind = (level, workflow, error_type, cause.step, cause.error_type, cause.places)
+        is_new = kind not in self._stack_logged_at or monotonic_s() - self._stack_logged_at[kind] > _STACK_EVERY_S
+        if is_new:
+            self._stack_logged_at[kind] = monotonic_s()
+            _evict_oldest(self._stack_logged_at)
+        what = cause.error_type if cause.step is None else f"{cause.error_type} in step {cause.step!r}"
         self._log_or_count(
-            (logging.getLevelName(level), workflow, error_type),
+            kind,
             level,
-            run_id,
-            line,
-            lambda more: f"{more:,} more runs of workflow {workflow!r} failed with {error_type}; see: {listing}",
+            {"run_id": run_id, "workflow": workflow, "step": cause.step, "error_type": cause.error_type}
+            | ({} if is_new else {"repeats": 1}),
+            ("run %s of workflow %r failed: %s; see: %s logs %s", run_id, workflow, why, self.command, run_id),
+            (
+                "%s more runs of workflow %r failed with %s; see: %s list --status failed --workflow %s",
+                *(workflow, what, self.command, shlex.quote(workflow)),
+            ),
+            cause.error if is_new else None,
         )
 
-    def needs_attention(self, run_id: str, request_id: str, prompt: str) -> None:
+    def needs_attention(self, run_id: str, request_id: str, prompt: str, workflow: str | None = None) -> None:
         """Log, once per request, that a run has stopped until a person decides how it continues."""
         if request_id in self._logged:
             return
@@ -103,10 +138,12 @@ class Alerts:
         self._log_or_count(
             ("attention",),
             logging.WARNING,
-            run_id,
-            f"run {run_id} awaits attention: {_one_line(prompt)} See: {self.command} show {request_id}; "
-            f"answer with: {self.command} respond {request_id} ANSWER",
-            lambda more: f"{more:,} more runs await attention; see: {self.command} inbox",
+            {"run_id": run_id, "workflow": workflow},
+            (
+                "run %s awaits attention: %s See: %s show %s; answer with: %s respond %s ANSWER",
+                *(run_id, _one_line(prompt), self.command, request_id, self.command, request_id),
+            ),
+            ("%s more runs await attention; see: %s inbox", self.command),
         )
 
     def weak_request(self, run_id: str, request_id: str, workflow: str, kind: str, problem: str) -> None:
@@ -115,18 +152,27 @@ class Alerts:
             return
         self._logged[f"{workflow} {kind}"] = None
         _evict_oldest(self._logged)
-        line = f"request {request_id} of workflow {workflow!r}: {escape_invisible(problem)}"
-        _log.warning("%s; for all such requests, see: %s doctor", line, self.command, extra={"run_id": run_id})
+        _alert(
+            logging.WARNING,
+            {"run_id": run_id, "workflow": workflow},
+            (
+                "request %s of workflow %r: %s; for all such requests, see: %s doctor",
+                *(request_id, workflow, escape_invisible(problem), self.command),
+            ),
+        )
 
     def near_limit(self, run_id: str, workflow: str, events: int, limit: int) -> None:
         """Log that a run is close to its limit of events."""
         self._log_or_count(
             ("near limit", workflow),
             logging.WARNING,
-            run_id,
-            f"run {run_id} of workflow {workflow!r} has {events:,} events and stops at {limit:,}; "
-            f"move part of its work to child runs, or call ctx.continue_with(...)",
-            lambda more: f"{more:,} more runs of workflow {workflow!r} are near the limit of {limit:,} events",
+            {"run_id": run_id, "workflow": workflow},
+            (
+                "run %s of workflow %r has %s events and stops at %s; "
+                "move part of its work to child runs, or call ctx.continue_with(...)",
+                *(run_id, workflow, f"{events:,}", f"{limit:,}"),
+            ),
+            ("%s more runs of workflow %r are near the limit of %s events", workflow, f"{limit:,}"),
         )
 
     def unknown_workflow(self, workflow: str, count: int, oldest: str, queue: str | None = None) -> None:
@@ -136,25 +182,32 @@ class Alerts:
             problem, options = f"has workflow {workflow!r}", ""
         else:
             problem, options = f"serves queue {queue!r} for workflow {workflow!r}", f" --queue {queue}"
-        _log.warning(
-            "no running worker %s: %s; start one with: %s worker TARGET%s", problem, runs, self.command, options
-        )
+        template = "no running worker %s: %s; start one with: %s worker TARGET%s"
+        _log.warning(template, problem, runs, self.command, options, extra={"workflow": workflow})
 
     def _log_or_count(
-        self, kind: tuple[str, ...], level: int, run_id: str, line: str, summarize: Callable[[int], str]
+        self,
+        kind: _Kind,
+        level: int,
+        about: dict[str, Any],
+        line: _Line,
+        summary: _Line,
+        error: BaseException | None = None,
     ) -> None:
+        """Log a line, or count it for a summary, whose first argument will be the count."""
         if self.is_silent:
             return
-        series = self._series.setdefault(kind, _Series(level))
-        if series.written < _LOGGED_INDIVIDUALLY:
+        shared = {name: value for name, value in about.items() if name != "run_id" and value in kind}
+        series = self._series.setdefault(kind, _Series(level, shared, summary))
+        if series.written < _LOGGED_INDIVIDUALLY or error is not None:
             series.written += 1
-            _log.log(level, "%s", line, extra={"run_id": run_id})
+            _alert(level, about, line, error)
         else:
-            series.suppressed, series.summarize = series.suppressed + 1, summarize
+            series.suppressed += 1
         if series.timer is None:
             series.timer = asyncio.get_running_loop().call_later(series.pause_s, self._on_timer, kind)
 
-    def _on_timer(self, kind: tuple[str, ...]) -> None:
+    def _on_timer(self, kind: _Kind) -> None:
         series = self._series[kind]
         series.timer = None
         if not series.suppressed:
@@ -165,7 +218,9 @@ class Alerts:
         series.timer = asyncio.get_running_loop().call_later(series.pause_s, self._on_timer, kind)
 
     def _log_summary(self, series: _Series) -> None:
-        _log.log(series.level, "%s", series.summarize(series.suppressed))
+        template, *args = series.summary
+        about = {**series.about, "repeats": series.suppressed}
+        _alert(series.level, about, (template, f"{series.suppressed:,}", *args))
         series.suppressed = 0
 
     def close(self) -> None:
@@ -179,12 +234,30 @@ class Alerts:
         self._series.clear()
 
 
-def _evict_oldest(known: dict[str, None]) -> None:
+def _alert(level: int, about: dict[str, Any], line: _Line, error: BaseException | None = None) -> None:
+    log_redacted(level, line[0], line[1:], {**about, "is_alert": True}, error)
+
+
+def log_redacted(
+    level: int, template: str, args: tuple[Any, ...], about: dict[str, Any], error: BaseException | None
+) -> None:
+    """Log a record with an exception that is redacted. Formatting adds lines of source, so those are redacted too."""
+    if _log.isEnabledFor(level):
+        file, line, function, _ = _log.findCaller()
+        exc_info = None if error is None else (type(error), error, error.__traceback__)
+        record = _log.makeRecord(_log.name, level, file, line, template, args, exc_info, function)
+        vars(record).update(about)  # as `extra` it would clash with the attributes that a record factory has set
+        if exc_info is not None:
+            record.exc_text = redact_text(logging.Formatter().formatException(exc_info), fully=True)
+        _log.handle(record)
+
+
+def _evict_oldest(known: dict[Any, Any]) -> None:
     """Evict the oldest entry if there are too many."""
     if len(known) > _MAX_REMEMBERED:
         del known[next(iter(known))]
 
 
 def _one_line(text: str) -> str:
-    line = escape_invisible(" ".join(text.split()))
+    line = escape_invisible(" ".join(redact_text(text, fully=True).split()))
     return line if len(line) <= _MAX_CHARACTERS else f"{line[: _MAX_CHARACTERS - 1]}…"

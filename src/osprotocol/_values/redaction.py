@@ -11,7 +11,6 @@ Who sees what:
 
 from __future__ import annotations
 
-import logging
 import re
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
@@ -203,20 +202,6 @@ def _child_schema(schema: Any, step: object, root: Mapping[str, Any]) -> Any:
         if isinstance(inner, Mapping):
             found.append(inner)
     return {"anyOf": found} if found else None
-
-
-class RedactingFilter(logging.Filter):
-    """Redacts tokens in log records. Add it to a server's log handlers."""
-
-    def filter(self, record: logging.LogRecord) -> bool:
-        """Redact the record's text. Never drops a record."""
-        text = record.getMessage()
-        clean = redact_text(text)
-        if clean != text:
-            record.msg, record.args = clean, ()
-        if record.exc_info and not record.exc_text:
-            record.exc_text = redact_text(logging.Formatter().formatException(record.exc_info))
-        return True
 
 
 _PARTIAL_TOKEN = re.compile(

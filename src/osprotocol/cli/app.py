@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import re
 import sys
@@ -158,4 +159,4 @@ def _facts(error: OSProtocolError | CommandError) -> dict[str, Any]:
 
 def _tell(code: str, message: str, as_json: bool, facts: dict[str, Any] | None = None) -> None:
     line = " ".join(message.split())
-    say(to_json({"code": code, "message": line, **(facts or {})}) if as_json else f"osp: {line}")
+    say(to_json({"code": code, "message": line, **(facts or {})}) if as_json else f"osp: {line}", logging.ERROR)

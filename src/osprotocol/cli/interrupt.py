@@ -81,7 +81,7 @@ class Interrupts:
         with suppress(OSError, ValueError):
             if sys.stderr.isatty():
                 os.write(sys.stderr.fileno(), _SHOW_CURSOR)
-            os.write(sys.stderr.fileno(), f"\nosp: stopped immediately{self.last_words}\n".encode())
+            os.write(sys.stderr.fileno(), process_exit.last_line(f"\nosp: stopped immediately{self.last_words}"))
         os._exit(ExitCode.INTERRUPTED)
 
     @property

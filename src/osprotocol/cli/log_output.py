@@ -4,10 +4,47 @@ from __future__ import annotations
 
 import logging
 from contextlib import suppress
+from enum import StrEnum
 from types import TracebackType
-from typing import Self
+from typing import Annotated, Self
 
+import typer
+
+from osprotocol._exit import process_exit
+from osprotocol._values.redaction import redact_text
+from osprotocol.cli import output
 from osprotocol.cli.output import clean, say
+
+
+class Format(StrEnum):
+    """The formats of the log."""
+
+    TEXT = "text"
+    JSON = "json"
+
+
+def _use_format(context: typer.Context, chosen: Format) -> Format:
+    """Apply the option before all others, so that their errors have the format too."""
+    if chosen == Format.JSON:
+        from osprotocol.cli.json_log import log_as_json
+
+        undo = log_as_json()
+        if not process_exit.is_ours:
+            context.call_on_close(undo.close)
+    return chosen
+
+
+LogFormat = Annotated[
+    Format,
+    typer.Option(
+        "--log-format",
+        metavar="FORMAT",
+        case_sensitive=False,
+        callback=_use_format,
+        is_eager=True,
+        help="Format of the log on standard error: text, or json for one object on each line.",
+    ),
+]
 
 
 class _StderrHandler(logging.Handler):
@@ -19,14 +56,20 @@ class _StderrHandler(logging.Handler):
 
     def emit(self, record: logging.LogRecord) -> None:
         """Write the record."""
+        try:
+            text = redact_text(self.format(record), fully=True)
+        except Exception:  # noqa: BLE001 - logging never raises into the code that logs
+            self.handleError(record)
+            return
         with suppress(OSError, ValueError):  # standard error is closed
-            say(clean(self.format(record), lines=True))
+            say(clean(text, lines=True))
 
 
 def show_warnings() -> logging.Handler:
     """Print warnings and errors with a timestamp, unless the loaded program configured logging. Return the handler."""
-    handler = _StderrHandler("%(asctime)s %(message)s")
-    if not logging.getLogger().handlers:
+    is_json = output.log_line is not None  # then a record is written once, however many handlers it reaches
+    handler = logging.StreamHandler() if is_json else _StderrHandler("%(asctime)s %(message)s")
+    if is_json or not logging.getLogger().handlers:
         logging.getLogger().addHandler(handler)
     return handler
 

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import json
+import logging
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 from typing import Any, TextIO
 
@@ -14,6 +15,9 @@ from osprotocol._text.format import duration_parts
 from osprotocol.protocol._wire import Wire
 
 _SHORT = 60
+
+log_line: Callable[[str, int], None] | None = None
+"""Set while the log is JSON: writes a message with a level."""
 
 
 def clean(text: object, *, lines: bool = False) -> str:
@@ -45,9 +49,11 @@ def short(text: object, characters: int = _SHORT) -> str:
     return line if len(line) <= characters else line[: characters - 1] + "…"
 
 
-def say(text: str) -> None:
-    """A line for people, on standard error: standard output belongs to data."""
-    if sys.stderr is not None:  # closed: print(file=None) would write it among the data
+def say(text: str, level: int = logging.INFO) -> None:
+    """A line for people, on standard error: standard output belongs to data. Only a JSON log shows the level."""
+    if log_line is not None:
+        log_line(text, level)
+    elif sys.stderr is not None:  # closed: print(file=None) would write it among the data
         print(clean(text, lines=True), file=sys.stderr, flush=True)
 
 

@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
-import re
 from typing import NamedTuple
 
 from osprotocol import _limits
 from osprotocol._values.json import digest
 from osprotocol._values.redaction import redact_text
+from osprotocol.protocol._varying import split_varying
 from osprotocol.protocol._wire import Instant, Wire
 
 COLUMNS = 48
 """Of a histogram: half an hour each, in a day."""
 _READ_CHARACTERS = 4 * _limits.ERROR_CHARACTERS
 _ID_CHARACTERS = 12
-_UUID = re.compile(r"\b[0-9a-fA-F]{8}-(?:[0-9a-fA-F]{4}-){3}[0-9a-fA-F]{12}\b")
-_VARYING = re.compile(r"((?<!\w)[^\W\d]*+\d\w*(?:[.,:]\d\w*)*)")
-"""A number, or a word with a digit; each word is tried once."""
 _ELSE = "…"
 
 
@@ -26,7 +23,7 @@ class Reason(NamedTuple):
     Attributes:
         id: the same for all runs of a workflow that failed for it.
         type: class name of the exception.
-        parts: its message without secrets. The odd ones are numbers and ids, which may differ from run to run.
+        parts: its message without secrets. The odd ones, such as numbers, ids and names, may differ from run to run.
     """
 
     id: str
@@ -49,8 +46,7 @@ class Reason(NamedTuple):
 def reason_of(run_id: str, workflow: str, type: str, message: str) -> Reason:
     """Why a run failed. Its id is made of the workflow, the type and the message without the odd parts."""
     text = redact_text(message.replace(f" (run {run_id})", ""), fully=True)[:_READ_CHARACTERS]
-    text = " ".join(text.split())
-    parts = _VARYING.split(_UUID.sub(_ELSE, text) if text.count("-") > 3 else text)
+    parts = split_varying(" ".join(text.split()), type)
     left = _limits.ERROR_CHARACTERS
     for place in range(0, len(parts), 2):
         if len(parts[place]) >= left:
@@ -63,7 +59,9 @@ def reason_of(run_id: str, workflow: str, type: str, message: str) -> Reason:
 
 
 class Failure(Wire):
-    """Runs that failed for one reason: the same workflow, type of error and message. Numbers and ids in it may differ.
+    """Runs that failed for one reason: the same workflow, type of error and message.
+
+    Numbers, ids, quoted names, addresses and paths in the message may differ.
 
     Attributes:
         id: the id of the reason, for filters such as ``client.runs(failure=...)``.

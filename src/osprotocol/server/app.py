@@ -91,6 +91,8 @@ def api() -> FastAPI:
         redoc_url=None,
         redirect_slashes=False,
         lifespan=_lifespan,
+        # FastAPI's spans and logs would export URLs, and those of callbacks and sign-in links are secrets.
+        telemetry={"tracing": False, "logs": False},
     )
     # As they are: `include_router` would analyse every one of them again, for every application.
     app.router.routes.extend(route for router in API_ROUTERS for route in router.routes)

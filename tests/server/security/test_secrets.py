@@ -18,7 +18,8 @@ from pydantic import BaseModel, Field
 
 from osprotocol import Context, TerminalError, connect, workflow
 from osprotocol._services.accounts.tokens import Tokens
-from osprotocol._values.redaction import MASK, RedactingFilter, redact, redact_json, redact_text
+from osprotocol._values.redaction import MASK, redact, redact_json, redact_text
+from osprotocol.cli.log_output import show_warnings
 from osprotocol.errors import InvalidOptionError
 from osprotocol.server.auth import csrf, passwords
 from tests.server.security.world import OURS, PASSWORD, RawStream, World, world
@@ -387,15 +388,18 @@ async def test_errors_quote_no_secrets(caplog: pytest.LogCaptureFixture) -> None
         assert secret not in logged
 
 
-def test_log_records_are_cleaned() -> None:
-    """The filter for log handlers cleans messages, their arguments and the text of exceptions."""
+def test_log_records_are_cleaned(capsys: pytest.CaptureFixture[str]) -> None:
+    """The log handler of `osp` cleans messages, their arguments and the text of exceptions."""
     try:
         raise ValueError(f"bad token {OWN}")
     except ValueError as error:
         trace = (type(error), error, error.__traceback__)
     record = logging.LogRecord("x", logging.ERROR, "f", 1, "sent %s", (SHAPES["aws"],), trace)
-    assert RedactingFilter().filter(record)
-    text = logging.Formatter().format(record)
+    handler = show_warnings()
+    logging.getLogger().removeHandler(handler)
+    handler.handle(record)
+    text = capsys.readouterr().err
+    assert text.count(MASK) >= 2
     assert OWN not in text
     assert SHAPES["aws"] not in text
 

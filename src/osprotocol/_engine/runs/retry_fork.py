@@ -14,6 +14,7 @@ from osprotocol._runtime.replay import ACCEPTED, CANCEL, KEY, LATE, PATCH, RUN, 
 from osprotocol._store import messages
 from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import Change, Transaction
+from osprotocol._tracing.contexts import after
 from osprotocol._values.json import decode, encode
 from osprotocol.engine import Acting
 from osprotocol.errors import AlreadyRetriedError, InvalidOptionError, InvalidTransitionError
@@ -89,6 +90,7 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> Change:
         line=state.line and admission.main_queue(state.line),
         limit_source=state.limit_source,
         head_start=state.head_start,
+        trace_context=after(state.trace_context),
     )
     started = transaction.apply(None, start)
     detail = {"as": new.id, "afterStep": new.after_step}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any
@@ -22,6 +23,8 @@ from osprotocol._store.reader import Rows, read_input
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import RUN_KEY, Transaction
 from osprotocol._store.writer import Writer
+from osprotocol._tracing.contexts import given_context, under
+from osprotocol._tracing.provider import API, caller_context
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES, expanded, placeholder_for
 from osprotocol.engine import Acting, callback_starters, inherited_starters
@@ -52,6 +55,7 @@ class StartCommands:
 
         Its starters are `by` and those in the options. A client passes its person as `caller`: then the run also
         inherits the starters of the run that makes the call, and that person counts only if there is no other starter.
+        Only such a start joins the trace of the current span.
         """
         options, default = options or no_options(), workflow.options
         cancel, limit = options.cancel or default.cancel, options.limit or default.limit
@@ -71,6 +75,7 @@ class StartCommands:
             is_in_run = running.get() is not None or callback_starters.get()  # saves a call for most starts
             starters = (starters + inherited_starters() if is_in_run else starters) or (caller,)
         has_labels = options.labels or default.labels or workflow._title or workflow.queue != DEFAULT_QUEUE
+        context = caller_context() if caller is not None and (API in sys.modules or given_context.get()) else None
         return c.Start(
             key=0,
             id=self._ids.run_id(self._clock.now()),
@@ -90,6 +95,7 @@ class StartCommands:
             if options.limit
             else admission.source_of(workflow, limit),
             head_start=(options.head_start_ms or default.head_start_ms) * US_PER_MS,
+            trace_context=context and under(context),
         )
 
     def _instant(self, moment: datetime | timedelta) -> int:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from osprotocol import _limits
@@ -10,6 +11,7 @@ from osprotocol._engine.views.workers import has_worker, unserved_queue
 from osprotocol._error_log import ErrorLog
 from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import Event, RequestState, RunState
+from osprotocol._runtime.redacted_errors import cause_of
 from osprotocol._runtime.replay import NEAR_LIMIT
 from osprotocol._runtime.versions import Peer, codes_in
 from osprotocol._store.interface import Reader, Store
@@ -17,7 +19,7 @@ from osprotocol._store.queries import scalar
 from osprotocol._store.quorum import Problem, Roster
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change
-from osprotocol._text.alerts import Alerts
+from osprotocol._text.alerts import Alerts, Cause
 from osprotocol._values.json import decode
 from osprotocol.protocol.run import RunStatus
 from osprotocol.workflow import known_workflows
@@ -58,7 +60,7 @@ class AlertReporter:
         self._understaffed: set[str] = set()  # workflows reported for too few people; finding that out reads every user
         self._unknown_workflows: dict[str, _Unserved] = {}
 
-    def on_changes(self, changes: dict[int, Change]) -> None:
+    def on_changes(self, changes: dict[int, Change], errors_by_run: Mapping[int, BaseException]) -> None:
         """Report the changes that this process committed. Other processes report their own."""
         requests: list[tuple[RunState, RequestState]] = []
         for state, events in changes.values():
@@ -71,14 +73,15 @@ class AlertReporter:
                         (state, one) for one in state.requests if _has_rules(one) and _is_affected(one, events)
                     ]
                 if state.status is RunStatus.FAILED and any(event.type == "run.failed" for event in events):
-                    error = decode(state.error)
-                    self._notices.failed(state.id, state.workflow, error["type"], error["message"])
+                    error, exception = decode(state.error), errors_by_run.get(state.key)
+                    cause = Cause(None, error["type"]) if exception is None else cause_of(exception)
+                    self._notices.failed(state.id, state.workflow, error["type"], error["message"], cause)
                 if state.length > _limits.EVENTS_PER_RUN // 2:
                     for detail in (decode(event.value) for event in events if event.type == NEAR_LIMIT):
                         self._notices.near_limit(state.id, state.workflow, detail["events"], detail["limit"])
                 for request in state.requests:
                     if request.kind == "attention" and request.is_open:
-                        self._notices.needs_attention(state.id, request.id, request.prompt)
+                        self._notices.needs_attention(state.id, request.id, request.prompt, state.workflow)
             except Exception as raised:  # noqa: BLE001 - the other runs must still be reported
                 self._errors.report(f"cannot report on run {state.id}", raised)
         if requests:

@@ -11,19 +11,24 @@ from functools import partial
 from typing import Any
 
 from osprotocol._client.run_errors import failed_error
+from osprotocol._engine.worker.log_context import run_of_callback
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._runtime import django_connections
 from osprotocol._runtime.core.attempt import Attempt
+from osprotocol._runtime.core.spans import enter_run
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
+from osprotocol._runtime.redacted_errors import redacted_copy
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, Transaction
 from osprotocol._store.writer import Writer
+from osprotocol._text.alerts import log_redacted
 from osprotocol._values.codec import codec
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, large_value_in, needs_loading, with_loaded_value
+from osprotocol._values.redaction import redact_text
 from osprotocol.engine import callback_starters
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.retry import Retry
@@ -124,6 +129,9 @@ class Callbacks:
         state = self._attempts[key].state if key in self._attempts else run
         if state is not None:
             variables.run(callback_starters.set, parse_policy(state.policy).starters)
+            variables.run(run_of_callback.set, state)
+            if state.trace_context is not None:
+                variables.run(enter_run, state)
         if self.off_the_loop is not None and not inspect.iscoroutinefunction(function):
             function = partial(self.off_the_loop, function)
         elif django_connections.runs_callbacks_in_thread and not inspect.iscoroutinefunction(function):
@@ -132,7 +140,9 @@ class Callbacks:
             value = variables.run(function, *args)
             return await django_connections.released_async(variables, value) if inspect.isawaitable(value) else value
         except Exception as error:  # noqa: BLE001 - the user's code may raise anything
-            logging.getLogger("osprotocol").warning("callback %s failed: %s", name, summary_of(error))
+            about = {} if state is None else {"run_id": state.id, "workflow": state.workflow}
+            summary = redact_text(summary_of(error), fully=True)
+            log_redacted(logging.WARNING, "callback %s failed: %s", (name, summary), about, redacted_copy(error))
             info = error_info(error)
             detail = encode({"callback": name, "error": info["type"], "message": info["message"][:1_000],
                            "traceback": traceback_of(error)})  # fmt: skip

@@ -39,13 +39,18 @@ _MOST_CAUSES = 100
 
 
 class Completer:
-    """Turns the end of an attempt, a timeout or a cancel request into the command that records it."""
+    """Turns the end of an attempt, a timeout or a cancel request into the command that records it.
+
+    Attributes:
+        errors: by run, the exception of a failure that is being committed, for its alert.
+    """
 
     def __init__(self, host: Host, logs: RunLogs, callbacks: Callbacks, tasks: BackgroundTasks) -> None:
         self._host = host
         self._logs = logs
         self._callbacks = callbacks
         self._tasks = tasks
+        self.errors: dict[int, BaseException] = {}
 
     def end_with_result(self, attempt: Attempt, result: Any) -> None:
         """End an attempt whose code returned."""
@@ -85,6 +90,8 @@ class Completer:
             raised = RuntimeError(f"the workflow raised {type(error).__name__}: {text_of(error)}")
             raised.__cause__ = error
             command = await self._failure(attempt, raised)
+        if isinstance(command, c.Fail):
+            self.errors[attempt.key] = error
         self._finish(attempt, command, causes_of(error))
 
     def _end_chapter(self, attempt: Attempt, ended: ChapterEnded) -> None:
@@ -130,6 +137,8 @@ class Completer:
             return transaction.apply(attempt.key, ending)
 
         def done(operation: Operation) -> None:
+            if self.errors:
+                self.errors.pop(attempt.key, None)
             if isinstance(operation.error, StoreError):
                 self._host.release_after_store_error(attempt)
 

@@ -6,6 +6,7 @@ import logging
 import sys
 from collections.abc import Callable
 
+from osprotocol._engine.worker.log_context import log_context
 from osprotocol._runtime.core.host import Host
 from osprotocol._runtime.core.running_steps import RunningStep, executing_attempt
 from osprotocol.context import CurrentStep
@@ -15,7 +16,7 @@ from osprotocol.workflow import running
 def run_of(record: logging.LogRecord) -> str | None:
     """Return the id of the run that a record is about: the one that an alert names, else the one executing now."""
     attempt = executing_attempt.get()
-    about: str | None = getattr(record, "run_id", None)
+    about: str | None = getattr(record, "run_id", None) if hasattr(record, "is_alert") else None
     return about or (None if attempt is None else attempt.id)
 
 
@@ -35,7 +36,7 @@ class RunHandler(logging.Handler):
 
     def emit(self, record: logging.LogRecord) -> None:
         attempt = executing_attempt.get()
-        if hasattr(record, "run_id"):
+        if hasattr(record, "is_alert"):
             attempt = None  # an alert: it is emitted in the committer's context, and its run has its own lines
         current = running.get()
         in_step = isinstance(current, CurrentStep)
@@ -94,11 +95,13 @@ def install(worker: Host, level: int) -> Callable[[], None]:
     for other in others:
         other.addFilter(as_before)
     root.addHandler(handler)
+    log_context.add_worker()
     root.setLevel(min(root.level, level))
 
     def remove() -> None:
         lowest = min(one.level for one in _ours())
         root.removeHandler(handler)
+        log_context.remove_worker()
         for other in others:
             other.removeFilter(as_before)
         if root.level == lowest:  # else the program has set another one meanwhile

@@ -47,7 +47,8 @@ class Watchdog:
             f"{what} has blocked the event loop for over {limit_s:g} s at {self._where()}; "
             f"move the blocking code to a plain 'def' step, which runs in a thread"
         )
-        _log.warning("run %s: %s", attempt.id, message)
+        about = {"run_id": attempt.id, "workflow": attempt.workflow.name, "step": step and step[0]}
+        _log.warning("run %s: %s", attempt.id, message, extra=about)
         self._worker.on_loop(self._worker.log, attempt, "warning", message, step, {})
 
     def _where(self) -> str:

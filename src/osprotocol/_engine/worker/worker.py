@@ -116,6 +116,7 @@ class Worker:
         self.make_attempt: Callable[..., Attempt] = Attempt
         self.on_joined: Callable[[], None] = lambda: None
         self._completer = Completer(self, logs, self.callbacks, self.tasks)
+        self.errors_by_run = self._completer.errors
         self._lingering: dict[Attempt, None] = {}
         self._releasing: set[tuple[int, int]] = set()
         self._ended: asyncio.Event = asyncio.Event()

@@ -262,7 +262,7 @@ class Attempt:
 
     def is_new(self, branch: Branch | None) -> bool:
         """Return whether a branch's current code runs for the first time, so that its output is no repetition."""
-        if not self.replay.is_over:
+        if not self.replay.is_over or self.replay.was_idle:
             return False
         # A branch whose next operation is recorded has run this code before.
         return branch is None or f"{branch.prefix}{branch.count + 1}" not in self.replay.recorded
@@ -606,9 +606,10 @@ class Attempt:
         self.leave(self._release())
 
     def _release(self) -> c.Yield:
-        more = bool(self.busy or self.runnable or self._has_more or not self.replay.is_over)
+        is_caught_up = not (self.runnable or self._deliveries) and self.replay.is_over
+        more = bool(self.busy or self._has_more or not is_caught_up)
         wake_at = None if more else self._wake_at
-        return c.Yield(self.epoch, self.seen, wake_at, release=True, runnable=more)
+        return c.Yield(self.epoch, self.seen, wake_at, release=True, runnable=more, is_caught_up=is_caught_up)
 
     def leave(self, command: c.Command | None, done: Callable[[Operation], None] | None = None) -> None:
         """Unwind the code. If there is a command, send it to release the run."""

@@ -58,7 +58,7 @@ class Hosted:
         self.numbering = Numbering(attempt, self._position)
         self._open: dict[Branch, BranchGroup] = {}
         self._unclaimed: set[asyncio.Future[Any]] = set()
-        self._is_over = False
+        self.is_over = False
         self._activity_count, self._active_at, self._is_active = 0, 0.0, False
         self._timer: asyncio.Handle | None = None
         self._awaits_replay = False
@@ -83,7 +83,7 @@ class Hosted:
             with tracing_tasks(self.attempt.loop):
                 signal = await self._ended(task)
         finally:
-            self._is_over = True
+            self.is_over = True
             for outcome in self._unclaimed:
                 outcome.cancel()
             self._mark_idle()
@@ -138,7 +138,7 @@ class Hosted:
 
     def _wake(self, _: object = None) -> None:
         wait = self._wait
-        if wait is not None and not self._is_over:
+        if wait is not None and not self.is_over:
             self.attempt.resolve(wait)
 
     # ------------------------------------------------------------ its operations
@@ -270,7 +270,7 @@ class Hosted:
         here = running.get()
         if isinstance(here, RunningStep):
             raise WrongTaskError(call[0], location_of(call), here.name)
-        if self._is_over or self.attempt.unwinding or self._branch.is_stopped:
+        if self.is_over or self.attempt.unwinding or self._branch.is_stopped:
             self._rejections += 1
             raise asyncio.CancelledError("the run no longer runs here")
 
@@ -284,7 +284,7 @@ class Hosted:
 
     def _note_activity(self) -> None:
         """Keep the attempt busy, so that the run is not parked before the code has called all that it can."""
-        if self._is_over:
+        if self.is_over:
             return
         self._activity_count += 1
         self._active_at = monotonic_s()

@@ -120,6 +120,7 @@ class StepThreads(Executor):
                 "give the blocking call its own timeout, or use @step(process=True)",
                 run_id,
                 step,
+                extra={"run_id": run_id, "step": step},
             )
 
     def _count(self) -> None:

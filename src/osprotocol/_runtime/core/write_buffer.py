@@ -119,6 +119,7 @@ class WriteBuffer:
         if attempt.unwinding:
             raise Unwind
         check_length(attempt)
+        attempt.replay.was_idle = False
         if self._recorded is not None and self._round == self._writer.round and self._critical >= critical:
             self._recorded.command.append(entry)
             self.seen = max(self.seen, self._sent * is_seen)

@@ -18,6 +18,7 @@ from osprotocol._runtime.core.child_outcomes import WITHDRAWN, outcome_of, read_
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.lookups import find
 from osprotocol._runtime.core.mismatch import OperationCall, check_recorded, load
+from osprotocol._runtime.core.spans import cause_here
 from osprotocol._runtime.operations import first_release
 from osprotocol._runtime.operations.large import fetch, fetched
 from osprotocol._runtime.operations.losses import report_losses
@@ -282,6 +283,8 @@ def _start(child: _ChildCall, previous_id: str | None) -> None:
     attempt, parent = child.attempt, child.attempt.state
     options = child.workflow.run_options
     start = attempt.worker.start_command(child.workflow, child.data, options)
+    if parent.trace_context is not None:
+        start = start._replace(trace_context=cause_here(parent))
     entry = child.entry("child.started", encode({"runId": start.id}))
     child.id = start.id
 

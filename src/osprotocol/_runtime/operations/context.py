@@ -31,6 +31,7 @@ from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.mismatch import OperationCall, check_recorded
 from osprotocol._runtime.core.pacing import FEW
 from osprotocol._runtime.core.running_steps import executing_attempt
+from osprotocol._runtime.core.spans import enter_run
 from osprotocol._runtime.operations.chapters import end_chapter
 from osprotocol._runtime.operations.children import run_child
 from osprotocol._runtime.operations.large import fetched
@@ -484,6 +485,8 @@ async def execute(attempt: Attempt) -> Any:
     """Call the workflow's function with the run's input."""
     executing_attempt.set(attempt)
     hosting.set(None)  # the run may have been started from hosted code
+    if attempt.state.trace_context is not None:
+        enter_run(attempt.state)
     context = EmbeddedContext(attempt)
     running.set(OwnCode(context, attempt.misused))
     stored: str | bytes = attempt.replay.input or "null"

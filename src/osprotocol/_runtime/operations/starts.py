@@ -14,6 +14,7 @@ from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.mismatch import OperationCall, check_recorded
+from osprotocol._runtime.core.spans import cause_here
 from osprotocol._runtime.failures import error_info
 from osprotocol._runtime.operations.children import child_digest, has_input
 from osprotocol._runtime.operations.losses import report_losses
@@ -107,6 +108,8 @@ async def _commit(call: _StartCall, branch: Branch) -> c.Entry:
     """Store the run together with the record of its id, and return the record of the call's outcome."""
     attempt, options = call.attempt, call.workflow.run_options
     start, wait = attempt.worker.start_command(call.workflow, call.data, options), Wait(loop=attempt.loop)
+    if attempt.state.trace_context is not None:
+        start = start._replace(trace_context=cause_here(attempt.state))
 
     def begin(transaction: Transaction) -> c.Entry:
         starter = transaction.state(attempt.key)

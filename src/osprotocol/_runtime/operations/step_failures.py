@@ -12,6 +12,7 @@ from osprotocol._runtime.failures import error_info
 from osprotocol._runtime.operations import declared, first_release
 from osprotocol._runtime.operations.sharing_codec import SHARED, SharingCodec
 from osprotocol._runtime.operations.step_call import StepCall
+from osprotocol._runtime.redacted_errors import FailedStep, failed_steps
 from osprotocol._runtime.replay import KEY, RUN
 from osprotocol.errors import (
     BudgetExceededError,
@@ -54,8 +55,11 @@ def record_of_failure(call: StepCall, error: Exception, attempts: int) -> dict[s
     return info | kept
 
 
-def failure_of(call: StepCall, info: dict[str, Any]) -> Exception:
-    """Return the exception that a failed step raises, which is the same on the first pass and on replay."""
+def failure_of(call: StepCall, info: dict[str, Any], copy: BaseException | None = None) -> Exception:
+    """Return the exception that a failed step raises, which is the same on the first pass and on replay.
+
+    `copy` is what the step has just raised, redacted, for the log of the worker.
+    """
     failure: Exception | None = None
     options, run_id = call.definition.options, info.get(RUN, call.attempt.id)
     is_old = first_release.recorded_failure(info)  # judged by the record: a new child run may have inherited it
@@ -76,6 +80,8 @@ def failure_of(call: StepCall, info: dict[str, Any]) -> Exception:
         if is_old:
             first_release.restore_text(failure)
     cause = RecordedTraceback(info["traceback"]) if info.get("traceback") else None
+    if cause is not None:
+        failed_steps[cause] = FailedStep(call.name, info["type"], info["message"], copy)
     BaseException.__setattr__(failure, "__cause__", cause)  # also for a frozen dataclass
     vars(failure).update(__osp_position__=call.position, __osp_terminal__=bool(info.get("terminal")))
     return failure

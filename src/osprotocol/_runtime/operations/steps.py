@@ -21,6 +21,7 @@ from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.mismatch import check_recorded, load
 from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol._runtime.core.slots import Slots
+from osprotocol._runtime.core.spans import traced_try
 from osprotocol._runtime.django_connections import DJANGO, close, released, released_async
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
 from osprotocol._runtime.operations import first_release
@@ -47,6 +48,7 @@ from osprotocol._runtime.operations.single_use import (
 from osprotocol._runtime.operations.step_call import StepCall, copied
 from osprotocol._runtime.operations.step_failures import failure_of, record_of_failure
 from osprotocol._runtime.operations.transactional import has_receipt_key, with_receipt
+from osprotocol._runtime.redacted_errors import redacted_copy
 from osprotocol._runtime.replay import KEY, Recorded
 from osprotocol._runtime.signals import Unwind
 from osprotocol._tasks import within
@@ -226,7 +228,11 @@ async def _execute(call: StepCall, failures: int) -> Any:
         started_at, is_cleanup = attempt.worker.clock.now(), attempt.cancel_delivered
         try:
             try:
-                data, result = await _try(call, failures + 1, started_at)
+                if attempt.state.trace_context is None:
+                    data, result = await _try(call, failures + 1, started_at)
+                else:
+                    try_once = partial(_try, call, failures + 1, started_at)
+                    data, result = await traced_try(attempt, call.name, call.position, failures + 1, try_once)
             finally:
                 if slots is not None:
                     slots.release()
@@ -246,13 +252,14 @@ async def _execute(call: StepCall, failures: int) -> Any:
             if await _tries_again(call, error, failures, trace):
                 continue
             info = {**record_of_failure(call, error, failures), "traceback": trace}
+            copy = redacted_copy(error)
         else:
             outcome = call.entry("step.completed", _text_of(attempt, data), started_at)
             if attempt.cancel_delivered and not is_cleanup:
                 _end_cancelled(call, outcome)
             await attempt.conclude(branch, outcome)
             return result
-        await _fail(call, info, started_at)  # outside the handler, so that it has no `__context__`, as on replay
+        await _fail(call, info, started_at, copy)  # outside the handler, so it has no `__context__`, as on replay
 
 
 async def _record_start(call: StepCall, slots: Slots | None) -> None:
@@ -266,10 +273,10 @@ async def _record_start(call: StepCall, slots: Slots | None) -> None:
         raise
 
 
-async def _fail(call: StepCall, info: dict[str, Any], started_at: int) -> NoReturn:
+async def _fail(call: StepCall, info: dict[str, Any], started_at: int, copy: BaseException | None = None) -> NoReturn:
     """Record that the step failed, and raise the error that the workflow receives."""
     await call.attempt.conclude(call.branch, call.entry("step.failed", encode(info), started_at))
-    raise failure_of(call, info)
+    raise failure_of(call, info, copy)
 
 
 def _end_cancelled(call: StepCall, outcome: c.Entry) -> None:
@@ -312,7 +319,9 @@ class _TryTimer:
         self._branch.task.cancel()
 
 
-async def _try(call: StepCall, number: int, started_at: int) -> tuple[bytes, Any]:
+async def _try(
+    call: StepCall, number: int, started_at: int, enter_span: Callable[[], None] | None = None
+) -> tuple[bytes, Any]:
     """Call the function once."""
     attempt, branch, definition = call.attempt, call.branch, call.definition
     if not definition.result.is_checked:
@@ -326,6 +335,8 @@ async def _try(call: StepCall, number: int, started_at: int) -> tuple[bytes, Any
     attempt.begin_step(branch, current)
     variables = contextvars.copy_context()  # what the step sets stays in it, as it does on replay
     variables.run(running.set, current)
+    if enter_span is not None:
+        variables.run(enter_span)
     try:
         if definition.options.process:
             return await within(variables, _in_process(call, current, timer, args, kwargs))

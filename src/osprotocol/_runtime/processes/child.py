@@ -24,6 +24,7 @@ from osprotocol._runtime.processes.exceptions import pack_error
 from osprotocol._runtime.processes.imports import GUARD_ADVICE
 from osprotocol._runtime.processes.messages import Environment, Reader, Request
 from osprotocol._runtime.processes.reporting import Events, Forwarder, ProcessStep
+from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.roundtrip import Loss
 from osprotocol._values.streams import is_single_use
 from osprotocol.errors import WorkflowDefinitionError
@@ -69,6 +70,8 @@ class _Executor:
             definition.result.check()
             variables = contextvars.copy_context()
             variables.run(running.set, step)
+            if request.span is not None and (tracer := current_tracer()) is not None:
+                variables.run(tracer.enter, *request.span)
             self._events.send("began", request.number)
             with django_connections.released():
                 outcome = "returned", *variables.run(self._call, definition, call)
@@ -79,6 +82,8 @@ class _Executor:
             os._exit(0)  # the step has forked, and this copy must not take calls
         step.flush_progress()
         self._events.send(outcome[0], request.number, *outcome[1:])
+        if (tracer := current_tracer()) is not None:
+            tracer.flush()  # now, because this process may be killed at any time
 
     def _load(self, request: Request) -> Call:
         self._adopt(request.environment)

@@ -39,6 +39,7 @@ class Environment(NamedTuple):
         directory: the working directory; None if it was deleted.
         log_levels: of the loggers that have one.
         log_disabled: the level of `logging.disable`.
+        logs_warnings: as after `logging.captureWarnings`.
     """
 
     directory: str | None
@@ -47,6 +48,7 @@ class Environment(NamedTuple):
     argv: list[str]
     log_levels: dict[str, int]
     log_disabled: int
+    logs_warnings: bool
     django: DjangoSetup | None
 
 
@@ -57,6 +59,7 @@ class Request(NamedTuple):
         payload: the function, its codec and its arguments, from `dump_call`.
         modules: those that the payload names.
         starters: those of the step's run.
+        span: the context of the step's span and the attributes for its children, if the worker traces.
     """
 
     number: int
@@ -67,6 +70,7 @@ class Request(NamedTuple):
     modules: dict[str, Module]
     environment: Environment
     starters: tuple[str, ...]
+    span: tuple[str | None, dict[str, Any]] | None
 
 
 def frame(message: object) -> bytes:

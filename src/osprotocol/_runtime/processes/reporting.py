@@ -154,6 +154,8 @@ class Forwarder(logging.Handler):
 
     def set_levels(self, environment: Environment, *, force: bool = False) -> None:
         """Let the loggers here create the records that the worker's loggers would."""
+        if environment.logs_warnings:
+            logging.captureWarnings(True)
         levels = environment.log_levels, environment.log_disabled
         if force or levels != self._levels:
             for name, level in (dict.fromkeys(self._levels[0], logging.NOTSET) | environment.log_levels).items():

@@ -7,6 +7,7 @@ import contextvars
 import logging
 import os
 import sys
+import warnings
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, NamedTuple, Protocol
@@ -15,6 +16,7 @@ from osprotocol._runtime.processes.django_setup import describe_django
 from osprotocol._runtime.processes.exceptions import pack_error, unpack_fields
 from osprotocol._runtime.processes.messages import Environment, Event, Module, Request, frame
 from osprotocol._runtime.processes.process import StepProcess
+from osprotocol._tracing.provider import current_tracer
 from osprotocol.errors import NoClientError, OSProtocolError
 
 _RECENT_CALLS = 8
@@ -79,7 +81,9 @@ class Session:
         self._outcome = self._loop.create_future()
         self.has_begun, self._on_begin = False, on_begin
         key, starters = step.idempotency_key, step._starters
-        request = Request(number, step.name, step.attempt, key, payload, modules, _environment(), starters)
+        tracer = current_tracer()
+        span = None if tracer is None else (tracer.current_context(), dict(tracer.current_attributes))
+        request = Request(number, step.name, step.attempt, key, payload, modules, _environment(), starters, span)
         try:
             if self.process.ended.done():
                 return None
@@ -168,4 +172,5 @@ def _environment() -> Environment:
         directory = None
     path, argv = list(map(str, sys.path)), list(map(str, sys.argv))
     levels[""] = root.level
-    return Environment(directory, dict(os.environ), path, argv, levels, root.manager.disable, describe_django())
+    disabled, logs_warnings = root.manager.disable, getattr(warnings.showwarning, "__module__", "") == "logging"
+    return Environment(directory, dict(os.environ), path, argv, levels, disabled, logs_warnings, describe_django())

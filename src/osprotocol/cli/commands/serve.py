@@ -29,7 +29,7 @@ from osprotocol.cli.django_project import or_project
 from osprotocol.cli.environment import ConfigurableCommand
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interrupt import Interrupts
-from osprotocol.cli.log_output import show_warnings
+from osprotocol.cli.log_output import Format, LogFormat, show_warnings
 from osprotocol.cli.memory import share_memory
 from osprotocol.cli.output import say, to_json, write
 from osprotocol.cli.queues import Queues, served_by
@@ -96,6 +96,7 @@ async def serve(
     grace: Grace = DEFAULT_GRACE,
     keep: Keep = None,
     reload: Reload = False,
+    log_format: LogFormat = Format.TEXT,
     access_log: Annotated[bool, typer.Option("--access-log", help="Log each HTTP request.")] = False,
 ) -> int:
     """Serve the console and the HTTP API, and execute runs.
@@ -139,7 +140,9 @@ async def serve(
         async with session.connect(worker=bool(targets), create=True, queues=served.queues, **worker_options) as client:
             if served.left_out and not session.json:
                 say(served.notice)
-            await _serve(session, client, services_of(client), settings, served.workflows, interrupts, retention)
+            await _serve(
+                session, client, services_of(client), settings, served.workflows, interrupts, retention, log_format
+            )
     return 0
 
 
@@ -151,6 +154,7 @@ async def _serve(
     workflow_names: list[str],
     interrupts: Interrupts,
     retention: timedelta | None,
+    log_format: Format,
 ) -> None:
     from osprotocol._http.address import is_loopback
     from osprotocol.server.http.connections import raise_descriptor_limit
@@ -163,8 +167,11 @@ async def _serve(
         if session.json:
             write(to_json({"address": address, "signIn": link, "workflows": workflow_names}))
         else:
-            write(f"serving {address}" + (f", executing runs of {', '.join(workflow_names)}" if workflow_names else ""))
-            if link is not None:
+            tell = say if log_format == Format.JSON else write
+            tell(f"serving {address}" + (f", executing runs of {', '.join(workflow_names)}" if workflow_names else ""))
+            if link is not None and log_format == Format.JSON:  # a log is kept and shared, and the link is a secret
+                say(f"sign in with a link from 'osp user link {operating_system_user()} --address {address}'")
+            elif link is not None:
                 write(f"sign in as {operating_system_user()} (once, within 10 minutes): {link}")
             if settings.channels:
                 say(f"sending notifications by {', '.join(one.name for one in settings.channels)}")
@@ -193,11 +200,8 @@ async def _sign_in_link(services: Services, address: str) -> str | None:
 
 def _log_to_stderr(*, requests: bool) -> None:
     """Log problems to standard error, and each HTTP request if `requests`. The middleware omits query strings."""
-    from osprotocol._values.redaction import RedactingFilter
-
     handler = show_warnings()
     handler.setLevel(logging.NOTSET)  # the loggers filter by level
-    handler.addFilter(RedactingFilter())
     access = logging.INFO if requests else logging.WARNING
     level_by_logger = {"osprotocol.access": access, "osprotocol.server": logging.WARNING, "uvicorn": logging.WARNING}
     for name, level in level_by_logger.items():

@@ -13,7 +13,7 @@ from osprotocol.cli.django_project import has_app, or_project
 from osprotocol.cli.environment import ConfigurableCommand
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.interrupt import Interrupts
-from osprotocol.cli.log_output import show_warnings
+from osprotocol.cli.log_output import Format, LogFormat, show_warnings
 from osprotocol.cli.memory import share_memory
 from osprotocol.cli.output import clean, say, short, to_json, when, write
 from osprotocol.cli.queues import Queues, Served, served_by
@@ -61,6 +61,7 @@ async def worker(
         typer.Option("--health", metavar="HOST:PORT", help="Answer the probes /healthz and /readyz at this address."),
     ] = None,
     reload: Reload = False,
+    log_format: LogFormat = Format.TEXT,
 ) -> int:
     """Start a worker, which executes runs.
 

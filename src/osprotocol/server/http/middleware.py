@@ -29,6 +29,7 @@ from osprotocol.errors import EngineClosedError, LimitExceededError, NotPermitte
 from osprotocol.server.auth import csrf
 from osprotocol.server.auth.permissions import Permission
 from osprotocol.server.http.problems import error_response, http_problem
+from osprotocol.server.http.trace_headers import joining_trace
 from osprotocol.server.inbound.access import is_expected
 from osprotocol.server.settings import ServerSettings
 
@@ -111,7 +112,8 @@ class SecurityMiddleware:
                     body = await self._read_body(scope, receive)
                     rejection = body if isinstance(body, Response) else _body_rejection_of(scope, body)
                     if rejection is None and isinstance(body, bytes):
-                        await self._app(_as_get(scope), _BufferedReceive(body, receive), outgoing)
+                        with joining_trace(scope):
+                            await self._app(_as_get(scope), _BufferedReceive(body, receive), outgoing)
                 if rejection is not None:
                     await rejection(scope, receive, outgoing)
         except TimeoutError:

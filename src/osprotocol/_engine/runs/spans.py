@@ -1,0 +1,127 @@
+"""`RunSpans`: the spans that mark the start of a run, the end of each wait, and the end of the run.
+
+They are short, because a span cannot be continued in another process. The process that commits a change exports its
+span after the commit, so there is none for a change that was rolled back, and none twice.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+from osprotocol._clock import US_PER_MS, US_PER_S, Clock
+from osprotocol._error_log import ErrorLog
+from osprotocol._lifecycle.chapters import CONTINUED
+from osprotocol._lifecycle.state import Event, RequestState, RunState
+from osprotocol._runtime.core.spans import attributes_of
+from osprotocol._store.transaction import Altered, Change, Transaction
+from osprotocol._tracing.contexts import has_begun
+from osprotocol._tracing.provider import current_tracer
+from osprotocol._values.json import decode
+
+if TYPE_CHECKING:
+    from osprotocol._tracing.tracer import Span, Tracer
+
+_FLUSH_S = 2.0
+"""Less than `CLEANUP_S`, so that a collector that does not answer leaves time for the rest of a shutdown."""
+_ENDINGS = ("run.completed", "run.failed", "run.cancelled")
+
+
+class RunSpans:
+    """Follows the commits of one engine, which happen one at a time."""
+
+    def __init__(self, clock: Clock, errors: ErrorLog) -> None:
+        self._clock = clock
+        self._errors = errors
+        self._starts: dict[str | None, Span] = {}
+        self._earlier_chapters: dict[int, str | None] = {}
+        self._requests: dict[tuple[int, int], RequestState] = {}
+
+    def before_commit(self, transaction: Transaction) -> None:
+        """Begin the traces of the changed runs that have none yet, and store their contexts in this transaction."""
+        tracer = current_tracer()
+        if tracer is None:
+            return
+        for run in transaction.altered:
+            if not run.events or (run.before is not None and run.before.is_final):
+                continue
+            if not has_begun(run.state.trace_context):
+                with self._errors.guard(f"cannot trace workflow {run.state.workflow!r}"):
+                    self._begin(tracer, run, transaction.now)
+            for event in () if run.is_new else run.events:
+                if event.type == "request.completed":
+                    for row in transaction.rows("request_at", run.state.key, event.position):
+                        self._requests[run.state.key, event.number] = RequestState._make(row)
+
+    def _begin(self, tracer: Tracer, run: Altered, now: int) -> None:
+        state, verb = run.state, "start"
+        attributes = attributes_of(state)
+        if state.parent_id is not None:
+            attributes["osp.run.parent_id"] = state.parent_id
+        if state.origin is not None:
+            origin = decode(state.origin)
+            verb, attributes["osp.run.source_id"] = origin["kind"], origin["runId"]
+        if not run.is_new and state.chapter > (1 if state.origin is None else 2):
+            verb = "continue"
+            self._earlier_chapters[state.key] = None if run.before is None else run.before.trace_context
+        span = tracer.start_run(f"{verb} {state.workflow}", state.trace_context, now, attributes)
+        if span is not None and span.context is not None:
+            self._starts[span.context] = span
+            run.state, run.is_rewritten = state.but(trace_context=span.context), True
+
+    def on_commit(self, changes: dict[int, Change]) -> None:
+        """Export the spans of what this process has committed."""
+        tracer = current_tracer()
+        if tracer is None:
+            return
+        for state, events in changes.values():
+            with self._errors.guard(f"cannot trace workflow {state.workflow!r}"):
+                self._export(tracer, state, events)
+        self._starts.clear()
+        self._earlier_chapters.clear()
+        self._requests.clear()
+
+    def _export(self, tracer: Tracer, state: RunState, events: list[Event]) -> None:
+        start = self._starts.get(state.trace_context)
+        if start is not None:
+            start.end(self._clock.now())
+        is_new = state.event == len(events)  # the waits in a new run are copies, made by a retry or fork
+        is_continued = not is_new and any(event.type == CONTINUED for event in events)
+        parent = self._earlier_chapters.get(state.key) if is_continued else state.trace_context
+        for event in events:
+            if event.type == CONTINUED:
+                parent = state.trace_context
+            elif parent is not None and has_begun(parent) and (event.type in _ENDINGS or not is_new):
+                self._mark(tracer, parent, state, event)
+
+    def _mark(self, tracer: Tracer, parent: str, state: RunState, event: Event) -> None:
+        """Export a span without duration, if the event ends a wait or the run."""
+        attributes, error_type = attributes_of(state), None
+        if event.type in _ENDINGS:
+            name, elapsed_us = f"end {state.workflow}", event.at - state.created_at
+            attributes["osp.outcome"] = state.status.value
+            if event.type == "run.failed":
+                error_type = decode(state.error)["type"]
+        elif event.type == "sleep.completed":
+            name, elapsed_us = "sleep", int(event.digest or 0) * US_PER_MS
+        elif (request := self._request_ended_by(state, event)) is not None:
+            name, elapsed_us = f"wait {request.kind}", (request.closed_at or event.at) - request.opened_at
+            attributes |= {"osp.request.id": request.id, "osp.outcome": request.status}
+        else:
+            return
+        span = tracer.start(name, parent, event.at, attributes | {"osp.elapsed_s": elapsed_us / US_PER_S})
+        if span is not None:
+            span.end(event.at, error_type=error_type)
+
+    def _request_ended_by(self, state: RunState, event: Event) -> RequestState | None:
+        """Return the request whose answer reached the code. The code never sees a gate, which ends when it closes."""
+        if event.type == "request.closed" and event.position is None:
+            request_id = decode(event.value)["requestId"]
+            return next((one for one in state.requests if one.id == request_id), None)
+        return self._requests.get((state.key, event.number))
+
+    async def flush(self) -> None:
+        """Export the buffered spans: the process may end without its `atexit` functions."""
+        tracer = current_tracer()
+        if tracer is not None:
+            await asyncio.wait([asyncio.wrap_future(tracer.flush())], timeout=_FLUSH_S)

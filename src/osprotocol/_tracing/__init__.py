@@ -1,0 +1,1 @@
+"""Traces with OpenTelemetry, for applications that have configured it."""

@@ -1,0 +1,176 @@
+"""`Tracer`: the spans of runs, with the API of OpenTelemetry. It logs the errors of processors and exporters."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Mapping
+from concurrent.futures import Future
+from contextvars import ContextVar
+from typing import Any, NamedTuple, TypeAlias
+
+from opentelemetry import context as contexts
+from opentelemetry import trace
+from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
+
+from osprotocol._error_log import ErrorLog
+from osprotocol._tracing.contexts import AFTER, UNDER, from_headers, to_headers
+from osprotocol._version import __version__
+
+Attributes: TypeAlias = Mapping[str, str | int | float]
+_SCOPE = "osprotocol"
+_NS_PER_US = 1_000
+_W3C = TraceContextTextMapPropagator()
+_errors = ErrorLog()
+
+
+class _Code(NamedTuple):
+    """The code of a run that executes in a context: the attributes of its spans, and whether it is a replay."""
+
+    attributes: Attributes
+    is_repeating: Callable[[], bool] | None
+
+
+_code: ContextVar[_Code | None] = ContextVar("osprotocol_traced_code", default=None)
+
+
+class Span:
+    """A span that has started.
+
+    Attributes:
+        context: for its children; None if the provider is disabled.
+    """
+
+    def __init__(self, span: trace.Span, started_at: int) -> None:
+        self.span = span
+        self.context = _text_of(span)
+        self._started_at = started_at
+
+    def end(self, at: int, attributes: Attributes | None = None, error_type: str | None = None) -> None:
+        """End and export it. Of an error it gets only the type, because a message may quote the data of the run."""
+        with _errors.guard("cannot export a span"):
+            self.span.set_attributes(attributes or {})
+            if error_type is not None:
+                self.span.set_attribute("error.type", error_type)
+                self.span.set_status(trace.StatusCode.ERROR, error_type)
+            self.span.end(max(at, self._started_at) * _NS_PER_US)
+
+
+class Tracer:
+    """Makes spans with one provider. Instants are microseconds, and contexts are text."""
+
+    def __init__(self, provider: trace.TracerProvider) -> None:
+        self.provider = provider
+        self._tracer: trace.Tracer = trace.NoOpTracer()
+        with _errors.guard("cannot use the tracer provider"):
+            self._tracer = provider.get_tracer(_SCOPE, __version__)
+            if hasattr(provider, "add_span_processor"):
+                provider.add_span_processor(_UserSpans())
+        self.is_enabled = not isinstance(self._tracer, trace.NoOpTracer)
+
+    @property
+    def current_attributes(self) -> Attributes:
+        """The attributes that `enter` was given here."""
+        code = _code.get()
+        return {} if code is None else code.attributes
+
+    def current_context(self) -> str | None:
+        """Return the context of the current span."""
+        return _text_of(trace.get_current_span())
+
+    def start_run(self, name: str, cause: str | None, at: int, attributes: Attributes) -> Span | None:
+        """Start the span that is the parent of all others of a run."""
+        cause = cause or ""
+        parent = _span_of(cause.removeprefix(UNDER) if cause.startswith(UNDER) else None)
+        earlier = _span_of(cause.removeprefix(AFTER) if cause.startswith(AFTER) else None).get_span_context()
+        links = [trace.Link(earlier)] if earlier.is_valid else []
+        return self._start(name, parent, at, attributes, kind=trace.SpanKind.PRODUCER, links=links)
+
+    def start(self, name: str, parent: str, at: int, attributes: Attributes) -> Span | None:
+        """Start a span, unless its parent was not sampled, whatever the sampler of this process would say."""
+        span = _span_of(parent)
+        return self._start(name, span, at, attributes) if span.get_span_context().trace_flags.sampled else None
+
+    def _start(self, name: str, parent: trace.Span, at: int, attributes: Attributes, **more: Any) -> Span | None:
+        context = trace.set_span_in_context(parent, contexts.Context())
+        try:
+            span = self._tracer.start_span(name, context, attributes=attributes, start_time=at * _NS_PER_US, **more)
+        except Exception as error:  # noqa: BLE001 - samplers and processors are the user's code
+            _errors.report("cannot start a span", error)
+            return None
+        return Span(span, at)
+
+    def enter(
+        self, parent: Span | str | None, attributes: Attributes, is_repeating: Callable[[], bool] | None = None
+    ) -> None:
+        """Put the spans that code starts from now on under a parent. Call it in that code's own context variables."""
+        contexts.attach(trace.set_span_in_context(parent.span if isinstance(parent, Span) else _span_of(parent)))
+        _code.set(_Code(attributes, is_repeating))
+
+    def flush(self) -> Future[None]:
+        """Export what the provider has buffered. A thread does it, since exporters ignore the timeout that they get."""
+        done: Future[None] = Future()
+
+        def export() -> None:
+            with _errors.guard("cannot export spans"):
+                if hasattr(self.provider, "force_flush"):
+                    self.provider.force_flush()
+            done.set_result(None)
+
+        try:
+            threading.Thread(target=export, name="osprotocol-flush", daemon=True).start()
+        except RuntimeError:  # the interpreter is ending, and then the SDK flushes by itself
+            done.set_result(None)
+        return done
+
+
+class _UserSpans:
+    """A span processor for the spans that the code of a run starts. It adds the run's id, and drops those of a replay.
+
+    The SDK has no way to drop a span after its sampler has decided. So such a span gets an `end` that does nothing, and
+    passes on the context of its parent, under which its children then appear.
+    """
+
+    def on_start(self, span: Any, parent_context: contexts.Context | None = None) -> None:
+        code = _code.get()
+        if code is None or getattr(span.instrumentation_scope, "name", None) == _SCOPE:
+            return
+        if code.is_repeating is not None and code.is_repeating():
+            parent = span.parent or trace.INVALID_SPAN_CONTEXT
+            span.end, span.get_span_context = self._ignore, lambda: parent
+        else:
+            span.set_attributes({name: one for name, one in code.attributes.items() if name not in span.attributes})
+
+    def force_flush(self, timeout_millis: int = 0) -> bool:
+        return True
+
+    def _ignore(self, *args: Any, **kwargs: Any) -> None:
+        pass
+
+    _on_ending = on_end = shutdown = _ignore
+
+
+_latest: Tracer | None = None
+_creating = threading.Lock()
+
+
+def global_tracer() -> Tracer | None:
+    """Return the tracer of the global provider; None if that is missing or disabled."""
+    global _latest
+    provider = trace.get_tracer_provider()
+    if isinstance(provider, trace.ProxyTracerProvider):
+        return None
+    if _latest is None or _latest.provider is not provider:
+        with _creating:
+            if _latest is None or _latest.provider is not provider:
+                _latest = Tracer(provider)
+    return _latest if _latest.is_enabled else None
+
+
+def _text_of(span: trace.Span) -> str | None:
+    headers: dict[str, str] = {}
+    _W3C.inject(headers, trace.set_span_in_context(span, contexts.Context()))
+    return from_headers(headers.get("traceparent", ""), headers.get("tracestate", ""))
+
+
+def _span_of(context: str | None) -> trace.Span:
+    return trace.get_current_span(_W3C.extract(to_headers(context), contexts.Context()))

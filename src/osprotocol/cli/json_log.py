@@ -1,0 +1,182 @@
+"""``--log-format json``: everything that the process logs, or writes to `sys.stderr`, as one JSON object a line."""
+
+from __future__ import annotations
+
+import io
+import json
+import logging
+import math
+import sys
+import threading
+from collections.abc import Mapping
+from contextlib import ExitStack, suppress
+from types import TracebackType
+from typing import Any, TextIO
+
+from osprotocol._clock import US_PER_S, to_iso
+from osprotocol._exit import process_exit
+from osprotocol._tracing.provider import current_tracer
+from osprotocol._values.redaction import MASK, is_secret_field, redact_text
+from osprotocol.cli import output
+
+_NOT_FIELDS = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "color_message", "is_alert"}
+_OWN_FIELDS = ("time", "level", "logger", "error_class", "stack", "trace_id", "span_id")
+_MAX_DEPTH = 10
+_MAX_ITEMS = 1_000
+
+
+def to_line(record: logging.LogRecord) -> str:
+    """Return a record as JSON without secrets. What `extra` has added becomes fields."""
+    fields: dict[str, Any] = {
+        "time": to_iso(int(record.created * US_PER_S)),
+        "level": record.levelname,
+        "logger": record.name,
+        "message": _message_of(record),
+    }
+    for name, value in tuple(vars(record).items()):
+        if name not in _NOT_FIELDS and value is not None and not str(name).startswith("_"):
+            fields[f"extra_{name}" if name in _OWN_FIELDS else name] = value
+    tracer = current_tracer() if "run_id" in fields and not hasattr(record, "is_alert") else None
+    if tracer is not None and (context := tracer.current_context()) is not None:
+        fields["trace_id"], fields["span_id"] = context.split("-")[1:3]
+    stack = record.exc_text
+    if record.exc_info and record.exc_info[0] is not None:
+        fields["error_class"] = record.exc_info[0].__name__
+        stack = stack or logging.Formatter().formatException(record.exc_info)
+    if stack or record.stack_info:
+        fields["stack"] = "\n".join(text for text in (stack, record.stack_info) if text)
+    return output.to_json(_plain(fields, 0))
+
+
+def _message_of(record: logging.LogRecord) -> str:
+    try:
+        return record.getMessage()
+    except Exception:  # noqa: BLE001 - a template that does not fit its arguments still tells something
+        return f"{_text_of(record.msg)} {_text_of(record.args)}"
+
+
+def _text_of(value: object) -> str:
+    try:
+        return str(value)
+    except Exception:  # noqa: BLE001 - the user's code may raise anything
+        return f"<{type(value).__name__}>"
+
+
+def _plain(value: object, depth: int) -> Any:
+    """Return any value as one that JSON has, redacted."""
+    if value is None or isinstance(value, int) or (isinstance(value, float) and math.isfinite(value)):
+        return value
+    if depth < _MAX_DEPTH and isinstance(value, Mapping) and len(value) <= _MAX_ITEMS:
+        return {
+            redact_text(_text_of(name)): MASK if is_secret_field(name, one) else _plain(one, depth + 1)
+            for name, one in value.items()
+        }
+    if depth < _MAX_DEPTH and isinstance(value, list | tuple | set | frozenset) and len(value) <= _MAX_ITEMS:
+        return [_plain(one, depth + 1) for one in value]
+    return redact_text(_text_of(value), fully=True)
+
+
+def _line_of(text: str, level: int, logger: str = "osprotocol") -> str:
+    return to_line(logging.LogRecord(logger, level, "", 0, text, None, None))
+
+
+class _JsonStream(io.TextIOBase):
+    """Stands in for `sys.stderr`: each line that is written to it becomes the message of a record."""
+
+    def __init__(self, stream: TextIO) -> None:
+        self.stream = stream
+        self._lock = threading.RLock()
+        self._unfinished: dict[int, str] = {}  # by thread, since `print` writes a line in pieces
+
+    def write_line(self, line: str, stream: TextIO | None = None) -> None:
+        """Write JSON as it is."""
+        stream = stream or self.stream
+        if not line.isascii() and (stream.encoding or "utf-8").lower() != "utf-8":
+            line = "".join(one if one.isascii() else json.dumps(one)[1:-1] for one in line)
+        with self._lock, suppress(OSError, ValueError):  # the stream is closed
+            stream.write(line + "\n")
+            stream.flush()
+
+    def write(self, text: str) -> int:
+        thread = threading.get_ident()
+        lines, _, rest = (self._unfinished.pop(thread, "") + text).rpartition("\n")
+        if rest:
+            self._unfinished[thread] = rest
+        if lines.strip():
+            self.write_line(_line_of(lines, logging.WARNING, "stderr"))
+        return len(text)
+
+    def flush(self) -> None:
+        if threading.get_ident() in self._unfinished:
+            self.write("\n")
+
+    def writable(self) -> bool:
+        return True
+
+    def fileno(self) -> int:
+        return self.stream.fileno()
+
+    def close(self) -> None:
+        self.flush()
+
+    @property
+    def encoding(self) -> str:  # type: ignore[override]
+        return self.stream.encoding
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.stream, name)
+
+
+def log_as_json() -> ExitStack:
+    """Switch the process to JSON. Closing what this returns undoes it.
+
+    The program's own handlers for standard error and output keep their levels and filters, and write JSON too. Since it
+    may add them at any time, this replaces the method of their class.
+    """
+    stream, undo, emit_text = _JsonStream(sys.stderr), ExitStack(), logging.StreamHandler.emit
+
+    def emit(handler: logging.StreamHandler[Any], record: logging.LogRecord) -> None:
+        is_stdout = handler.stream is sys.stdout
+        if not is_stdout and handler.stream not in (stream, stream.stream, sys.__stderr__):
+            emit_text(handler, record)
+        elif not hasattr(record, "_osp_is_written"):  # several handlers may get it
+            vars(record)["_osp_is_written"] = True
+            try:
+                stream.write_line(to_line(record), sys.stdout if is_stdout else None)
+            except Exception:  # noqa: BLE001 - logging never raises into the code that logs
+                handler.handleError(record)
+
+    def replace(holder: object, name: str, value: object) -> None:
+        undo.callback(setattr, holder, name, getattr(holder, name))
+        setattr(holder, name, value)
+
+    replace(logging.StreamHandler, "emit", emit)
+    replace(sys, "stderr", stream)
+    replace(sys, "excepthook", lambda kind, error, stack: _log_uncaught("uncaught exception", kind, error, stack))
+    replace(sys, "unraisablehook", _on_unraisable)
+    replace(threading, "excepthook", _on_thread_error)
+    replace(output, "log_line", lambda text, level: stream.write_line(_line_of(text, level)))
+    replace(process_exit, "format_line", lambda text: _line_of(text.strip(), logging.WARNING))
+    # Without a handler of its own, `captureWarnings` would add one that prints nothing.
+    warnings, handler = logging.getLogger("py.warnings"), logging.StreamHandler(stream)
+    warnings.addHandler(handler)
+    undo.callback(warnings.removeHandler, handler)
+    logging.captureWarnings(True)
+    undo.callback(logging.captureWarnings, False)
+    return undo
+
+
+def _log_uncaught(
+    message: str, kind: type[BaseException], error: BaseException | None, stack: TracebackType | None
+) -> None:
+    logging.getLogger("stderr").error("%s", message, exc_info=(kind, error or kind(), stack))
+
+
+def _on_unraisable(raised: sys.UnraisableHookArgs) -> None:
+    _log_uncaught(raised.err_msg or "ignored exception", raised.exc_type, raised.exc_value, raised.exc_traceback)
+
+
+def _on_thread_error(raised: threading.ExceptHookArgs) -> None:
+    if raised.exc_type is not SystemExit:
+        message = f"exception in thread {getattr(raised.thread, 'name', '')}"
+        _log_uncaught(message, raised.exc_type, raised.exc_value, raised.exc_traceback)
