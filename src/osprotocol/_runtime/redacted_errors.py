@@ -20,6 +20,7 @@ from osprotocol.errors import RecordedTraceback, StepFailedError, StepTimedOutEr
 
 _MOST_ERRORS, _MOST_FRAMES = 30, 100
 _HEADING = "Traceback (most recent call last):\n"
+_GROUP_HEADING = "+ Exception Group Traceback"
 _FRAME = re.compile(r'^  File "(.+)", line (\d+),? in (.+)$', re.MULTILINE)
 
 
@@ -70,9 +71,16 @@ def _chain(error: BaseException) -> Iterator[BaseException]:
             pending += one.exceptions[:1] if isinstance(one, BaseExceptionGroup) else ()
 
 
-def redacted_copy(error: BaseException, seen: set[int] | None = None) -> BaseException:
+def redacted_copy(error: BaseException) -> BaseException:
     """Return a copy of an exception and its causes, with the frames of the user's code."""
-    seen = set() if seen is None else seen
+    try:
+        return _copy(error, set())
+    except Exception:  # noqa: BLE001 - its class may override any attribute, and the failure must still be recorded
+        plain = _stand_in(type(error).__qualname__, type(error).__module__, _redacted(text_of(error)))
+        return plain.with_traceback(_traceback_of(_frames_in(error.__traceback__)))
+
+
+def _copy(error: BaseException, seen: set[int]) -> BaseException:
     seen.add(id(error))
     if isinstance(error, RecordedTraceback) and (failed := failed_steps.get(error)) is not None:
         if failed.copy is not None:
@@ -87,7 +95,7 @@ def redacted_copy(error: BaseException, seen: set[int] | None = None) -> BaseExc
     link = "__cause__" if error.__suppress_context__ else "__context__"
     earlier = getattr(error, link)
     if earlier is not None and id(earlier) not in seen and len(seen) < _MOST_ERRORS:
-        BaseException.__setattr__(copy, link, redacted_copy(earlier, seen))  # also for a frozen dataclass
+        BaseException.__setattr__(copy, link, _copy(earlier, seen))  # also for a frozen dataclass
     return copy.with_traceback(_traceback_of(_frames_in(error.__traceback__)))
 
 
@@ -99,7 +107,7 @@ def _of_same_type(error: BaseException, seen: set[int]) -> BaseException:
     """Return an exception with the redacted text. Its class is only named alike if the text needs the attributes."""
     cls = type(error)
     if isinstance(error, BaseExceptionGroup):
-        members = [redacted_copy(one, seen) for one in error.exceptions[: max(1, _MOST_ERRORS - len(seen))]]
+        members = [_copy(one, seen) for one in error.exceptions[: max(1, _MOST_ERRORS - len(seen))]]
         return BaseExceptionGroup(_redacted(error.message), members)
     if isinstance(error, RecordedTraceback):
         return RecordedTraceback(_redacted(error.traceback))
@@ -107,7 +115,8 @@ def _of_same_type(error: BaseException, seen: set[int]) -> BaseException:
     plain = tuple(_redacted(one) if isinstance(one, str) else one for one in error.args if type(one) in (str, int))
     for args in () if hasattr(cls, "__del__") else (plain, (text,)):
         with suppress(Exception):  # the class is the user's, and its methods may raise anything
-            copy = cls.__new__(cls)
+            if (copy := cls.__new__(cls)) is error:
+                break
             BaseException.__init__(copy, *args)
             if str(copy) == text and traceback.format_exception_only(copy):
                 return copy
@@ -123,7 +132,8 @@ def _stand_in(name: str, module: str, text: str) -> BaseException:
 def _with_recorded(copy: BaseException, text: str) -> BaseException:
     """Give a copy the last stack in a recorded traceback, and as its cause what precedes it, or all of a group."""
     earlier, _, last = text.rpartition(f"\n{_HEADING}")
-    frames = [_Frame(file, int(line), function) for file, line, function in _FRAME.findall(last)]
+    found = [] if _GROUP_HEADING in last else _FRAME.findall(last)
+    frames = [_Frame(file, int(line), function) for file, line, function in found]
     earlier = earlier.strip().rpartition("\n\n")[0] if frames else text  # without the sentence that joins the two
     if earlier:
         BaseException.__setattr__(copy, "__cause__", RecordedTraceback(_redacted(earlier)))

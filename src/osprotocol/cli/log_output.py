@@ -30,7 +30,7 @@ def _use_format(context: typer.Context, chosen: Format) -> Format:
 
         undo = log_as_json()
         if not process_exit.is_ours:
-            context.call_on_close(undo.close)
+            context.find_root().call_on_close(undo.close)
     return chosen
 
 

@@ -23,7 +23,7 @@ _BEFORE_CODE = re.compile(
     r"""(?ix)(?:
       \b(?:step|workflow|attribute|module|function|argument|parameter|field|variable|class|type|column|table|relation
           |constraint|index|database|codec|host|model|tool)(?:\ named)?[:=]?\ ?
-    | (?:error|code|type|message|msg|reason|status|detail|description)['"]?\ ?[:=]\ ?
+    | (?<![a-z])(?:error)?(?:error|code|type|message|msg|reason|status|detail|description)['"]?\ ?[:=]\ ?
     | (?:error|exception)\(
     )\Z"""
 )
@@ -55,7 +55,7 @@ def _varying(text: str, start: int, end: int, heading: str) -> Iterator[tuple[in
             if _tells_cause(text, found, text[inside[0] : inside[1]], heading):
                 yield from _varying(text, *inside, heading)
             else:
-                yield inside
+                yield found.span()
         elif found["host"] is not None:  # another host is another cause
             yield from _varying(text, *found.span("host"), heading)
             yield found.span("resource")

@@ -8,6 +8,7 @@ import io
 import os
 import sys
 from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
 from contextlib import nullcontext
 from functools import lru_cache
 from types import FunctionType
@@ -58,6 +59,7 @@ class _Executor:
         self._path: list[str] = list(sys.path)
         self._imported: set[str] = set()
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._flush: Future[None] | None = None
         self._has_connected = self._has_django = False
 
     def execute(self, request: Request) -> None:
@@ -82,8 +84,8 @@ class _Executor:
             os._exit(0)  # the step has forked, and this copy must not take calls
         step.flush_progress()
         self._events.send(outcome[0], request.number, *outcome[1:])
-        if (tracer := current_tracer()) is not None:
-            tracer.flush()  # now, because this process may be killed at any time
+        if (tracer := current_tracer()) is not None and (self._flush is None or self._flush.done()):
+            self._flush = tracer.flush()  # now, because this process may be killed at any time
 
     def _load(self, request: Request) -> Call:
         self._adopt(request.environment)

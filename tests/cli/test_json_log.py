@@ -1,0 +1,111 @@
+"""``--log-format json``."""
+
+from __future__ import annotations
+
+import json
+import logging
+import signal
+import sys
+from pathlib import Path
+
+import pytest
+
+from osprotocol.cli.json_log import to_line
+from tests.cli.conftest import Osp
+from tests.cli.terminal import InBackground
+
+FLOW = """
+import logging, sys, threading, warnings
+from osprotocol import Context, step, workflow
+
+logging.basicConfig(level=logging.INFO, format="text: %(message)s")
+log = logging.getLogger("shop")
+log.info("imported")
+
+@step
+def noisy() -> None:
+    log.info("two\\nlines", extra={"order": 7, "api_key": "canary"})
+    warnings.warn("old")
+    print("printed", "password=canary", file=sys.stderr)
+    logging.getLogger("uvicorn.error").error("from uvicorn")
+    thread = threading.Thread(target=lambda: 1 / 0, name="lost")
+    thread.start()
+    thread.join()
+
+@step(process=True)
+def apart() -> None:
+    log.info("apart")
+    warnings.warn("older")
+    raise KeyError("currency")
+
+@workflow
+async def noise(ctx: Context) -> None:
+    await ctx.step(noisy)
+    await ctx.step(apart)
+"""
+STARTER = """
+from osprotocol import Context, workflow
+
+@workflow
+async def noise(ctx: Context) -> None: ...
+"""
+"""The same workflow for the test's own process, whose logging must stay as it is."""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", [("worker",), ("serve", "--port", "0")], ids=lambda words: words[0])
+def test_every_line_of_a_process_is_json(folder: Path, osp: Osp, command: tuple[str, ...]) -> None:
+    (folder / "noise.py").write_text(FLOW, encoding="utf-8")
+    (folder / "start.py").write_text(STARTER, encoding="utf-8")
+    with InBackground(folder, *command, "noise.py", "--log-format", "json") as process:
+        assert process.process.stderr is not None
+        lines = []
+        for text in process.process.stderr:
+            lines.append(json.loads(text))
+            if "executing runs of" in text:
+                run_id = osp("run", "start.py:noise", "--detach").out.strip()
+            if "KeyError" in text:
+                process.signal(signal.SIGTERM)
+        assert process.end()[:2] == (0, "")
+
+    def one(part: str) -> dict[str, object]:
+        [found] = [line for line in lines if part in line["message"]]
+        return found
+
+    assert all({"time", "level", "logger", "message"} <= line.keys() for line in lines)
+    assert (lines[0]["logger"], lines[0]["message"]) == ("shop", "imported")
+    assert "canary" not in str(lines)
+    assert "code=" not in str(lines)
+    about = {"run_id": run_id, "workflow": "noise"}
+    assert one("two\nlines").items() >= {**about, "step": "noisy", "order": 7, "level": "INFO"}.items()
+    assert one("UserWarning: older").items() >= {**about, "step": "apart", "logger": "py.warnings"}.items()
+    assert one("KeyError").items() >= {**about, "step": "apart", "level": "ERROR"}.items()
+    assert ", in apart" in str(one("KeyError")["stack"])
+    assert "ZeroDivisionError" in str(one("thread lost")["stack"])
+    loggers = [one(part)["logger"] for part in ("UserWarning: old\n", "printed", "uvicorn", "stopping")]
+    assert loggers == ["py.warnings", "stderr", "uvicorn.error", "osprotocol"]
+
+
+@pytest.mark.slow
+def test_an_error_at_the_start_is_json(folder: Path) -> None:
+    with InBackground(folder, "worker", "--concurrency", "0", "--log-format", "json") as process:
+        code, _, said = process.end()
+    assert (code, json.loads(said)["level"]) == (2, "ERROR")
+
+
+def test_a_program_that_calls_osp_gets_its_streams_back(osp: Osp) -> None:
+    before = sys.stderr, logging.StreamHandler.emit
+    assert osp("worker", "--log-format", "json").code != 0
+    assert osp("worker", "--log-format", "json", "--concurrency", "0").code != 0
+    assert (sys.stderr, logging.StreamHandler.emit) == before
+
+
+def test_any_record_becomes_one_line_of_valid_json() -> None:
+    circle: list[object] = []
+    circle.append(circle)
+    extra = {"level": "gold", "nan": float("nan"), "circle": circle, "user": {"password": "x", 1: b"\xff"}}
+    line = to_line(logging.makeLogRecord({"msg": "%d \ud800\u2028", "args": ("x",), "levelname": "INFO", **extra}))
+    fields = json.loads(line.encode())
+    assert line.splitlines() == [line]
+    assert (fields["level"], fields["extra_level"], fields["nan"]) == ("INFO", "gold", "nan")
+    assert fields["user"] == {"password": "[redacted]", "1": "b'\\xff'"}

@@ -1,0 +1,55 @@
+"""Traces on PostgreSQL: the tests of tests/tracing, and starts in the caller's transaction."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import Any
+
+import psycopg
+import pytest
+
+from osprotocol import connect
+from tests.postgres.clock import SharedClock
+from tests.postgres.harness import PostgresHarness, empty_databases
+from tests.postgres.server import Server
+from tests.tracing.recording import Recording, span
+from tests.tracing.test_runs import *  # noqa: F403
+from tests.tracing.test_runs import child, of_child
+
+
+@pytest.fixture(scope="module")
+def databases(server: Server) -> Any:
+    return empty_databases(server.url)
+
+
+@pytest.fixture
+def url(databases: Any) -> Iterator[str]:
+    with databases() as empty:
+        yield empty
+
+
+@pytest.fixture
+def opened(server: Server, url: str) -> Any:
+    harness = PostgresHarness(server.url, always_park=True)
+    harness.url = url
+
+    def client(autojump: bool = True) -> Any:
+        clock = SharedClock()
+        clock._autojump = autojump
+        return harness._client(clock=clock)
+
+    return client
+
+
+async def test_a_start_in_the_callers_transaction_has_spans_only_if_that_commits(
+    server: Server, url: str, traces: Recording
+) -> None:
+    async with connect(url):
+        with psycopg.connect(server.url) as connection:
+            for end in (connection.rollback, connection.commit):
+                with span(end.__name__):
+                    execution = await child.with_options(connection=connection).start()
+                    end()
+        await execution.result
+    assert traces.paths == Counter(["rollback", "commit"]) + of_child("commit")
