@@ -18,7 +18,9 @@ _UNQUOTED = r"""
     | (?P<number>(?<!\w)[^\W\d]*+\d\w*(?:[.,:]\d\w*)*)                   # or a word with a digit
 """
 _QUOTED = r"""(?P<quoted>(?<![\w'])b?'(?:[^'\\]|\\.|'(?=\w)){0,300}+'|(?<!\w)"(?:[^"\\]|\\.){0,300}+"|“[^”]{0,300}+”)"""
-_CANDIDATE = re.compile(f"{_QUOTED}|{_UNQUOTED}", re.VERBOSE)
+_NO_PLAIN_WORD = r"(?<!\w)(?![a-zA-Z]*+[ ])"
+"""Rules out most positions before any alternative is tried."""
+_CANDIDATE = re.compile(f"{_NO_PLAIN_WORD}(?:{_QUOTED}|{_UNQUOTED})", re.VERBOSE)
 _BEFORE_CODE = re.compile(
     r"""(?ix)(?:
       \b(?:step|workflow|attribute|module|function|argument|parameter|field|variable|class|type|column|table|relation
