@@ -25,12 +25,12 @@ class Format(StrEnum):
 
 def _use_format(context: typer.Context, chosen: Format) -> Format:
     """Apply the option before all others, so that their errors have the format too."""
-    if chosen == Format.JSON:
+    if chosen == Format.JSON and context.parent is not None:  # without a parent, the options are only being parsed
         from osprotocol.cli.json_log import log_as_json
 
         undo = log_as_json()
         if not process_exit.is_ours:
-            context.find_root().call_on_close(undo.close)
+            context.parent.call_on_close(undo.close)
     return chosen
 
 
