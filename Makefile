@@ -27,7 +27,7 @@ PORT ?= 8321
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help setup check check-macos test test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses bench bench-server bench-growth bench-many bench-processes bench-agents docs pictures format lock clean
+.PHONY: help setup check check-macos test test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses bench bench-server bench-growth bench-many bench-processes bench-agents docs site pictures format lock clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' Makefile
@@ -144,6 +144,14 @@ bench-agents: setup ## Measure an agent with a long conversation; `make test-age
 docs: setup ## Write the generated parts of the documents
 	$(BIN)/python docs/generate.py
 
+site: setup ## Build the manual as a searchable site in .site/html, and check its links
+	@if [ ! .site/venv/.installed -nt $(STAMP) ]; then \
+	  $(BIN)/python -m venv --clear .site/venv && \
+	  .site/venv/bin/python -m pip -qq --disable-pip-version-check install -c constraints.txt -e '.[docs]' && \
+	  touch .site/venv/.installed; \
+	fi
+	.site/venv/bin/python -m docs.site
+
 pictures: setup ## Take the documents' pictures of the console again (needs Chromium)
 	$(BIN)/python docs/pictures/take.py
 
@@ -155,5 +163,5 @@ lock: ## Write constraints.txt again, from the newest versions
 	@bash .ci/lock
 
 clean: ## Remove the environment, caches and built packages
-	rm -rf $(VENV) .lab .agents .django build dist .hypothesis .mypy_cache .pytest_cache .ruff_cache .import_linter_cache
+	rm -rf $(VENV) .lab .site .agents .django build dist .hypothesis .mypy_cache .pytest_cache .ruff_cache .import_linter_cache
 	find src tests examples benchmarks -name __pycache__ -type d -prune -exec rm -rf {} + 2>/dev/null || true

@@ -16,7 +16,7 @@ from osprotocol import agents, testing
 from osprotocol._schedule import Schedule
 from osprotocol.protocol._options import Options
 
-_SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
+SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
     (
         "Define workflows and steps",
         osprotocol,
@@ -48,7 +48,7 @@ _SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
     ),
     ("The pytest fixture", testing, ("BlockingVirtualClient", "BlockingClock")),
 )
-_RETURNED = {"Client": Schedule}
+RETURNED = {"Client": Schedule}
 """A class without a public name, shown after the class whose method returns it."""
 _OBJECTS = {
     "Context": "ctx",
@@ -73,18 +73,18 @@ _ATTRIBUTE = re.compile(r"^    (\w[\w, ]*): (.*(?:\n {5,}.*)*)", re.MULTILINE)
 
 def reference() -> str:
     """Every public name, under what a reader wants to do."""
-    placed = {(module, name) for _, module, names in _SECTIONS for name in names}
+    placed = {(module, name) for _, module, names in SECTIONS for name in names}
     for module in (osprotocol, agents, testing):
         missing = [name for name in module.__all__ if (module, name) not in placed]
         assert not missing, f"docs/python_reference.py has no section for {module.__name__}.{missing[0]}"
     lines: list[str] = []
-    for title, module, names in _SECTIONS:
+    for title, module, names in SECTIONS:
         lines += [f"## {title}", ""]
         found = [(name, getattr(module, name)) for name in names]
         lines += _table([_function(module, name, one) for name, one in found if not inspect.isclass(one)])
         for name, one in found:
             if inspect.isclass(one):
-                lines += [*_class(one), *(_class(_RETURNED[name]) if name in _RETURNED else [])]
+                lines += [*_class(one), *(_class(RETURNED[name]) if name in RETURNED else [])]
     return "\n".join(lines)
 
 
@@ -126,15 +126,23 @@ def _class(found: type) -> list[str]:
     return lines + _table([*((f"{shown}.{name}", meaning) for name, meaning in told.items()), *_members(found, shown)])
 
 
-def _members(found: type, shown: str) -> Iterator[tuple[str, str]]:
-    """Properties and methods, in the order of the file."""
-    for name, member in vars(found).items():
+def members_of(found: type) -> dict[str, Any]:
+    """The properties and methods of a class that are meant for users, in the order of the file."""
+    members = {}
+    for name, member in () if issubclass(found, Options) else vars(found).items():
         function = member.fget if isinstance(member, property) else member
         is_ours = inspect.isfunction(function) and re.match(r"osprotocol\.(?!_compat)", function.__module__)
-        if not is_ours or name.startswith("_") or f"{found.__name__}.{name}" in _FOR_THE_ENGINE:
-            continue
-        before = "await " if inspect.iscoroutinefunction(function) else ""
-        yield f"{before}{shown}.{name}{'' if isinstance(member, property) else _call(function)}", _summary(member)
+        if is_ours and not name.startswith("_") and f"{found.__name__}.{name}" not in _FOR_THE_ENGINE:
+            members[name] = member
+    return members
+
+
+def _members(found: type, shown: str) -> Iterator[tuple[str, str]]:
+    for name, member in members_of(found).items():
+        before = (
+            "await " if inspect.iscoroutinefunction(member.fget if isinstance(member, property) else member) else ""
+        )
+        yield f"{before}{shown}.{name}{'' if isinstance(member, property) else _call(member)}", _summary(member)
 
 
 def _call(function: Callable[..., Any]) -> str:

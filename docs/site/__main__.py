@@ -1,0 +1,72 @@
+"""Builds the site into ``.site/html``, and fails if a page is missing from the navigation or a link is broken."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import yaml
+
+from docs.site import http_pages, python_pages
+from docs.site.checks import problems_in
+from docs.site.pages import DOCS, ROOT, Page, read_pages, with_linked_files
+
+FOLDER = ROOT / ".site"
+SOURCE, HTML = FOLDER / "source", FOLDER / "html"
+_CONFIG = Path(__file__).with_name("zensical.yml")
+_NAVIGATION = Path(__file__).with_name("navigation.yml")
+
+
+def _expand(entries: list[object], pages: dict[str, Page], listed: set[str]) -> list[object]:
+    """Return navigation entries with each ``folder/*`` replaced by the generated pages of that folder."""
+    found = list[object]()
+    for entry in entries:
+        if isinstance(entry, dict):
+            [(title, target)] = entry.items()
+            is_section = isinstance(target, list)
+            found.append({title: _expand(target, pages, listed) if is_section else target})
+            listed.update(() if is_section else [target])
+        else:
+            assert isinstance(entry, str)
+            paths = [path for path in pages if path.startswith(entry[:-1])] if entry.endswith("*") else [entry]
+            found += paths
+            listed.update(paths)
+    return found
+
+
+def _stage() -> list[str]:
+    """Write the pages and the configuration for Zensical, and return what is wrong with the navigation."""
+    pages = http_pages.split(read_pages()) | python_pages.pages()
+    listed = set[str]()
+    navigation = _expand(yaml.safe_load(_NAVIGATION.read_text(encoding="utf-8")), pages, listed)
+    for folder in (SOURCE, HTML):
+        shutil.rmtree(folder, ignore_errors=True)
+    shutil.copytree(DOCS / "pictures", SOURCE / "pictures", ignore=shutil.ignore_patterns("*.py", "__pycache__"))
+    shutil.copy(_CONFIG.with_name("site.css"), SOURCE)
+    for path, text in with_linked_files(pages).items():
+        (SOURCE / path).parent.mkdir(parents=True, exist_ok=True)
+        (SOURCE / path).write_text(text, encoding="utf-8")
+    config = _CONFIG.read_text(encoding="utf-8") + yaml.safe_dump({"nav": navigation})
+    (FOLDER / "mkdocs.yml").write_text(config, encoding="utf-8")
+    unlisted = [f"{path} is not in {_NAVIGATION.relative_to(ROOT)}" for path in pages.keys() - listed]
+    return unlisted + [f"the navigation lists {path}, which does not exist" for path in listed - pages.keys()]
+
+
+def main() -> None:
+    """Build and check the site."""
+    problems = _stage()
+    build = [sys.executable, "-m", "zensical", "build", "--clean", "--strict", "--config-file", "mkdocs.yml"]
+    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"  # ruff formats the signatures
+    if subprocess.run(build, cwd=FOLDER, env=os.environ | {"PATH": path}, check=False).returncode != 0:
+        problems.append("Zensical reported problems")
+    problems = problems or problems_in(HTML)
+    if problems:
+        sys.exit("\n".join(problems))
+    print(f"To read and search it: python3 -m http.server --bind 127.0.0.1 --directory {HTML.relative_to(ROOT)}")  # noqa: T201
+
+
+if __name__ == "__main__":
+    main()

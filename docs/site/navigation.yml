@@ -1,0 +1,73 @@
+# Every page of the site. `folder/*` stands for the pages that are generated into that folder.
+- Get started:
+    - Overview: index.md
+    - installation.md
+    - quickstart.md
+    - examples.md
+    - celery.md
+- Guides:
+    - Approvals and inputs: human-in-the-loop.md
+    - retries-and-timeouts.md
+    - Schedules, concurrency and rate limits: schedules.md
+    - Messages and long-running workflows: messages.md
+    - incoming-webhooks.md
+    - tasks.md
+    - values.md
+    - processes.md
+    - transactions.md
+    - testing.md
+    - Versioning: changing-code.md
+    - Web frameworks:
+        - Django: django.md
+        - FastAPI: fastapi.md
+        - Flask and sync code: flask.md
+    - notebooks.md
+- Agents:
+    - Tool approval, state and errors: agents/state.md
+    - Pydantic AI: agents/pydantic-ai.md
+    - LangChain: agents/langchain.md
+    - LangGraph: agents/langgraph.md
+    - OpenAI Agents SDK: agents/openai.md
+    - Claude Agent SDK: agents/claude.md
+    - Other frameworks: agents/other-frameworks.md
+    - MCP: agents/mcp.md
+    - A2A: agents/a2a.md
+- Operations:
+    - deploy.md
+    - workers.md
+    - SQLite and PostgreSQL: engines.md
+    - retention.md
+    - monitoring.md
+    - logging.md
+    - tracing.md
+    - console.md
+    - notifications.md
+    - webhooks.md
+    - outgoing-proxy.md
+    - Single sign-on: sign-in.md
+    - security.md
+    - upgrading.md
+    - troubleshooting.md
+- Reference:
+    - Python:
+        - Summary: python.md
+        - python/*
+    - Command line: cli.md
+    - HTTP API:
+        - Overview: http-api.md
+        - http/*
+    - configuration.md
+    - events.md
+    - errors.md
+    - limits.md
+    - glossary.md
+    - changelog.md
+- Background:
+    - Concepts and replay: concepts.md
+    - lifecycle.md
+    - guarantees.md
+    - performance.md
+    - comparison.md
+    - design.md
+    - architecture.md
+    - contributing.md

@@ -1,0 +1,52 @@
+"""The parts of `make site` that are ours. CI builds the whole site too."""
+
+import ast
+import re
+
+import pytest
+
+from docs.site import http_pages, python_pages
+from docs.site.checks import problems_in
+from docs.site.pages import ROOT, Page, read_pages, with_linked_files
+
+
+def problems_of(folder, html):
+    (folder / "other.html").write_text('<h1 id="top">Other</h1>')
+    (folder / "index.html").write_text(html)
+    return problems_in(folder)
+
+
+def test_links_to_pages_anchors_and_other_sites_are_no_problem(tmp_path):
+    html = '<a href="other.html#top"></a><a href="https://example.org/x"></a><code>a[0](b)</code>'
+    assert problems_of(tmp_path, html) == []
+
+
+@pytest.mark.parametrize("link", ["gone.html", "other.html#gone", "#gone"])
+def test_a_broken_link_is_found(tmp_path, link):
+    assert problems_of(tmp_path, f'<a href="{link}"></a>') == [f"index.html: broken link to {link}"]
+
+
+@pytest.mark.parametrize("text", ["a |\n|---|", "It does:\n- this", "[a](b.md)"])
+def test_markdown_that_was_not_rendered_is_found(tmp_path, text):
+    assert len(problems_of(tmp_path, f"<p>{text}</p>")) == 1
+
+
+def test_a_linked_file_of_the_repository_becomes_a_page_with_its_exact_text():
+    texts = with_linked_files({"agents/a.md": Page("[it](../../deploy/nginx.conf)", "docs/agents/a.md")})
+    assert texts["agents/a.md"] == "[it](../repository/deploy/nginx-conf.md)"
+    assert (ROOT / "deploy" / "nginx.conf").read_text() in texts["repository/deploy/nginx-conf.md"]
+
+
+def test_every_route_is_on_a_page_of_its_resource():
+    pages = read_pages()
+    routes = re.findall(r"^#### (.*)", pages["http-api.md"].text, re.MULTILINE)
+    parts = "".join(page.text for name, page in http_pages.split(pages).items() if name.startswith("http/"))
+    assert routes
+    assert [route for route in routes if f"\n## {route}\n" not in parts] == []
+
+
+@pytest.mark.parametrize("module", ["claude", "langchain", "langgraph", "openai", "pydantic_ai"])
+def test_the_reference_has_what_each_adapter_defines(module):
+    tree = ast.parse((ROOT / "src" / "osprotocol" / "agents" / f"{module}.py").read_text())
+    names = {node.name for node in tree.body if hasattr(node, "decorator_list") and not node.name.startswith("_")}
+    assert {f"osprotocol.agents.{module}.{name}" for name in names} <= set(python_pages.ADAPTERS)
