@@ -40,6 +40,7 @@ def main() -> int:
             f"in {(datetime.now(UTC) - began).total_seconds():.0f} s. {hardware}."
         )
         print(f"## {name}\n\n{facts}\n\n{section.text}\n", flush=True)
+        print("".join(f"Missed target: {one}\n" for one in section.missed), flush=True)
         (WORK / f"{name}.json").write_text(json.dumps({"facts": facts, "rounds": section.values}, indent=2) + "\n")
         if options.write:
             page.replace(PAGE, name, f"{facts}\n\n{section.text}")

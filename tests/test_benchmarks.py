@@ -100,7 +100,8 @@ def test_throughput_is_compared_with_the_best_peer():
     contenders = [queues_part.OURS, queues_part.PROCRASTINATE, queues_part.CELERY]
     results = results_of({one.title: {"rate_1@0": rate} for one, rate in zip(contenders, (900, 100, 300), strict=True)})
     text = "\n".join(queues_part.tables(results, contenders))
-    assert "(Celery on Redis), no delay | 3.00 × | at least 5 × | **missed** |" in text
+    assert "(Celery on Redis), no delay | 3.00 × |" in text
+    assert [one.is_met for one in queues_part.ratios_of(results, contenders)] == [False]
 
 
 def test_a_peer_without_its_server_is_named_as_left_out(tmp_path, monkeypatch):
@@ -110,15 +111,15 @@ def test_a_peer_without_its_server_is_named_as_left_out(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("row", "cells"),
+    ("row", "cells", "is_missed"),
     [
-        (Row("a", "ms", 1.5, [3, 90, 2], [2, 2, 1]), ["a", "3 ms", "2 ms", "1.50 ×", "1.5 ×", "met"]),
-        (Row("a", "ms", 1.3, [3], [2]), ["a", "3 ms", "2 ms", "1.50 ×", "1.3 ×", "**missed**"]),
-        (Row("a", "", 6, [6.5]), ["a", "6.50", "", "", "6", "**missed**"]),
+        (Row("a", "ms", 1.5, [3, 90, 2], [2, 2, 1]), ["a", "3 ms", "2 ms", "1.50 ×"], False),
+        (Row("a", "ms", 1.3, [3], [2]), ["a", "3 ms", "2 ms", "1.50 ×"], True),
+        (Row("a", "", 6, [6.5]), ["a", "6.50", "", ""], True),
     ],
 )
-def test_the_medians_of_a_shape_are_held_against_its_target(row, cells):
-    assert shapes_part.cells(row) == cells
+def test_the_medians_of_a_shape_are_held_against_its_target(row, cells, is_missed):
+    assert (shapes_part.cells(row), shapes_part.is_missed(row)) == (cells, is_missed)
 
 
 def test_a_part_replaces_only_its_own_section(tmp_path):

@@ -30,12 +30,16 @@ class Plan(NamedTuple):
 
 
 class Section(NamedTuple):
-    """A part's Markdown, the values of all its rounds, and the table for the README if it has one."""
+    """A part's Markdown, the values of all its rounds, and the table for the README if it has one.
+
+    `missed` has a line for each of the project's targets that was missed. These are printed, not published.
+    """
 
     text: str
     values: object
     has_failures: bool
     headline: str | None = None
+    missed: Sequence[str] = ()
 
 
 def in_turn(contenders: Sequence[T], round_number: int) -> list[T]:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import ExitStack
+from typing import NamedTuple
 from typing import NamedTuple
 
 from suite import environments, phases, relay, report, servers
@@ -76,11 +78,12 @@ def measure(plan: Plan) -> Section:
         f"A round trip through the relay took {report.number(relay.measured_round_trip_ms(DELAY_MS))} ms.",
         *results.remarks(),
     ]
-    return Section("\n\n".join(paragraphs), results.values, bool(results.failures), _headline(results))
+    missed = [f"{one.what}: {one.target}" for one in ratios_of(results, present) if not one.is_met]
+    return Section("\n\n".join(paragraphs), results.values, bool(results.failures), _headline(results), missed)
 
 
 def tables(results: Results, contenders: list[Contender]) -> list[str]:
-    """The figures for each delay, the ratios beside their targets, and the peers' wins."""
+    """The figures for each delay, the ratios, and the peers' wins."""
     by_delay = [
         report.table(
             [words.capitalize(), *(figure.label for figure in FIGURES)],
@@ -89,14 +92,14 @@ def tables(results: Results, contenders: list[Contender]) -> list[str]:
         for delay_ms, words in DELAYS.items()
     ]
     peers = [one for one in contenders if not one.is_ours]
-    targets = [row for delay_ms in DELAYS for row in _targets(results, peers, delay_ms)]
+    ratios = [[one.what, f"{report.number(one.value)} ×"] for one in ratios_of(results, contenders)]
     figures = [
         figure._replace(name=f"{figure.name}@{delay_ms}", label=f"{figure.label}, {words}")
         for delay_ms, words in DELAYS.items()
         for figure in FIGURES
     ]
     pairs = [((OURS if peer.has_worker else OURS_ALONE).title, peer.title) for peer in peers]
-    return [*by_delay, report.table([OURS.title, "Ratio", "Target", ""], targets), report.wins(results, figures, pairs)]
+    return [*by_delay, report.table([OURS.title, "Ratio"], ratios), report.wins(results, figures, pairs)]
 
 
 def _run(plan: Plan, stores: servers.Servers, contender: Contender, delay_ms: int) -> phases.Outcome:
@@ -110,21 +113,29 @@ def _run(plan: Plan, stores: servers.Servers, contender: Contender, delay_ms: in
     return phases.Outcome(figures, None, found["versions"])
 
 
-def _targets(results: Results, peers: list[Contender], delay_ms: int) -> list[list[str]]:
-    rows, words = [], DELAYS[delay_ms]
-    latency, rate = f"latency_1@{delay_ms}", f"rate_1@{delay_ms}"
-    for peer, target in ((PROCRASTINATE, "at most 1 ×"), (CELERY, "aim: 1 ×")):
-        ours, theirs = results.median(OURS.title, latency), results.median(peer.title, latency)
-        if ours and theirs:
-            what = f"1-step latency against {peer.title}, {words}"
-            rows.append([what, f"{report.number(ours / theirs)} ×", target, report.verdict(ours <= theirs)])
-    rates = {peer.title: results.median(peer.title, rate) or 0 for peer in peers if peer.has_worker}
-    if (ours := results.median(OURS.title, rate)) and any(rates.values()):
-        best = max(rates, key=rates.__getitem__)
-        what, ratio = f"1-step runs/s against the best peer ({best}), {words}", ours / rates[best]
-        target = f"at least {THROUGHPUT_TARGET} ×"
-        rows.append([what, f"{report.number(ratio)} ×", target, report.verdict(ratio >= THROUGHPUT_TARGET)])
-    return rows
+class Ratio(NamedTuple):
+    """Our figure divided by a peer's, and the project's target for that."""
+
+    what: str
+    value: float
+    target: str
+    is_met: bool
+
+
+def ratios_of(results: Results, contenders: list[Contender]) -> Iterator[Ratio]:
+    """Latency against two peers and throughput against the best one, for each delay."""
+    for delay_ms, words in DELAYS.items():
+        latency, rate = f"latency_1@{delay_ms}", f"rate_1@{delay_ms}"
+        for peer in (PROCRASTINATE, CELERY):
+            ours, theirs = results.median(OURS.title, latency), results.median(peer.title, latency)
+            if ours and theirs:
+                yield Ratio(f"1-step latency against {peer.title}, {words}", ours / theirs, "at most 1", ours <= theirs)
+        peers = [one for one in contenders if one.has_worker and not one.is_ours]
+        rates = {peer.title: results.median(peer.title, rate) or 0 for peer in peers}
+        if (ours := results.median(OURS.title, rate)) and any(rates.values()):
+            best = max(rates, key=rates.__getitem__)
+            what, ratio = f"1-step runs/s against the best peer ({best}), {words}", ours / rates[best]
+            yield Ratio(what, ratio, f"at least {THROUGHPUT_TARGET}", ratio >= THROUGHPUT_TARGET)
 
 
 def _headline(results: Results) -> str:

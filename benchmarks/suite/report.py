@@ -1,4 +1,4 @@
-"""Figures, targets and the peers' wins, as Markdown."""
+"""Figures and the peers' wins, as Markdown."""
 
 from __future__ import annotations
 
@@ -23,11 +23,6 @@ def number(value: float | None) -> str:
 def measured(value: float | None) -> str:
     """Only growth of memory can be negative: the process shrank, which is no cost per run."""
     return "no growth" if value is not None and value < 0 else number(value)
-
-
-def verdict(is_met: bool) -> str:
-    """The cell that says whether a target is met."""
-    return "met" if is_met else "**missed**"
 
 
 def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

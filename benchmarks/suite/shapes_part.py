@@ -1,4 +1,4 @@
-"""What must not grow with the backlog, the history or the number of workers: each shape beside its target."""
+"""What must not grow with the backlog, the history or the number of workers: each shape, and its target."""
 
 from __future__ import annotations
 
@@ -31,18 +31,23 @@ def measure(plan: Plan) -> Section:
                     remarks.append(f"FAILED: {name}: {failure}.")
                     has_failures = True
         remarks += [f"Versions: {program} {version}." for program, version in stores.versions.items()]
-    table = report.table(["What", "Measured", "Against", "Ratio", "At most", ""], map(cells, rows))
-    return Section("\n\n".join([table, *remarks]), [row._asdict() for row in rows], has_failures)
+    table = report.table(["What", "Measured", "Against", "Ratio"], map(cells, rows))
+    missed = [f"{row.what}: at most {row.target:,g}" for row in rows if is_missed(row)]
+    return Section("\n\n".join([table, *remarks]), [row._asdict() for row in rows], has_failures, missed=missed)
 
 
 def cells(row: Row) -> list[str]:
-    """A row's medians and their ratio. The target is for the ratio if there is one, else for the figure."""
+    """A row's medians and their ratio."""
     value = statistics.median(row.values)
     if row.against is None:
-        return [row.what, _shown(value, row.unit), "", "", f"{row.target:,g}", report.verdict(value <= row.target)]
+        return [row.what, _shown(value, row.unit), "", ""]
     against = statistics.median(row.against)
-    figures = [_shown(value, row.unit), _shown(against, row.unit), f"{report.number(value / against)} ×"]
-    return [row.what, *figures, f"{row.target:g} ×", report.verdict(value / against <= row.target)]
+    return [row.what, _shown(value, row.unit), _shown(against, row.unit), f"{report.number(value / against)} ×"]
+
+
+def is_missed(row: Row) -> bool:
+    """The target is for the ratio if there is one, else for the figure."""
+    return statistics.median(row.values) / statistics.median(row.against or [1]) > row.target
 
 
 def _shown(value: float, unit: str) -> str:

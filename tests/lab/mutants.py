@@ -173,7 +173,7 @@ def _catch(bug: Bug, tally: Tally) -> None:
     copy = _copies[0]
     with copy.broken(bug):
         outcome = copy.run(bug.caught_by)
-    told = f"bug {bug.name!r} ({bug.kind}: {bug.suffers}) in {bug.file} and its test {bug.caught_by}"
+    told = f"bug {bug.name!r} ({bug.suffers}) in {bug.file} and its test {bug.caught_by}"
     if outcome.hung and bug.hangs:
         tally.count("caught")
         tally.mark("caught by a hang")

@@ -45,9 +45,8 @@ def test_what_catches_a_bug_is_there(bug: Bug) -> None:
 
 @_EVERY_BUG
 def test_a_bug_says_what_it_is(bug: Bug) -> None:
-    """What a user suffers, its class, and words by which its failure is known."""
+    """What a user suffers, and words by which its failure is known."""
     assert bug.suffers
-    assert re.fullmatch(r"[BS][1-9][0-9]?", bug.kind)
     assert len(bug.says) >= 5
     assert re.compile(bug.says).groups == 0
 

@@ -11,7 +11,6 @@ BUGS = (
     Bug(
         "the run of a tick has any id",
         "two runs start for one tick of a schedule",
-        "B5",
         _SCHEDULES,
         "id=Tick(schedule.name, tick).run_id",
         "id=starts._ids.run_id(tick)",
@@ -21,7 +20,6 @@ BUGS = (
     Bug(
         "a tick is started beside a run that has not ended",
         "two nightly imports work at the same time",
-        "B5",
         _SCHEDULES,
         "        if tick is not None and tick.schedule == name:\n",
         "        if tick is not None and transaction.state(key).attempt == 0:\n",
@@ -31,7 +29,6 @@ BUGS = (
     Bug(
         "ticks that nobody could start are forgotten",
         "nobody learns that runs are missing after an outage",
-        "B24",
         "_lifecycle/schedules.py",
         "_replace(missed=schedule.missed + missed)",
         "_replace(missed=schedule.missed)",
@@ -41,7 +38,6 @@ BUGS = (
     Bug(
         "a place is given twice",
         "two runs of a customer work although one at a time may",
-        "B7",
         _PLACES,
         "taken >= runs",
         "taken > runs",
@@ -51,7 +47,6 @@ BUGS = (
     Bug(
         "a place is not passed on",
         "runs wait for ever for one that has ended",
-        "B12",
         "_store/transaction.py",
         "(state.placed_at is None or state.ended_at is not None)",
         "(state.placed_at is None and state.ended_at is None)",
@@ -61,7 +56,6 @@ BUGS = (
     Bug(
         "more runs begin in a window than the limit lets",
         "a service locks its caller out",
-        "B7",
         _PLACES,
         "return transaction.now - quota.per_ms * US_PER_MS",
         "return transaction.now - quota.per_ms * US_PER_MS // 2",
@@ -71,7 +65,6 @@ BUGS = (
     Bug(
         "a message that came before its wait is lost",
         "an order is paid and never shipped",
-        "B15",
         _MESSAGES,
         "    _deliver_next(transaction, transaction.state(key), request, 0 if has_returned else after)\n",
         "",
@@ -81,7 +74,6 @@ BUGS = (
     Bug(
         "a message reaches nobody who waits for it",
         "an order is paid and never shipped",
-        "B14",
         _MESSAGES,
         "for request in reversed(transaction.waits_for(topic))",
         "for request in transaction.waits_for(topic)[:0]",
@@ -91,7 +83,6 @@ BUGS = (
     Bug(
         "a message that is sent again counts again",
         "an order is paid twice",
-        "B15",
         _MESSAGES,
         "first, second = (None, None) if message.id is None else _ids_of(message)",
         "first, second = None, None",
@@ -101,7 +92,6 @@ BUGS = (
     Bug(
         "a webhook reads past an event",
         "nobody is told that a run failed",
-        "B36",
         "_services/webhooks/outbox.py",
         'transaction.execute("move_webhook", name, batch.cursor, batch.next_cursor)',
         'transaction.execute("move_webhook", name, batch.cursor, batch.next_cursor + 1)',
@@ -111,7 +101,6 @@ BUGS = (
     Bug(
         "what a dead server was sending is never due again",
         "nobody is told that a run failed",
-        "B36",
         "_services/webhooks/outbox.py",
         "due.tries, now + CLAIM_US)",
         "due.tries, None)",
@@ -121,7 +110,6 @@ BUGS = (
     Bug(
         "a message that failed counts as told",
         "an approver never hears of a request",
-        "B36",
         "_services/notifications/dispatcher.py",
         "[*(one for one in settlements if not one.is_sent), *abandoned]",
         "[*settlements, *abandoned]",
@@ -133,7 +121,6 @@ BUGS = (
     Bug(
         "two servers have an address at the same time",
         "people get every message twice",
-        "B36",
         "_services/notifications/outbox.py",
         "if pace.next_at > transaction.now or not",
         "if not",

@@ -8,7 +8,6 @@ BUGS = (
     Bug(
         "the digest of an argument reads its iterator",
         "a step gets its generator emptied, and the run completes with the sum 0",
-        "B23",
         "_values/content.py",
         "            self.live.append((path, value))\n",
         '            self.live.append((path, value))\n            list(value if kind == "iterator" else ())\n',
@@ -18,7 +17,6 @@ BUGS = (
     Bug(
         "a call of a method is known without its object",
         "after a retry, one account is never paid and another one twice",
-        "B23",
         "_runtime/operations/surroundings.py",
         'self._value(owner, (path, "self"), into, depth)',
         "pass",
@@ -28,7 +26,6 @@ BUGS = (
     Bug(
         "an overdue timer comes before an answer that was in time",
         "after downtime, a paid order completes as unpaid",
-        "B24",
         "_runtime/core/agenda.py",
         "return timer if arrived is None else min(arrived, timer)",
         "return timer",
@@ -38,7 +35,6 @@ BUGS = (
     Bug(
         "an attempt has the context variables of whoever woke it",
         "a step works for another caller's tenant",
-        "B23",
         "_engine/worker/worker.py",
         "self.variables.copy().run(attempt.start, execute(attempt))",
         "attempt.start(execute(attempt))",

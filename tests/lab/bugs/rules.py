@@ -11,7 +11,6 @@ BUGS = (
     Bug(
         "a step that still executes counts as work done",
         "a run that kills its workers after a second each time is claimed for ever",
-        "B11",
         _DECIDE,
         "if command.entries[0].type != STEPS_RUNNING:",
         "if True:",
@@ -21,7 +20,6 @@ BUGS = (
     Bug(
         "a vote at the deadline counts",
         "an approval that has expired is approved all the same",
-        "B16",
         _PEOPLE,
         "request.expires_at is not None and transition.now >= request.expires_at:",
         "request.expires_at is not None and transition.now > request.expires_at:",
@@ -31,7 +29,6 @@ BUGS = (
     Bug(
         "spellings are counted instead of people",
         "one person makes a quorum alone, as Ann and as ANN",
-        "B19",
         _SEATS,
         ".strip().casefold()",
         ".strip()",
@@ -41,7 +38,6 @@ BUGS = (
     Bug(
         "a vote that is given again is refused",
         "who presses twice is told that they may not vote",
-        "B19",
         _PEOPLE,
         'if key(one["by"]) == person), None)',
         'if one["by"] is None), None)',
@@ -51,7 +47,6 @@ BUGS = (
     Bug(
         "a deputy has a vote more",
         "one person decides what two have to decide",
-        "B19",
         _SEATS,
         "    if own not in (DenialReason.NOT_NAMED, DenialReason.REASSIGNED):\n",
         "    if own is DenialReason.NOT_BY:\n",
@@ -61,7 +56,6 @@ BUGS = (
     Bug(
         "a deputy takes no vote away",
         "two people answer for one, who may be one of them",
-        "B19",
         _SEATS,
         "            return bool(used)\n",
         "            return False\n",
@@ -71,7 +65,6 @@ BUGS = (
     Bug(
         "whoever answered for another answers for themselves too",
         "one person makes a quorum of two",
-        "B19",
         _SEATS,
         'if any(eligibility.key(answer["by"]) == me for answer in voter_slots.answers):',
         "if any(eligibility.key(slot_owner(answer)) == me for answer in voter_slots.answers):",
@@ -81,7 +74,6 @@ BUGS = (
     Bug(
         "the quorum is one too small",
         "what two people have to approve is done when one has",
-        "B19",
         _SEATS,
         "if approvals >= required:",
         "if approvals >= max(1, required - 1):",
@@ -91,7 +83,6 @@ BUGS = (
     Bug(
         "a second final vote overwrites the first",
         "an approval that was rejected turns into an approved one",
-        "B16",
         _PEOPLE,
         "    if not request.is_open:\n        responses",
         '    if request.status == "cancelled":\n        responses',
@@ -101,7 +92,6 @@ BUGS = (
     Bug(
         "an answer is taken twice",
         "an input that was answered, and used, is answered otherwise",
-        "B15",
         _PEOPLE,
         ' == person for response in responses) and request.kind == "approval":',
         " == person for response in responses):",
@@ -111,7 +101,6 @@ BUGS = (
     Bug(
         "a vote on another revision counts",
         "somebody approves what they have never seen",
-        "B19",
         _PEOPLE,
         'if seen is not None and seen not in (f"{request.revision}:{request.digest}", request.digest):',
         "if seen is not None and not seen:",
@@ -121,7 +110,6 @@ BUGS = (
     Bug(
         "votes for an earlier version count",
         "what one person made of an approval is approved by votes for something else",
-        "B19",
         "_lifecycle/edits.py",
         '        responses="[]",\n',
         "        responses=request.responses,\n",
@@ -131,7 +119,6 @@ BUGS = (
     Bug(
         "records of a former owner are taken",
         "a worker that was evicted writes its results into a run that another goes on with",
-        "B8",
         _DECIDE,
         "    if not state.is_owned(command.epoch):\n        late",
         "    if state.owner is None:\n        late",
@@ -141,7 +128,6 @@ BUGS = (
     Bug(
         "commands of a former owner are taken",
         "a worker that was evicted ends a run that another goes on with",
-        "B8",
         "_lifecycle/transition.py",
         "if not self.state.is_owned(epoch):",
         "if self.state.owner is None:",
@@ -151,7 +137,6 @@ BUGS = (
     Bug(
         "a cancel loses to the result",
         "a run that somebody cancelled completes as if nothing had been said",
-        "B20",
         _ENDING,
         '    if transition.state.cancel == "cancelling":\n        end_cancelled(transition, None, None)\n    else:',
         '    if transition.state.cancel == "never":\n        end_cancelled(transition, None, None)\n    else:',
@@ -161,7 +146,6 @@ BUGS = (
     Bug(
         "a cancel overwrites the result",
         "a run that has completed, and told its result, turns into a cancelled one",
-        "B20",
         _ENDING,
         '        if not command.following:\n            raise transition.rejection("cancel")\n        return\n',
         "        if command.following:\n            return\n",
@@ -171,7 +155,6 @@ BUGS = (
     Bug(
         "a parked run has no time to wake",
         "a run that sleeps while it is parked sleeps for ever",
-        "B17",
         _DECIDE,
         "wake=0 if command.seen >= state.wake else state.wake, wake_at=command.wake_at)",
         "wake=0 if command.seen >= state.wake else state.wake, wake_at=None)",
@@ -181,7 +164,6 @@ BUGS = (
     Bug(
         "poison is never parked",
         "a run that kills its workers kills them for ever",
-        "B11",
         _DECIDE,
         "if deaths >= _limits.DEATHS_BEFORE_POISON:",
         "if deaths >= 1_000 * _limits.DEATHS_BEFORE_POISON:",
@@ -191,7 +173,6 @@ BUGS = (
     Bug(
         "an expiry forgets the run",
         "an approval expires and its run waits for ever",
-        "B17",
         _PEOPLE,
         "    if request.position is not None:\n        transition.wake(number)\n",
         '    if request.position is not None and status != "expired":\n        transition.wake(number)\n',
@@ -201,7 +182,6 @@ BUGS = (
     Bug(
         "a paused run is taken up",
         "a run goes on although somebody paused it",
-        "B21",
         "_lifecycle/transition.py",
         "    return not held and state.retry_at is None and state.wake > 0",
         "    return state.retry_at is None and state.wake > 0",
@@ -211,7 +191,6 @@ BUGS = (
     Bug(
         "a retry forgets too little",
         "a new attempt takes what was decided after the failure for granted",
-        "B22",
         "_lifecycle/positions.py",
         "numbers[place] > first.get(numbers[:place], numbers[place]) for place in places)",
         "numbers[place] > first.get(numbers[:place], numbers[place]) for place in (0,))",

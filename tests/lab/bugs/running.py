@@ -12,7 +12,6 @@ BUGS = (
     Bug(
         "an effect begins before what came before it is durable",
         "after a crash an effect is there of a run that has not come that far",
-        "B1",
         _STEPS,
         "await attempt.pass_boundary(branch, durable=True)\n        if is_limited",
         "await attempt.pass_boundary(branch, durable=False)\n        if is_limited",
@@ -22,7 +21,6 @@ BUGS = (
     Bug(
         "an effect does not wait for what the code has seen",
         "after a crash an effect is there that followed from a result which is not",
-        "B1",
         "_runtime/core/attempt.py",
         "        self.out.seen = max(self.out.seen, number)\n",
         "",
@@ -32,7 +30,6 @@ BUGS = (
     Bug(
         "a branch that the journal knows waits for a place",
         "a partly failed map with max_concurrency can never be retried",
-        "B23",
         _BODY,
         'if max_concurrency is not None and f"{position}.{number + 1}.1" not in recorded:',
         "if max_concurrency is not None:",
@@ -42,7 +39,6 @@ BUGS = (
     Bug(
         "an intent is not durable before its effect",
         "a payment that was declared at-most-once is made twice",
-        "B1",
         _STEPS,
         "await call.attempt.pass_boundary(call.branch, durable=True)",
         "await call.attempt.pass_boundary(call.branch, durable=False)",
@@ -52,7 +48,6 @@ BUGS = (
     Bug(
         "a step that waited for a thread begins whatever has happened",
         "a paused run, or a worker that is stopping, begins steps",
-        "B1",
         "_runtime/core/slots.py",
         "if attempt.is_blocked(branch):",
         "if attempt.is_blocked(branch) is None:",
@@ -62,7 +57,6 @@ BUGS = (
     Bug(
         "a worker that was evicted claims runs",
         "runs that nobody can take away from a worker that counts as gone",
-        "B8",
         "_sqlite/store.py",
         "self.has_external_commits = self._opened = True",
         "self._opened = True",
@@ -72,7 +66,6 @@ BUGS = (
     Bug(
         "workers die by the clock",
         "a worker that is only idle or slow loses its runs to another, which does their steps again",
-        "B3",
         _MEMBERSHIP,
         "if peer.key == me or store.liveness.is_alive(peer.key):",
         "if peer.key == me or store.clock.now() - peer.seen_at <= _HEARTBEAT_US // 8:",
@@ -82,7 +75,6 @@ BUGS = (
     Bug(
         "the dead are not buried",
         "the runs of a worker that was killed stand still for ever",
-        "B13",
         _MEMBERSHIP,
         "if peer.key == me or store.liveness.is_alive(peer.key):",
         "if peer.key != me or store.liveness.is_alive(peer.key):",
@@ -92,7 +84,6 @@ BUGS = (
     Bug(
         "overdue timers are lost",
         "what fell due while no worker lived never fires",
-        "B35",
         "_engine/engine.py",
         "self.worker.on_joined = self.timers.sweep",
         "self.worker.on_joined = lambda: None",
@@ -102,7 +93,6 @@ BUGS = (
     Bug(
         "a timer believes the loop's clock",
         "a sleep ends early by as much as the wall clock is set back",
-        "B24",
         "_clock.py",
         "if self._clock.now() < self._when:",
         "if self._when < 0:",
@@ -112,7 +102,6 @@ BUGS = (
     Bug(
         "a sleep begins again after a crash",
         "a run that sleeps for a day sleeps a whole one after each restart",
-        "B24",
         _BODY,
         "        if recorded is not None and recorded.begun is not None:\n            begun = decode",
         "        if recorded is not None and recorded.begun is None:\n            begun = decode",
@@ -122,7 +111,6 @@ BUGS = (
     Bug(
         "a pause does not stop a step's retry",
         "a step is tried again while its run is paused",
-        "B21",
         "_runtime/core/agenda.py",
         "end = until + self._attempt.state.paused_us - paused_us",
         "end = until",
@@ -132,7 +120,6 @@ BUGS = (
     Bug(
         "replay hands out by position",
         "a run goes another way after a restart than before it",
-        "B23",
         "_runtime/replay.py",
         "    return replay\n\n\ndef set_aside_by",
         "    replay.order.sort()\n    return replay\n\n\ndef set_aside_by",
@@ -142,7 +129,6 @@ BUGS = (
     Bug(
         "a retry does again what followed the failure",
         "a customer who was charged after something failed is charged again by the retry",
-        "B1",
         "_runtime/replay.py",
         "if (one.is_in_doubt or one.completed) and at not in anew]",
         'if one.completed and one.kind == "request"]',
@@ -152,7 +138,6 @@ BUGS = (
     Bug(
         "a retry does one failed branch again and no other",
         "five hundred failed imports need five hundred retries",
-        "B22",
         "_lifecycle/positions.py",
         "beside = [one for one in collected if one not in causes and _outermost(one) in groups]",
         "beside = list[str]()",
@@ -162,7 +147,6 @@ BUGS = (
     Bug(
         "other code than the journal's is not noticed",
         "a changed workflow takes the result of one step for that of another",
-        "B23",
         "_runtime/core/mismatch.py",
         "if recorded.kind == asked.kind and recorded.name == asked.name:",
         "if recorded.kind == asked.kind:",
@@ -172,7 +156,6 @@ BUGS = (
     Bug(
         "an answer that came while nobody waited is lost",
         "a person's answer was accepted, and the run asks again",
-        "B14",
         "_runtime/operations/requests.py",
         'if existing is None or existing.status == "cancelled":',
         'if existing is None or existing.status != "open":',
@@ -182,7 +165,6 @@ BUGS = (
     Bug(
         "a child is started again",
         "after a restart the same work is done by two child runs",
-        "B5",
         "_runtime/operations/children.py",
         "        child.id = previous_id\n        return None\n    newest =",
         "        return None\n    newest =",
@@ -192,7 +174,6 @@ BUGS = (
     Bug(
         "a cancelled gather drains nothing",
         "a cancelled run ends while a branch of it is still at its cleanup",
-        "B20",
         _BODY,
         "                for other in group.branches:\n                    attempt.cancel_branch(other)\n",
         "                break\n",
@@ -202,7 +183,6 @@ BUGS = (
     Bug(
         "a callback is called by everybody",
         "two workers send the same mail",
-        "B36",
         "_engine/worker/callbacks.py",
         'return transaction.execute("claim_hook", key, number) == 1',
         'return transaction.execute("claim_hook", key, number) >= 0',
@@ -212,7 +192,6 @@ BUGS = (
     Bug(
         "a run's log has no end",
         "one run that logs in a loop fills the disk",
-        "B45",
         "_engine/worker/logs.py",
         'self._written[run] = lines + 1, size + len(data) + len(more or "")',
         "self._written[run] = lines, size",

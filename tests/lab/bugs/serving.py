@@ -10,7 +10,6 @@ BUGS = (
     Bug(
         "who started a run may approve it",
         "somebody approves their own request for money",
-        "B19",
         "_lifecycle/eligibility.py",
         "owner in eligibility.no_self_approval",
         "not owner",
@@ -20,7 +19,6 @@ BUGS = (
     Bug(
         "a fork takes the vote along",
         "who may not vote pays again and again with somebody else's one vote",
-        "B19",
         "_engine/runs/retry_fork.py",
         "new.who) if repeats else None",
         "new.who) if not repeats else None",
@@ -30,7 +28,6 @@ BUGS = (
     Bug(
         "a route asks for too little",
         "whoever may look may approve",
-        "S1",
         "server/routes/requests.py",
         "Answerer = Annotated[Principal, allow(Permission.ANSWER)]",
         "Answerer = Annotated[Principal, allow(Permission.READ)]",
@@ -40,7 +37,6 @@ BUGS = (
     Bug(
         "a route declares no permission",
         "anybody on the network may read the inbox",
-        "S1",
         "server/routes/requests.py",
         "Reader = Annotated[Principal, allow(Permission.READ)]",
         "Reader = Annotated[str, Query()]",
@@ -50,7 +46,6 @@ BUGS = (
     Bug(
         "a page of another site may change things",
         "looking at a bad page approves what is in the inbox",
-        "S5",
         "server/auth/authenticator.py",
         "                await csrf.check_token(request, request.state.csrf)\n",
         "                pass\n",
@@ -60,7 +55,6 @@ BUGS = (
     Bug(
         "viewers see secrets",
         "whoever may look finds passwords in inputs and logs",
-        "S18",
         "server/auth/permissions.py",
         "return principal.roles <= {Role.VIEWER}",
         "return not principal.roles",
@@ -70,7 +64,6 @@ BUGS = (
     Bug(
         "a reconnect skips events",
         "a page that was away for a moment shows a state that is over, for ever",
-        "B37",
         "server/streaming/stream.py",
         "events = await self._engine.read_events(self._run_id, self._after, _PAGE)",
         "events = await self._engine.read_events(self._run_id, self._after + (self._after > 0), _PAGE)",
@@ -81,7 +74,6 @@ BUGS = (
     Bug(
         "numbers that are none are taken",
         "a value is stored that no reader of JSON can read",
-        "B39",
         "_values/problems.py",
         "if isinstance(value, float) and not math.isfinite(value):",
         "if isinstance(value, float) and math.isnan(value):",

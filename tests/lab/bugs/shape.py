@@ -45,7 +45,6 @@ class Bug:
     Attributes:
         name: of the bug, in a few words.
         suffers: what a user would meet.
-        kind: number of its class in the catalogue.
         file: below src/osprotocol.
         old: text that is in the file exactly once.
         new: what stands there instead.
@@ -56,7 +55,6 @@ class Bug:
 
     name: str
     suffers: str
-    kind: str
     file: str
     old: str
     new: str

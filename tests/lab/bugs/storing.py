@@ -11,7 +11,6 @@ BUGS = (
     Bug(
         "acknowledged before it is committed",
         "a start or an approval was confirmed and is gone after a crash",
-        "B2",
         _STORE,
         '            connection.execute("COMMIT")\n        except',
         '            if self.commits % 2:\n                connection.execute("COMMIT")\n        except',
@@ -22,7 +21,6 @@ BUGS = (
     Bug(
         "full does not wait for the disk",
         "a power cut takes back what was confirmed",
-        "B2",
         _DATABASE,
         '{"full": "FULL", ',
         '{"full": "NORMAL", ',
@@ -32,7 +30,6 @@ BUGS = (
     Bug(
         "at normal no decision waits for the disk",
         "a power cut takes back a person's approval",
-        "B2",
         _STORE,
         '"full" if force_sync and self._durability == "normal" else',
         '"full" if force_sync and self._durability == "never" else',
@@ -42,7 +39,6 @@ BUGS = (
     Bug(
         "the folder of a new database is not synced",
         "a power cut takes the whole database, which was there and confirmed things",
-        "B2",
         _DATABASE,
         "            sync_folder(folder.parent)\n",
         "",
@@ -52,7 +48,6 @@ BUGS = (
     Bug(
         "locks end when the files are read",
         "a step that archives its project folder has the log removed by the next command in another terminal",
-        "B29",
         "_sqlite/locks.py",
         "        fcntl.fcntl(descriptor, _SET, ",
         "        fcntl.fcntl(descriptor, fcntl.F_SETLK, ",
@@ -62,7 +57,6 @@ BUGS = (
     Bug(
         "a failed commit is not read back",
         "somebody is told that a start failed, and the run is there",
-        "B31",
         _STORE,
         "            if not self._read_back(transaction):\n",
         "            self._read_back(None)\n            if transaction is None or error:\n",
@@ -72,7 +66,6 @@ BUGS = (
     Bug(
         "a failed commit counts as one",
         "a start was confirmed and is nowhere",
-        "B31",
         _STORE,
         "            if not self._read_back(transaction):\n",
         "            if not self._read_back(transaction) and transaction is None:\n",
@@ -82,7 +75,6 @@ BUGS = (
     Bug(
         "the connection is not opened again",
         "after one failed commit nothing works until somebody starts the process again",
-        "B31",
         _STORE,
         "        if self._writer is None:\n            self._writer = self._open()\n        return self._writer",
         "        if self._writer is None:\n"
@@ -94,7 +86,6 @@ BUGS = (
     Bug(
         "checksums are not compared",
         "a run goes on with a result that the disk has changed",
-        "B33",
         _TRANSACTION,
         "if checksum(run, event) != stored or event.number != first + len(events):",
         "if event.number != first + len(events):",
@@ -104,7 +95,6 @@ BUGS = (
     Bug(
         "a restored backup just goes on",
         "what was under way when a backup was made happens again when it is restored: letters, payments",
-        "B2",
         "_engine/worker/membership.py",
         'if await _query(self._store, self._writer, "find_setting", restore.MARK):',
         'if not await _query(self._store, self._writer, "find_setting", restore.MARK):',
@@ -114,7 +104,6 @@ BUGS = (
     Bug(
         "the start's key is looked up outside of its commit",
         "a start that is sent twice at once fails, or makes two runs",
-        "B5",
         "_engine/runs/start.py",
         "        return transaction.find_keyed(*keyed)\n",
         "        return None\n",
@@ -124,7 +113,6 @@ BUGS = (
     Bug(
         "another input under the same key is taken for the same",
         "a start with a key that was used is answered with the run of another input",
-        "B5",
         "_engine/runs/start.py",
         "if digest != start.input_digest:",
         "if existing.workflow != start.workflow:",
@@ -134,7 +122,6 @@ BUGS = (
     Bug(
         "the key of a request is not in the commit of its change",
         "a request that is sent again after a crash is done again",
-        "B41",
         "_sqlite/transaction.py",
         "        if self._replies:\n",
         "        if self._replies and self._logs:\n",
@@ -144,7 +131,6 @@ BUGS = (
     Bug(
         "an audit record is missing",
         "nobody can tell who approved",
-        "B19",
         _TRANSACTION,
         "self._audit.extend(self._staged_audit)",
         "pass",
@@ -154,7 +140,6 @@ BUGS = (
     Bug(
         "an audit record is outside of the commit",
         "somebody approved, and after a crash nobody can tell who",
-        "B19",
         "_sqlite/transaction.py",
         "        if self._audit:\n",
         '        if self._audit:\n            self.connection.execute("COMMIT; BEGIN IMMEDIATE")\n',
@@ -164,7 +149,6 @@ BUGS = (
     Bug(
         "a migration is no transaction",
         "a crash in an upgrade leaves a file that no version opens",
-        "B38",
         _DATABASE,
         "                connection.execute(MIGRATIONS[number])\n",
         '                connection.execute("COMMIT")\n'
@@ -176,7 +160,6 @@ BUGS = (
     Bug(
         "a newer file is opened",
         "an older version writes into a file that it does not understand",
-        "B38",
         _DATABASE,
         "if version > SCHEMA_VERSION:",
         "if version > 1_000 * SCHEMA_VERSION:",
@@ -186,7 +169,6 @@ BUGS = (
     Bug(
         "a name is put into SQL",
         "whoever may search runs can read every table",
-        "B39",
         "_engine/views/lists.py",
         "        where.append(_OF_WORKFLOW)\n        values.append(filter.workflow)\n",
         "        where.append(f\"r.workflow = '{filter.workflow}'\")\n",
@@ -196,7 +178,6 @@ BUGS = (
     Bug(
         "a cursor is one too far",
         "the last run of each page is on no page",
-        "B37",
         "_engine/views/lists.py",
         "following = str(keys[limit - 1]) if len(keys) > limit else None",
         "following = str(keys[limit]) if len(keys) > limit else None",
@@ -209,7 +190,6 @@ BUGS = (
     Bug(
         "a reader is never closed",
         "the log of the database grows for as long as the server runs",
-        "B27",
         "_sqlite/reader.py",
         'reader.execute("ROLLBACK")',
         "pass",
