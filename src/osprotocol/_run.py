@@ -66,7 +66,7 @@ class Run(Generic[R_co]):
 
         Raises:
             NoClientError: no client is connected.
-            IdempotencyConflictError: the idempotency key was already used with another input.
+            IdempotencyConflictError: the idempotency key was already used with different arguments.
         """
         if self._execution is not None:
             return self._execution

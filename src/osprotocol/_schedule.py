@@ -37,7 +37,7 @@ class Schedule:
         return self.info.name
 
     async def pause(self, *, by: str | None = None) -> None:
-        """Pause the schedule. Runs that are due during the pause do not start later."""
+        """Pause the schedule. Runs that are due during the pause are skipped."""
         await self._change("pause", by)
 
     async def resume(self, *, by: str | None = None) -> None:
@@ -45,7 +45,7 @@ class Schedule:
         await self._change("resume", by)
 
     async def delete(self, *, by: str | None = None) -> None:
-        """Delete the schedule. Its runs stay."""
+        """Delete the schedule. Its runs are kept."""
         await self._change("delete", by)
 
     async def _change(self, action: ScheduleAction, by: str | None) -> None:
@@ -54,11 +54,17 @@ class Schedule:
     async def backfill(self, start: datetime, end: datetime, *, by: str | None = None) -> list[str]:
         """Start all runs that were due from `start` to `end`, and return their ids.
 
-        Runs that already started do not start again, even if they were deleted; those are not in the result. Times
-        that have not come yet are left to the schedule. Unless runs may overlap, they execute one after the other.
+        Runs that already started do not start again, even if they were deleted; those are not in the result. Future
+        times are left to the schedule. Unless the schedule allows overlap, the runs execute one after another.
+
+        Args:
+            start: the start of the period. Needs a time zone.
+            end: the end of the period. Needs a time zone.
+            by: who starts the runs. Default: `Client.person`.
 
         Raises:
-            LimitExceededError: there are more than BACKFILLED_RUNS runs.
+            LimitExceededError: the period has more runs than the limit `BACKFILLED_RUNS`.
+            ScheduleNotFoundError: the schedule was deleted.
         """
         for name, moment in (("start", start), ("end", end)):
             if moment.tzinfo is None:

@@ -73,7 +73,7 @@ class Client:
         self._opened = await self._open_engine()
 
     async def close(self) -> None:
-        """Disconnect. Running steps may finish within the grace time; the other runs are parked, not cancelled."""
+        """Disconnect. Running steps have the grace period to finish; unfinished runs are parked, not cancelled."""
         current.leave(self)
         if self._opened is not None:
             await self._opened.close()
@@ -92,7 +92,10 @@ class Client:
 
     @property
     def person(self) -> str:
-        """The default for `by`: the operating-system user, or the signed-in person over HTTP."""
+        """The default for `by`: the operating-system user, or the signed-in person over HTTP.
+
+        Over HTTP, you can act only as this person: any other `by` raises `NotPermittedError`.
+        """
         return self._engine.person
 
     # ------------------------------------------------------------------- runs
@@ -111,7 +114,12 @@ class Client:
     @overload
     async def get(self, run_id: str, workflow: Workflow[..., R]) -> Execution[R]: ...
     async def get(self, run_id: str, workflow: Workflow[..., Any] | None = None) -> Execution[Any]:
-        """Return the handle to a run. The first characters of the id are enough if they are unique.
+        """Return the handle to a run.
+
+        Args:
+            run_id: the id of the run, or a unique prefix of it.
+            workflow: the workflow whose return type the result is restored to. Default: the run's workflow if this
+                process has imported it; otherwise the result is plain JSON.
 
         Raises:
             RunNotFoundError: no run has that id.
@@ -157,9 +165,9 @@ class Client:
             ended_after: only runs that ended at or after this time. Needs a time zone.
             ended_before: only runs that ended before this time. Needs a time zone.
             failure: only runs that failed for this reason, the `id` of an item of `failures`.
-            continued: True for runs that continue as another run, after a retry or fork; False for the others.
+            continued: True for runs that have a successor from a retry or fork, False for the others.
             children: True for child runs, False for the others.
-            limit: size of the awaited page, from 1 to PAGE_SIZE.
+            limit: size of the awaited page, from 1 to `PAGE_SIZE`.
             cursor: `next_cursor` of the previous page.
         """
         started, ended = (started_after, started_before), (ended_after, ended_before)
@@ -183,7 +191,7 @@ class Client:
             person: only requests that this person may answer.
             kind: ``approval``, ``input`` or ``attention``.
             run_id: only requests of this run.
-            limit: size of the awaited page, from 1 to PAGE_SIZE.
+            limit: size of the awaited page, from 1 to `PAGE_SIZE`.
             cursor: `next_cursor` of the previous page.
         """
         chosen = RequestFilter(open, person, kind, run_id)
@@ -196,7 +204,12 @@ class Client:
         return Listing(read, limit, cursor)
 
     async def find_request(self, request_id: str) -> tuple[Execution[Any], Request]:
-        """Return a request and its run. The first characters of the id are enough if they are unique."""
+        """Return the handle to a request's run, and the request. A unique prefix of the id is enough.
+
+        Raises:
+            RequestNotFoundError: no request has that id.
+            AmbiguousRunIdError: several requests match.
+        """
         request = await self._engine.whole(await self._engine.find_request(typed_id(request_id)))
         execution = await self.get(request.run_id)
         return execution, execution._responder.bind(request)
@@ -209,13 +222,13 @@ class Client:
         """Start one run for each input and return the run ids in order.
 
         Each input is the only argument of its run. All inputs are checked before the first run starts. If the workflow
-        has a key, you can repeat an interrupted call: runs that already started do not start twice.
+        has an idempotency key, you can repeat an interrupted call: runs that already started do not start twice.
 
         Survives a crash: the runs that were already stored.
 
         Raises:
-            InvalidValueError: an input is not valid; the error has its number. Nothing was started.
-            LimitExceededError: there are more than MANY_STARTS inputs.
+            InvalidValueError: an input is not valid; the error has its index. Nothing was started.
+            LimitExceededError: there are more inputs than the limit `MANY_STARTS`.
         """
         runs = create_runs(workflow, inputs)
         if not runs:
@@ -233,9 +246,9 @@ class Client:
         Args:
             name: name of the message, for example ``"payment"``.
             value: a JSON value, or a value that pydantic can convert to JSON.
-            key: which message of that name, for example an order number.
-            id: your own id for the message. A message with the same name, key and id counts only once.
-            by: the sender. Default: the operating-system user.
+            key: the correlation key that runs wait for, such as an order number.
+            id: your own id, for deduplication. Messages with the same name, key and id count only once.
+            by: the sender. Default: `Client.person`.
 
         Survives a crash: the message, once this returns.
         """
@@ -255,19 +268,21 @@ class Client:
     ) -> Schedule:
         """Create a schedule, or replace the schedule of that name. It starts a run each time the rule is due.
 
-        For example: ``client.schedule("report", "0 9 * * MON-FRI", report.create_run("Tokyo"))``.
+        ```python
+        await client.schedule("report", "0 9 * * MON-FRI", report.create_run("Tokyo"))
+        ```
 
-        A paused schedule stays paused when you replace it. If no worker was running when runs were due, only the
-        newest of them starts, late.
+        A paused schedule stays paused when you replace it. If no worker was running when runs were due, the latest of
+        them starts late, and the others are skipped.
 
         Args:
             name: name of the schedule. Its runs have the label ``schedule=NAME``.
-            rule: five cron fields, a name such as ``@daily``, or a `timedelta`, counted from now.
+            rule: a five-field cron expression, a name such as ``@daily``, or a `timedelta`, counted from now.
             run: the run to start. Its options cannot contain functions.
-            zone: time zone of the cron fields, such as ``"Europe/Berlin"``.
+            zone: time zone of the cron expression, such as ``"Europe/Berlin"``.
             overlap: what to do when the previous run has not ended: ``skip`` the new run, ``allow`` both, or
                 ``cancel`` the previous one. A run that waits for a person has not ended.
-            by: who creates it. Default: the operating-system user.
+            by: who creates it. Default: `Client.person`.
 
         Survives a crash: the schedule, once this returns.
 
@@ -277,7 +292,7 @@ class Client:
         return Schedule(self._engine, await self._engine.set_schedule(new_schedule(name, rule, run, zone, overlap), by))
 
     async def schedules(self) -> list[Schedule]:
-        """List all schedules by name."""
+        """List all schedules, sorted by name."""
         return [Schedule(self._engine, info) for info in await self._engine.schedules()]
 
     # ------------------------------------------------------------------- bulk
@@ -285,7 +300,14 @@ class Client:
     async def cancel_many(
         self, *, reason: str | None = None, by: str | None = None, graceful: bool | None = None, **filter: Any
     ) -> list[BulkResult]:
-        """Cancel all runs that match a filter, and return a result for each. The filter is that of `runs`."""
+        """Cancel all runs that match a filter, and return a result for each.
+
+        Args:
+            reason: recorded with each run.
+            by: who cancels. Default: `Client.person`.
+            graceful: as in `Execution.cancel`.
+            **filter: the filters of `runs`.
+        """
 
         async def cancel(execution: Execution[Any]) -> str | None:
             outcome = await execution.cancel(reason, by=by, graceful=graceful)
@@ -294,7 +316,7 @@ class Client:
         return await self._each(cancel, filter)
 
     async def pause_many(self, *, reason: str | None = None, by: str | None = None, **filter: Any) -> list[BulkResult]:
-        """Pause all runs that match a filter, and return a result for each. The filter is that of `runs`."""
+        """Pause all runs that match a filter, and return a result for each. See `runs` for filters."""
 
         async def pause(execution: Execution[Any]) -> None:
             await execution.pause(reason, by=by)
@@ -312,10 +334,13 @@ class Client:
     async def retry_many(self, *, again: bool = False, by: str | None = None, **filter: Any) -> list[BulkResult]:
         """Retry all failed runs that match a filter, oldest first, and return a result for each.
 
-        The filter is that of `runs`.
-        Runs that already continue as another run are included only with ``again=True``. Child runs are included only if
-        the filter has `parent`, because the retry of their parent continues them. To retry cancelled runs, use
-        ``status="cancelled"``. To see first how many runs failed, and why, use `failures`.
+        To check first how many runs failed, and why, use `failures`.
+
+        Args:
+            again: also retry runs that already have a successor.
+            by: who retries. Default: `Client.person`.
+            **filter: the filters of `runs`. To retry cancelled runs, pass ``status="cancelled"``. Child runs are
+                included only if you pass `parent`, because retrying their parent resumes them.
         """
 
         async def retry(execution: Execution[Any]) -> str:
@@ -356,7 +381,7 @@ class Client:
     ) -> int:
         """Delete final runs that ended before a time, or longer ago than a duration. Returns their number.
 
-        A child run goes with its parent, or by itself once the parent is in a later chapter.
+        A child run is deleted with its parent, or on its own once the parent is in a later chapter.
 
         Args:
             older_than: a time with a time zone, or a duration. A number is seconds.
@@ -378,7 +403,11 @@ class Client:
         return await self._engine.prune(older_than, only)
 
     async def backup(self, target: str | Path) -> None:
-        """Copy the whole database to a new file. Workers can keep running."""
+        """Copy the whole database to a new file. Workers can keep running.
+
+        Raises:
+            NotSupportedError: the client is connected to a server. Run ``osp backup`` on the server's machine.
+        """
         await self._engine.backup(Path(target))
 
     def workflows(self) -> list[WorkflowInfo]:
@@ -402,19 +431,19 @@ class Client:
         return await self._engine.statistics()
 
     async def failures(self, *, columns: int = COLUMNS, **filter: Any) -> Failures:
-        """Return why runs failed in a period, by default in the last 24 hours, and how many for each reason.
+        """Return the runs that failed in a period, grouped and counted by reason. The default is the last 24 hours.
 
         These are the runs that `retry_many` retries with the same filter. `ended_after` and `ended_before` choose the
         period.
 
         Args:
-            columns: in how many parts of the period the runs of each reason are counted, from 1 to PAGE_SIZE.
-            **filter: the filter of `runs`, without `text`.
+            columns: the number of time buckets in which each reason is counted, from 1 to `PAGE_SIZE`.
+            **filter: the filters of `runs`, except `text`.
         """
         return await self._engine.failures(filter_of(**filter), columns)
 
     async def histogram(self, *, columns: int = COLUMNS, **filter: Any) -> Histogram:
-        """Return how many runs ended when, by default in the last 24 hours. The arguments are those of `failures`."""
+        """Count ended runs per time bucket, by default over the last 24 hours. Takes the arguments of `failures`."""
         return await self._engine.histogram(filter_of(**filter), columns)
 
     async def workers(self) -> list[WorkerInfo]:
@@ -422,7 +451,11 @@ class Client:
         return await self._engine.workers()
 
     async def evict(self, worker_id: str) -> int:
-        """Take all runs away from a worker that hangs, and return their number. Its later writes are rejected."""
+        """Release all runs of a hung worker, and return their number. The worker's later writes are rejected.
+
+        Raises:
+            WorkerNotFoundError: no running worker has that id.
+        """
         return await self._engine.evict(worker_id)
 
 

@@ -16,16 +16,16 @@ class StepCodec(ABC, Generic[T]):
 
     @abstractmethod
     def dump(self, value: T) -> Any:
-        """Return the result as JSON data: dicts, lists, texts, numbers, booleans and None."""
+        """Return the result as JSON data: dicts, lists, strings, numbers, booleans and None."""
 
     @abstractmethod
     def load(self, data: Any) -> T:
-        """Return the result from its JSON data. Called on the first pass too, so that every pass gets the same."""
+        """Restore the result from its JSON data. Also called on the first execution, so it matches every replay."""
 
     def dump_error(self, error: Exception) -> Any:
-        """Return an error as JSON data if `ctx.step` must raise it as itself. None means `StepFailedError`."""
+        """Return an error as JSON data to have `ctx.step` raise it unchanged, or None for a `StepFailedError`."""
         return None
 
     def load_error(self, data: Any) -> Exception:
-        """Return the error from its JSON data."""
+        """Restore the error from its JSON data. Required if you override `dump_error`."""
         raise NotImplementedError(f"{type(self).__name__} dumps errors, but has no load_error")

@@ -56,17 +56,18 @@ def connect(
 
     Args:
         url: a file path or ``sqlite:PATH``, a ``postgresql:`` URL for several machines, or the ``http:`` or ``https:``
-            URL of a server. SQLAlchemy's URLs work too, as text or as a `URL`. Default: ``OSP_URL``, else the nearest
-            ``.osp/runs.db`` in the working directory or above it, else a new one in the working directory.
+            URL of a server. SQLAlchemy's URLs work too, as a string or a `URL`. Default: ``OSP_URL`` if it is set;
+            otherwise the nearest ``.osp/runs.db`` in the working directory or a parent, or a new one in the working
+            directory.
         worker: whether this process also executes runs of the workflows that it has imported.
-        queues: it executes only the workflows of these queues. Default: ``default``, the workflows that name no queue.
+        queues: the queues whose workflows the worker executes. Default: ``default``, for workflows without a queue.
         concurrency: how many runs execute at the same time. Waiting runs do not count.
-        grace: seconds, or a timedelta, that running steps have to finish when the client closes.
-        durability: ``full`` (committed results survive a power cut), ``normal`` (they survive a crash of the process;
-            after a power cut, the last steps may run again, but answers of people are kept) or ``off`` (for tests). In
-            PostgreSQL, ``normal`` is ``full``.
+        grace: the grace period: seconds, or a timedelta, that running steps get to finish when the client closes.
+        durability: ``full`` (committed results survive a power loss), ``normal`` (they survive a process crash; after a
+            power loss, the last steps may run again, but people's answers are kept) or ``off`` (for tests). On
+            PostgreSQL, ``normal`` is the same as ``full``.
         log_level: the lowest level of `logging` records that are added to the log of the run.
-        token: the token for a server. Default: ``OSP_TOKEN``, else the content of the file ``OSP_TOKEN_FILE``.
+        token: the token for a server. Default: ``OSP_TOKEN``, or else the content of the file ``OSP_TOKEN_FILE``.
 
     Raises:
         InvalidOptionError: the URL or token is not valid, or would be sent unencrypted (to allow that in a trusted
@@ -280,10 +281,15 @@ def _has_stopped(engine: Engine) -> None:
 def run(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
     """Run a workflow and return its result, for scripts without an event loop.
 
-    Uses the database in ``OSP_URL``, else the default of `connect`. A workflow with a queue needs a worker of that
-    queue; while there is none, this logs a warning and waits.
+    Uses the default database of `connect`. A workflow with a queue needs a worker for that queue; until there is one,
+    this logs a warning and waits.
 
     Survives a crash: the run. It continues when a worker with this workflow connects to the database.
+
+    Raises:
+        RunFailedError: the run failed.
+        RunCancelledError: the run was cancelled.
+        BlockingCallError: an event loop is already running in this thread, as in a notebook.
     """
     client = connect_hooked(purpose="one-off", **_compat.pop_connect_settings(workflow, args, kwargs))
     created = workflow.create_run(*args, **kwargs)

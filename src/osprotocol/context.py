@@ -60,9 +60,10 @@ class Context(ABC):
 
     @property
     def scheduled_at(self) -> datetime | None:
-        """The time for which a schedule started the run, in UTC; None for other runs, also for child runs.
+        """The time at which the schedule was due, in UTC; None for runs that no schedule started, and for child runs.
 
-        It is the same however late the run starts, and in a backfill, a retry, a fork and every chapter.
+        It does not depend on how late the run starts, and stays the same in a backfill, a retry, a fork and every
+        chapter.
         """
         return None
 
@@ -77,7 +78,9 @@ class Context(ABC):
         Survives a crash: the result of a completed step. An interrupted step runs again.
 
         Raises:
-            StepFailedError: the step failed on every attempt. Exception types in ``raises=`` are raised as themselves.
+            StepFailedError: the step failed on every attempt. Exception types in ``raises=`` are raised unchanged.
+            StepTimedOutError: the last attempt exceeded the step's timeout.
+            BudgetExceededError: the run's budget is spent, and a person declined to raise it.
         """
 
     @abstractmethod
@@ -120,7 +123,7 @@ class Context(ABC):
     ) -> tuple[T | BaseException, ...]: ...
     @abstractmethod
     async def gather(self, *operations: Coroutine[Any, Any, Any], return_exceptions: bool = False) -> Any:
-        """Run several operations at the same time and return their results in order.
+        """Run several operations concurrently and return their results in order.
 
         After the first failure, no new steps start. Running steps finish, then the exception is raised. With
         ``return_exceptions=True``, all operations finish, and the results contain the exceptions.
@@ -195,9 +198,14 @@ class Context(ABC):
     ) -> Any:
         """Run a step, or a child run of a workflow, for each item, and return the results in order.
 
-        At most `max_concurrency` items run at the same time. Failures work as in `gather`; with ``finish=True``, all
-        items finish before the exception is raised. A retry of the run repeats only the failed items. For a set, the
-        results have the order in which this pass iterates over it.
+        Failures work as in `gather`. A retry of the run repeats only the failed items.
+
+        Args:
+            fn: a step or a workflow that takes one argument.
+            items: the arguments. For a set, the results follow the order in which this process iterates over it.
+            max_concurrency: the most items that run at the same time.
+            return_exceptions: let all items finish, and return the exceptions of failed items among the results.
+            finish: let all items finish, then raise if any of them failed. Not allowed with `return_exceptions`.
 
         Raises:
             PartialFailureError: an item failed with ``finish=True``. It contains the failures and the other results.
@@ -217,20 +225,20 @@ class Context(ABC):
     async def start(self, workflow: Workflow[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> str:
         """Start a run of a workflow or task and return its id, without waiting for it.
 
-        It is not a child run: it continues whatever becomes of this run. It has the options of the workflow, also
-        those of ``with_options``, and the starters of this run.
+        The new run is not a child run: it continues no matter how this run ends. It has the workflow's options,
+        including those from ``with_options``, and counts as started by the people who started this run.
 
-        Survives a crash: the run and its id. It does not start twice, also not in a retry of this run.
+        Survives a crash: the run and its id. It does not start twice, even if this run is retried.
 
         Raises:
-            IdempotencyConflictError: the workflow's idempotency key was already used with another input.
+            IdempotencyConflictError: the workflow's idempotency key was already used with different arguments.
         """
         raise NotImplementedError
 
     async def continue_with(self, *args: Any, **kwargs: Any) -> NoReturn:
-        """End this chapter of the run: the workflow begins again from its first line with these arguments.
+        """Continue-as-new: end this chapter of the run, and restart the workflow function with these arguments.
 
-        The run keeps its id, labels, callbacks and messages, and starts a new journal. So a conversation or a loop can
+        The run keeps its id, labels, callbacks and messages, and starts a new journal, so a conversation or a loop can
         continue for years. Running steps and child runs finish first, and steps in ``finally`` blocks still run.
 
         Survives a crash: which chapter the run is in, and its arguments.
@@ -293,6 +301,8 @@ class Context(ABC):
     ) -> Approval:
         """Request an approval and wait for the decision. A waiting run needs no process.
 
+        A rejection or an expiry does not raise an exception: check `approval.approved`, or call `approval.require()`.
+
         Args:
             message: the question.
             payload: data for the decision. Must be JSON, and can hold a `File` or a `Link` anywhere.
@@ -302,15 +312,18 @@ class Context(ABC):
                 everyone who may answer requests.
             required: how many people must approve. Default: 1.
             four_eyes: True excludes the people who started, retried or forked the run.
-            not_by: names of further people who may not vote, for example ``[first.approved_by]``.
+            not_by: names of additional people who may not vote, for example ``[first.approved_by]``.
             remind: seconds, or a timedelta, after which people who have not voted get another notification. This
                 repeats until the request closes. Default: never.
             escalate: seconds, or a timedelta, after which the people in `escalate_to` may vote as well.
-            escalate_to: names of people or groups.
+            escalate_to: names of the people or groups to escalate to.
             timeout: seconds, or a timedelta, until the request expires. Default: never.
             config: all of these options and more. The other arguments override it.
 
         Survives a crash: the request, its votes, deadline and decision.
+
+        Raises:
+            InvalidValueError: the payload cannot be converted to JSON, or does not fit `edit`.
         """
 
     @overload
@@ -374,27 +387,30 @@ class Context(ABC):
     async def first(self, *operations: Coroutine[Any, Any, Any]) -> tuple[int, Any]:
         """Wait for the first of several operations to finish. Returns its index and its result.
 
-        For example: ``index, value = await ctx.first(ctx.wait_for_message("paid"), ctx.sleep(60))``. The other
-        operations end: their requests close and their child runs are cancelled. Running steps finish first,
-        except those with ``process=True``, which are killed.
-        The first is what happened first by the stored times, however late a worker looks.
+        ```python
+        index, value = await ctx.first(ctx.wait_for_message("paid"), ctx.sleep(60))
+        ```
+
+        The other operations end: their requests close and their child runs are cancelled. Running steps finish first,
+        except those with ``process=True``, which are killed. The stored timestamps decide which operation was first,
+        no matter how late a worker picks up the run.
 
         Survives a crash: which operation was first.
         """
         raise NotImplementedError
 
     async def host(self, coroutine: Coroutine[Any, Any, T], /, *, key: str | None = None) -> T:
-        """Run code that creates tasks of its own, such as an agent framework, and return its result.
+        """Run code that creates its own asyncio tasks, such as an agent framework, and return its result.
 
-        In all of these tasks, `current_context()` returns this context. Its operations may run at the same time there.
-        After a restart, the code runs again and gets the results of completed operations. It recognizes them by their
-        arguments instead of their order. Everything else that the code does, such as requests to a server, runs again
+        In all of these tasks, `current_context()` returns this context, and its operations may run concurrently. After
+        a restart, the code runs again and receives the stored results of completed operations, which are matched by
+        their arguments instead of their order. Everything else that the code does, such as HTTP requests, runs again
         unless it is in a step.
 
         Args:
             coroutine: the code, for example ``agent.run(prompt)``.
-            key: only inside hosted code: names this part of it, so that equal operations in several parts are told
-                apart. For example, the id of a tool call.
+            key: for calls nested in hosted code: a name for this part, such as the id of a tool call. It distinguishes
+                identical operations in different parts.
 
         Survives a crash: the operations of the code, not the code's own state.
         """
@@ -422,9 +438,9 @@ class Context(ABC):
         count too. A message that does not fit the type is skipped, with a line in the run's log.
 
         Args:
-            name: the name given to `client.send`.
+            name: the name passed to `client.send`.
             type: the type of the value. Default: any JSON value.
-            key: which messages of that name, for example an order number. Default: messages sent to this run.
+            key: the correlation key, such as an order number. Default: messages sent directly to this run.
             timeout: seconds, or a timedelta, to wait. Default: no limit.
 
         Raises:
@@ -435,9 +451,14 @@ class Context(ABC):
     def patched(self, name: str) -> bool:
         """Return True if new code may run here, and False if the run already passed this line with the old code.
 
-        Use it to add a step before others that waiting runs have completed:
-        ``if ctx.patched("check"): await ctx.step(check)``. In a loop, each pass has its own answer. Delete the ``if``
-        when no runs from before the change are left.
+        Use it to insert a step before steps that unfinished runs have already completed:
+
+        ```python
+        if ctx.patched("check"):
+            await ctx.step(check)
+        ```
+
+        In a loop, each iteration has its own answer. Delete the ``if`` when no runs from before the change are left.
 
         Survives a crash: the answer.
         """
@@ -484,7 +505,7 @@ class CurrentStep(ABC):
     @property
     @abstractmethod
     def idempotency_key(self) -> str:
-        """A key for external services. It is the same for every attempt of the step, also after `retry()`."""
+        """An idempotency key for external services: the same for every attempt of the step, even after `retry()`."""
 
     @property
     @abstractmethod
@@ -504,19 +525,19 @@ class CurrentStep(ABC):
         return found
 
     def callback_url(self, name: str) -> str:
-        """Return a URL for a service that answers later. What it posts there becomes a message to the run.
+        """Return a callback URL for a service that answers later. What it posts there becomes a message to the run.
 
-        The workflow receives the JSON or form with ``ctx.wait_for_message(name, Type)``. A repeat counts only once.
-        Keep the URL secret: everyone who knows it can send the message.
+        The workflow receives the JSON or form data with ``ctx.wait_for_message(name, Type)``. Duplicate deliveries
+        count only once. Keep the URL secret: anyone who knows it can send the message.
 
         Raises:
-            NotSupportedError: no ``osp serve`` was started for this database yet.
+            NotSupportedError: ``osp serve`` has never been started for this database.
         """
         raise NotImplementedError
 
     @abstractmethod
     def report_progress(self, current: int, total: int = 0, message: str | None = None) -> None:
-        """Report the progress of the step. Outside a map, it is also that of a run that reports none itself."""
+        """Report the progress of the step. Outside `ctx.map`, a run that reports no progress shows this one."""
 
     def spend(self, *, usd: float | Decimal = 0, tokens: int = 0) -> None:
         """Record what the step has spent, for example after each call of a language model. Amounts add up.
@@ -536,7 +557,7 @@ class CurrentStep(ABC):
         """Add a line to the run's log, marked with the step's name."""
 
     def send(self, data: Any) -> None:
-        """Send data to everyone who watches the run, for example the next words of a language model.
+        """Stream data to everyone who is watching the run, for example the next tokens from a language model.
 
         `Execution.parts` receives it while the step runs. It is not part of the journal: the step's result replaces it.
         You can call this in threads.
@@ -546,13 +567,13 @@ class CurrentStep(ABC):
 
         Raises:
             InvalidValueError: `data` cannot be converted to JSON.
-            LimitExceededError: `data` is larger than PAYLOAD_BYTES.
+            LimitExceededError: `data` is larger than the limit `PAYLOAD_BYTES`.
         """
         raise NotImplementedError
 
 
 def current_context() -> Context:
-    """Return the context of the workflow that calls this function, also in code run by `ctx.host`.
+    """Return the context of the workflow that calls this function. It also works in code run by `ctx.host`.
 
     Raises:
         NoClientError: no workflow is running here, or the code belongs to a step.

@@ -106,17 +106,18 @@ def _write(value: Any) -> Any:
 
 
 class File(Document):
-    """A file in the payload of an approval. Pictures are shown; people download everything else.
+    """A file in the payload of an approval. Images are shown inline; other files are offered as downloads.
 
-    A vote counts for exactly this content: the digest of the request covers its SHA-256.
+    A vote applies to exactly this content: the digest of the request covers its SHA-256.
 
     Args:
         data: the content, up to 64 MiB.
         name: the name under which it is shown and saved, such as ``invoice.pdf``.
-        type: the media type. Default: read from the content for PNG, JPEG, GIF, WebP and PDF.
+        type: the media type. Default: detected from the content for PNG, JPEG, GIF, WebP and PDF.
 
     Raises:
-        InvalidOptionError: an argument is not valid. LimitExceededError: the content is too large.
+        InvalidOptionError: an argument is not valid.
+        LimitExceededError: the content is too large.
     """
 
     __slots__ = ("_data", "_name", "_sha256", "_type")
@@ -158,7 +159,7 @@ class File(Document):
 
     @property
     def sha256(self) -> str:
-        """The digest of the content, hexadecimal."""
+        """The SHA-256 digest of the content, in hexadecimal."""
         return self._sha256
 
     def __repr__(self) -> str:
@@ -168,7 +169,7 @@ class File(Document):
         return self._sha256, self._name, self._type
 
     def to_json(self) -> dict[str, Any]:
-        """The JSON object that stands for it."""
+        """Return the JSON representation of the file."""
         fields = {FILE: self._name, "type": self._type, "size": len(self._data), "sha256": self._sha256}
         if (contents := _kept_apart.get()) is None:
             return {**fields, "data": b64encode(self._data).decode()}
@@ -190,13 +191,13 @@ class File(Document):
 
 
 class Link(Document):
-    """A link in the payload of an approval, shown with its host. A plain string is never made a link.
+    """A link in the payload of an approval, shown with its host. Plain strings are never turned into links.
 
-    A vote counts for the address, not for what is behind it. Use `File` for content that must not change.
+    A vote applies to the URL, not to the content behind it. Use `File` for content that must not change.
 
     Args:
-        url: an ``https`` or ``http`` address without a user name or password.
-        label: the text of the link. Default: the address.
+        url: an ``https`` or ``http`` URL without a user name or password.
+        label: the text of the link. Default: the URL.
 
     Raises:
         InvalidOptionError: an argument is not valid.
@@ -217,7 +218,7 @@ class Link(Document):
 
     @property
     def url(self) -> str:
-        """The address."""
+        """The URL."""
         return self._url
 
     @property
@@ -232,7 +233,7 @@ class Link(Document):
         return self._url, self._label
 
     def to_json(self) -> dict[str, Any]:
-        """The JSON object that stands for it."""
+        """Return the JSON representation of the link."""
         return {LINK: self._url, "label": self._label}
 
     @classmethod

@@ -185,7 +185,7 @@ class Execution(Generic[R_co]):
 
     @property
     def logs(self) -> list[str]:
-        """The newest log lines, at most LOG_LINES_IN_MEMORY. For all lines, use `read_logs`."""
+        """The newest log lines, at most `LOG_LINES_IN_MEMORY`. For all lines, use `read_logs`."""
         return self._engine.recent_logs(self.id)
 
     @property
@@ -200,7 +200,8 @@ class Execution(Generic[R_co]):
         Cancelling a task that awaits the result does not cancel the run.
 
         Raises:
-            RunFailedError, RunTimedOutError: the run failed.
+            RunFailedError: the run failed.
+            RunTimedOutError: the run failed because it timed out. A subclass of `RunFailedError`.
             RunCancelledError: the run was cancelled.
             UncommittedRunError: the run was started in a transaction that is not committed.
             EngineClosedError: the client was closed. The run continues when a worker connects.
@@ -222,7 +223,11 @@ class Execution(Generic[R_co]):
         return self
 
     async def wait(self, timeout: float | timedelta | None = None) -> RunStatus:
-        """Wait until the run ends, or for at most `timeout` seconds. Returns the status."""
+        """Wait until the run ends, and return its status.
+
+        Args:
+            timeout: seconds, or a timedelta, after which this returns the current status. Default: no limit.
+        """
         seconds = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
         try:
             async with asyncio.timeout(seconds):
@@ -277,7 +282,10 @@ class Execution(Generic[R_co]):
         raise error_of(self.snapshot)
 
     async def read_value(self, large: LargeValue) -> Any:
-        """Read all of a large value; over 1 MiB, events, steps and requests have only a preview. Returns plain JSON.
+        """Read a large value in full, as plain JSON. Over 1 MiB, events, steps and requests have only a preview.
+
+        Args:
+            large: the `large` field of an event, step or request.
 
         Raises:
             ValueNotFoundError: this run has no such value.
@@ -312,7 +320,7 @@ class Execution(Generic[R_co]):
         """Yield what the running steps send with `current_step().send`, until the run ends.
 
         It starts with what the running steps have already sent. When `part.ended` is true, drop the parts of that step:
-        its result replaces them, or the step runs again. Steps do not wait for readers: a slow reader misses parts.
+        its result replaces them, or the step runs again. There is no backpressure: a slow reader misses parts.
         """
         found = cast("AsyncGenerator[Part]", self._engine.parts(self.id))
         async with contextlib.aclosing(found):
@@ -327,7 +335,14 @@ class Execution(Generic[R_co]):
         return update.reply
 
     async def pause(self, reason: str | None = None, *, by: str | None = None) -> None:
-        """Pause the run. Running steps finish, and nothing new starts. Timers and timeouts stop.
+        """Pause the run and its child runs. Running steps finish, and nothing new starts.
+
+        Once the running steps have finished, sleeps, retry delays and the run's timeout stop counting, unless the
+        timeout has ``clock="wall"``. Open requests still escalate and expire on time, and can still be answered.
+
+        Args:
+            reason: recorded with the pause.
+            by: who pauses. Default: `Client.person`.
 
         Survives a crash: the pause.
 
@@ -351,10 +366,10 @@ class Execution(Generic[R_co]):
 
         Args:
             reason: recorded with the run. Overrides `Cancel.reason`.
-            by: who cancels. Default: the operating-system user.
+            by: who cancels. Default: `Client.person`.
             graceful: False ends the run immediately, without cleanup. Default: `Cancel.graceful`.
 
-        Survives a crash: the cancel, its reason and its deadline.
+        Survives a crash: the cancellation, its reason and its deadline.
 
         Raises:
             InvalidTransitionError: the run has already ended.
@@ -383,8 +398,8 @@ class Execution(Generic[R_co]):
         Approvals are kept too, except in a second retry, which requests them again like `fork`.
 
         Args:
-            again: retry the run even if it already continues as another run, its `successor`.
-            by: who retries. Default: the operating-system user.
+            again: retry the run even if it already has a `successor` from an earlier retry or fork.
+            by: who retries. Default: `Client.person`.
 
         Raises:
             AlreadyRetriedError: the run already has a successor.
@@ -395,12 +410,15 @@ class Execution(Generic[R_co]):
     async def fork(self, after_step: str | None = None, *, by: str | None = None) -> Execution[R_co]:
         """Start a new run that keeps the journal of this run up to a completed step.
 
-        The new run requests the kept approvals again, unless one vote was enough and `by` may give it. Steps after
-        these approvals that are kept do not run again.
+        The new run requests the kept approvals again, unless one vote was enough and `by` may cast it. Kept steps
+        that follow these approvals do not run again.
 
         Args:
             after_step: key or unique name of the last step to keep. Default: keep only the input.
-            by: who forks. Default: the operating-system user.
+            by: who forks. Default: `Client.person`.
+
+        Raises:
+            InvalidOptionError: `after_step` does not name exactly one completed step.
         """
         return await self._take_over("fork", after_step, False, by)
 
@@ -430,15 +448,19 @@ class Execution(Generic[R_co]):
             value: approve this instead of the payload. Possible if the approval was requested with ``edit=``. Earlier
                 votes no longer count.
             request_id: the request. Default: the only open approval of the run.
-            by: who votes. Default: the operating-system user. Each person has one vote.
+            by: who votes. Default: `Client.person`. Each person has one vote.
             seen: `request.seen` of the request that the person saw. If the request has changed, the vote is rejected.
                 Required after an approver changed the payload, unless you pass the same `value`.
 
         Survives a crash: the vote.
 
         Raises:
-            RequestNotFoundError, AmbiguousRequestError, RequestClosedError, StaleRequestError, NotAnApproverError,
-            VoteConflictError: the vote was rejected.
+            RequestNotFoundError: the run has no such approval.
+            AmbiguousRequestError: the run has several open approvals; pass `request_id`.
+            RequestClosedError: the request is already closed.
+            StaleRequestError: the request has changed since the person saw it.
+            NotAnApproverError: the person may not vote on this request.
+            VoteConflictError: the person has already voted differently.
             InvalidAnswerError: the value is not valid, or the payload cannot be changed.
         """
         return await self._responder.vote(True, reason, request_id, by, seen, value=value)
@@ -459,17 +481,28 @@ class Execution(Generic[R_co]):
     ) -> Request:
         """Answer an input or attention request with a JSON value, or a value that pydantic can convert to JSON.
 
+        Args:
+            value: the answer.
+            request_id: the request. Default: the only open input or attention request of the run.
+            by: who answers. Default: `Client.person`.
+            seen: as in `approve`.
+
         Survives a crash: the answer.
 
         Raises:
             InvalidAnswerError: the answer is not valid. The request stays open.
+            RequestNotFoundError: the run has no such request.
+            AmbiguousRequestError: the run has several such requests open; pass `request_id`.
+            RequestClosedError: the request is already closed.
+            StaleRequestError: the request has changed since the person saw it.
+            NotAnApproverError: the person may not answer this request.
         """
         return await self._responder.respond(value, request_id, by, seen)
 
     async def delegate(
         self, to: str, reason: str | None = None, *, request_id: str | None = None, by: str | None = None
     ) -> Request:
-        """Let another person answer a request of this run in your place, and return the updated request.
+        """Let another person answer a request of this run on your behalf, and return the updated request.
 
         You can still answer it yourself until that person does.
 
@@ -477,14 +510,16 @@ class Execution(Generic[R_co]):
             to: name of that person.
             reason: recorded with the request.
             request_id: the request. Default: the only open approval or input of the run.
-            by: whose answer it is. Default: the operating-system user.
+            by: who delegates. Default: `Client.person`.
 
         Survives a crash: the delegation.
 
         Raises:
-            NotAnApproverError: it is not your own answer to give.
-            InvalidOptionError: that person may not answer, or may do so already.
-            RequestNotFoundError, AmbiguousRequestError, RequestClosedError: there is nothing to delegate.
+            NotAnApproverError: `by` has no answer of their own to delegate.
+            InvalidOptionError: `to` is not allowed to answer, or can already answer.
+            RequestNotFoundError: the run has no such request.
+            AmbiguousRequestError: the run has several open requests; pass `request_id`.
+            RequestClosedError: the request is already closed.
         """
         return await self._responder.delegate(to, reason, request_id, by)
 
@@ -497,7 +532,7 @@ class Execution(Generic[R_co]):
 
         `ask` can answer with `request.approve()`, `request.reject()` or `request.respond(value)`. If it does not
         answer, the request stays open for other people. Requests of child runs are included. After a restart of the
-        program, only requests that are still open are asked.
+        program, `ask` is called only for requests that are still open.
 
         `ask` is cancelled if another person answers first or the request expires. It is called again if the answer
         was rejected; `request.message` says why.
@@ -569,7 +604,7 @@ class Execution(Generic[R_co]):
         config: ApprovalConfig | None = None,
         on_reject: Literal["cancel", "continue"] = "cancel",
     ) -> Approval:
-        """Put a gate on the run: it stops before its next step until people approve. Returns the decision.
+        """Add a gate to the run: it stops before its next step until people approve. Returns the decision.
 
         Args:
             message: the question.
@@ -631,7 +666,12 @@ class Execution(Generic[R_co]):
     ) -> T: ...
     @_compat.also_accepts(_compat.input_gate)
     async def wait_for_input(self, prompt: str, type: Any = str, *, timeout: float | timedelta | None = None) -> Any:
-        """Put a gate on the run: it stops before its next step until a person answers. Returns the answer.
+        """Add a gate to the run: it stops before its next step until a person answers. Returns the answer.
+
+        Args:
+            prompt: the question.
+            type: the type of the answer, as in `Context.wait_for_input`.
+            timeout: seconds, or a timedelta, until the request expires. Default: never.
 
         Raises:
             InputExpiredError: the request expired without an answer.

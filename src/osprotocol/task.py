@@ -86,7 +86,7 @@ class Task(Workflow[P, R], Generic[P, R, C]):
         return super()._make_output() if self._step.options.codec is None else self._step.result
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> C:  # type: ignore[override]
-        """Call the function here and now, without a run and without the options.
+        """Call the function directly, without a run and without the task's options.
 
         Raises:
             WorkflowDefinitionError: a workflow called it; every replay would call it again.
@@ -157,8 +157,8 @@ def task(function: Any = None, /, **settings: Any) -> Any:
 
     Args:
         function: the function, if the decorator has no parentheses.
-        **settings: the options of `step`, such as `retry` and `timeout`, which apply to each try of the function; and
-            the other options of `workflow`, such as `name`, `title`, `queue`, `schedule` and `limit`.
+        **settings: the options of `step`, such as `retry` and `timeout`, which apply to each attempt of the function;
+            and the other options of `workflow`, such as `name`, `title`, `queue`, `schedule` and `limit`.
 
     Survives a crash: the run. A function that was interrupted runs again, unless it has `at_most_once`.
 

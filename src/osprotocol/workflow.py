@@ -96,7 +96,7 @@ class Step(Protocol[P, R_co]):
         process: bool | None = None,
         transaction: Callable[[], Any] | str | None = None,
     ) -> Step[P, R_co]:
-        """Return the same step with other options. Options that you leave out do not change."""
+        """Return a copy of the step with different options, as in `step`. Options that you omit do not change."""
 
 
 @dataclass(frozen=True)
@@ -177,19 +177,26 @@ def step(function: Any = None, /, **options: Any) -> Any:
 
     Args:
         function: the function, if the decorator has no parentheses.
-        **options: `name` (default: the function's name), `title` (what people read of a call, such as
-            ``"load {path}"``), `retry` (a `Retry` or the number of retries), `timeout` of each attempt (a `Timeout`, a
-            timedelta or seconds), `raises` (exception types that are raised as themselves), `at_most_once` (after a
-            crash, a person decides whether the step runs again), `codec` (a `StepCodec` for results that pydantic
-            cannot restore), `process` (run it in another process, which uses another core and is killed at a timeout
-            or a cancel) and `transaction` (a SQLAlchemy session factory or the alias of a Django database: the step
-            runs in one transaction there, and its rows are written exactly once).
+        **options: the keyword arguments below.
+
+    Keyword Args:
+        name: the name of the step in the journal. Default: the function's name.
+        title: a template that describes each call to people, such as ``"load {path}"``.
+        retry: the number of retries, or a `Retry`.
+        timeout: the time limit of each attempt: seconds, a timedelta or a `Timeout`.
+        raises: a tuple of exception types that `ctx.step` raises unchanged, instead of as `StepFailedError`.
+        at_most_once: if a crash interrupts the step, a person decides whether it runs again. Not allowed with retries.
+        codec: a `StepCodec`, for results that pydantic cannot restore.
+        process: run the step in a separate process, which can use another core and is killed on a timeout or a
+            cancellation.
+        transaction: a SQLAlchemy session factory or the alias of a Django database. The step runs in one transaction
+            there, and its rows are written exactly once.
 
     Survives a crash: the result, the number of retries and the delay before the next retry.
 
     Raises:
         InvalidOptionError: an option is unknown or not valid.
-        WorkflowDefinitionError: with `process`, another process could not import the function.
+        WorkflowDefinitionError: the function is a generator, or it has `process` and other processes cannot import it.
     """
     options = step_options(options)
 
@@ -340,15 +347,15 @@ class Workflow(Generic[P, R]):
     Attributes:
         name: the name of the workflow in the database.
         version: the version, stored with each run.
-        code: identifies the code of the workflow: the version, else a digest of the source.
+        code: identifies the code of the workflow: its version if it has one, otherwise a digest of its source.
         options: default options of its runs. Functions in them work in every process that imports the workflow.
         run_options: options from `with_options`.
-        queue: only the workers of this queue execute its runs; ``default`` if it names none.
+        queue: only the workers of this queue execute its runs; ``default`` unless you set one.
         schedule: the rule and the time zone of its declared schedule; None without one.
     """
 
     make_run: ClassVar[Callable[..., Run[Any]]]
-    """Set by the module of `Run`, which stands above this one."""
+    """Creates a `Run`. Set by the module of `Run`, which imports this one."""
     _has_old_forms: ClassVar[bool] = True
     """Whether it may be started in the forms of the first release."""
     _first_argument: ClassVar[int] = 1
@@ -403,7 +410,7 @@ class Workflow(Generic[P, R]):
 
     @functools.cached_property
     def parameters(self) -> Parameters:
-        """Stores and restores the arguments. Annotations are resolved at first use, when all that they name exists."""
+        """Stores and restores the arguments. Annotations are resolved on first use, so forward references work."""
         found, resolve = parameters_of(self.function)[self._first_argument :], self._annotations.resolve
         types = {one.name: resolve(one.name, f"parameter {one.name!r} of workflow {self.name!r}") for one in found}
         self.output  # noqa: B018 - a result that cannot be stored is known before the first effect
@@ -461,6 +468,11 @@ class Workflow(Generic[P, R]):
         """Start a run with these arguments, and return its handle. Uses the connected client.
 
         Survives a crash: the run, once this returns.
+
+        Raises:
+            InvalidValueError: the arguments do not fit the parameters of the workflow.
+            IdempotencyConflictError: the idempotency key was already used with different arguments.
+            NoClientError: no client is connected.
         """
         return await self.make_run(self, args, kwargs).start_alone()
 
@@ -484,28 +496,29 @@ class Workflow(Generic[P, R]):
         on_complete: Callable[[R], Any] | None = None,
         on_failed: Callable[[Any], Any] | None = None,
     ) -> Workflow[P, R]:
-        """Return the same workflow with other options for its runs. Options that you leave out do not change.
+        """Return a copy of the workflow with different options for its runs. Options that you omit do not change.
 
         Args:
             options: all options as one object. The other arguments override it.
-            key: idempotency key. The same key and arguments return the same run; with other arguments, it is an error.
+            key: the idempotency key. Starting again with the same key and arguments returns the same run; with
+                different arguments, it raises `IdempotencyConflictError`.
             start_at: when the run starts: a datetime with a time zone, or seconds or a timedelta from now.
             timeout: time limit of each attempt: seconds, a timedelta or a `Timeout`.
             retry: the number of retries, or a `Retry`.
             cancel: options for the cancellation, such as cleanup time and callbacks.
             labels: names and values to find the run by.
-            limit: how many runs may be unfinished at the same time, or start within a period.
-            head_start: seconds, or a timedelta, that the run moves ahead in the line of its limit.
+            limit: a concurrency limit, a rate limit, or both.
+            head_start: seconds, or a timedelta. Under a limit, the run is queued as if it had waited that much longer.
             budget: what the run may spend before it asks a person.
-            connection: a psycopg or SQLAlchemy connection to the PostgreSQL database of the runs. The run starts in its
-                current transaction, and exists when you commit it.
-            by: who starts the run, such as the user of your application; or several names. ``four_eyes`` excludes
-                them. Default: the operating-system user. On a server, they count in addition to the token's person.
+            connection: a psycopg, SQLAlchemy or Django connection to the PostgreSQL database of the runs. The run is
+                created in the connection's current transaction, and exists once you commit.
+            by: who starts the run, such as your application's user: one name or several. ``four_eyes`` excludes them.
+                Default: the operating-system user. On a server, they count in addition to the signed-in person.
             on_status_change: called with each new status.
             on_complete: called with the result when the run has completed.
             on_failed: called with the error when the run has failed.
 
-        These functions work only while this process runs. For functions that work after a restart, use
+        These callbacks work only while this process is running. For callbacks that survive a restart, pass them to
         ``@workflow(...)``.
 
         Raises:
@@ -574,12 +587,18 @@ def workflow(function: Any = None, /, **settings: Any) -> Any:
 
     Args:
         function: the function, if the decorator has no parentheses.
-        **settings: `name` (default: the function's name), `version` (stored with each run), `title` (what people read
-            of a run, such as ``"Refund {order.amount} EUR"``), `strict` (awaiting anything other than a context
-            operation, or losing a part of a stored value, is an error instead of a warning), `queue` (only workers of
-            that queue execute its runs), `schedule` (five cron fields, a name such as ``@daily``, or a timedelta) with
-            its time `zone` (default: UTC), and default options for its runs. These are the options of
-            `Workflow.with_options`, except `key`, `start_at` and `connection`.
+        **settings: the keyword arguments below, and default options for its runs: those of `Workflow.with_options`,
+            except `key`, `start_at`, `connection` and `by`.
+
+    Keyword Args:
+        name: the name of the workflow in the database. Default: the function's name.
+        version: a string that is stored with each run.
+        title: a template that describes each run to people, such as ``"Refund {order.amount} EUR"``.
+        strict: raise an error instead of a warning if the workflow awaits anything other than a context operation, or
+            if storing a value would lose part of it.
+        queue: only workers of this queue execute its runs. Default: ``default``.
+        schedule: when to start runs: a five-field cron expression, a name such as ``@daily``, or a timedelta.
+        zone: the time zone of the schedule. Default: UTC.
 
     Raises:
         InvalidOptionError: an option is unknown or not valid.

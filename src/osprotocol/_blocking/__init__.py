@@ -15,11 +15,11 @@ P = ParamSpec("P")
 
 
 def blocking() -> BlockingClient:
-    """Return the client for code without an event loop, such as Flask or Django views. It connects at first use.
+    """Return the client for code without an event loop, such as Flask or Django views. It connects on first use.
 
     It has the methods of `Client`, without ``await``. Each call goes to the connected client, if there is one.
-    Otherwise it goes to ``OSP_URL``, else to the default of `connect`, and a worker must execute the runs. Threads,
-    greenlets and forked processes can share it, and you need not close it.
+    Otherwise it goes to the default database or server of `connect`, and a separate worker must execute the runs.
+    Threads, greenlets and forked processes can share it, and you do not need to close it.
     """
     with no_fork():
         return _shared_client()

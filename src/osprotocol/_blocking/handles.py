@@ -82,7 +82,7 @@ class BlockingExecution(ExecutionMirror[R_co]):
 
     @property
     def status(self) -> RunStatus:
-        """The status of the run; `pending` while the transaction of its start is not committed."""
+        """The status of the run; `pending` until the transaction that started it is committed."""
         try:
             status: RunStatus = self._forward(lambda execution: execution.status)
         except UncommittedRunError:
@@ -90,11 +90,15 @@ class BlockingExecution(ExecutionMirror[R_co]):
         return status
 
     def result(self, timeout: float | timedelta | None = None) -> R_co:
-        """Wait until the run ends, or for at most `timeout` seconds, and return its result.
+        """Wait until the run ends, and return its result.
+
+        Args:
+            timeout: seconds, or a timedelta, to wait. Default: no limit.
 
         Raises:
             TimeoutError: the run has not ended in time. It continues.
-            RunFailedError, RunTimedOutError: the run failed.
+            RunFailedError: the run failed.
+            RunTimedOutError: the run failed because it timed out. A subclass of `RunFailedError`.
             RunCancelledError: the run was cancelled.
             UncommittedRunError: the run was started in a transaction that is not committed.
         """

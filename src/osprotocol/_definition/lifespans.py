@@ -22,9 +22,9 @@ started_workers: set[object] = set()
 def lifespan(function: F, /) -> F:
     """Decorate a generator function that opens resources, yields once, and closes them.
 
-    Every worker of this process runs it up to the ``yield`` before it takes a run, and runs the rest after its last
-    step has ended. If it raises before the ``yield``, the worker does not start. Several lifespans are entered in the
-    order of their definition, and left in reverse. Nothing of it is stored.
+    Every worker in this process runs it up to the ``yield`` before picking up any run, and runs the rest after its last
+    step has ended. If it raises before the ``yield``, the worker does not start. Multiple lifespans are entered in the
+    order in which they were defined, and exited in reverse order. A lifespan stores nothing.
 
     Args:
         function: a generator function without parameters, with or without ``async``. It may already have

@@ -11,7 +11,11 @@ PUBLIC = "osprotocol.errors"
 
 
 class OSProtocolError(Exception):
-    """The base class of all errors of osprotocol."""
+    """The base class of all errors of osprotocol.
+
+    `code` is a stable identifier, which HTTP responses and ``--json`` output contain. `http_status` is the status of
+    the HTTP response. `retryable` says whether the same call may succeed later.
+    """
 
     __module__ = PUBLIC
 
@@ -21,7 +25,7 @@ class OSProtocolError(Exception):
     _text: ClassVar[str] = ""
     """What it says, filled in with its attributes; a class that has more to decide defines `__str__`."""
     rest: ClassVar[str] = ""
-    """Where more is said than fits into one line, filled in with the error's attributes."""
+    """Where to find the rest of a truncated message: a template that is filled in with the error's attributes."""
     _verbatim: str = ""
     """Replaces the text, for a replay that must see the wording of an earlier release."""
 

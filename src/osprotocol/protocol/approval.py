@@ -31,11 +31,11 @@ class ApprovalConfig(Options):
             in Python or through the HTTP API.
         four_eyes: whether the people who started, retried or forked the run are excluded, and a changed payload
             needs the approval of a second person.
-        not_by: names of further people who may not vote, such as `people` of an earlier approval. None is ignored.
+        not_by: names of additional people who may not vote, such as `people` of an earlier approval. None is ignored.
         remind_ms: milliseconds, or a timedelta, after which people who have not voted get another notification. This
             repeats until the request closes. None means never.
         escalate_ms: milliseconds, or a timedelta, after which the people in `escalate_to` may vote as well.
-        escalate_to: names of people or groups.
+        escalate_to: names of the people or groups to escalate to.
     """
 
     timeout_ms: int | None = field(default=None, metadata=DURATION)

@@ -23,11 +23,11 @@ class Budget(Options):
 
     Steps record what they spend with ``current_step().spend(usd=0.12, tokens=4_200)``.
 
-    Survives a crash: what was spent, and the question.
+    Survives a crash: the amounts spent, and the request for a larger budget.
 
     Attributes:
-        usd: US dollars.
-        tokens: tokens of language models.
+        usd: the budget in US dollars.
+        tokens: the budget in language model tokens.
     """
 
     usd: float | None = None

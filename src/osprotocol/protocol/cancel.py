@@ -16,9 +16,9 @@ class Cancel(Options):
     """How a run is cancelled.
 
     Attributes:
-        reason: the default reason, if `cancel()` has none.
+        reason: the default reason, used if you pass none to `cancel()`.
         graceful: whether cleanup code runs before the run ends. It may use steps.
-        graceful_timeout_ms: milliseconds, or a timedelta, for the cleanup code.
+        graceful_timeout_ms: milliseconds, or a timedelta, that the cleanup code may take.
         before_cancel: called without arguments before the cancellation. If it returns False, the run continues. Not
             stored.
         after_cancel: called with the reason when the run is cancelled. Not stored.

@@ -64,7 +64,7 @@ class LogLine(Wire):
     """One line of a run's log.
 
     Attributes:
-        number: a rising number, for `read_logs(after=...)`.
+        number: an increasing number, for `read_logs(after=...)`.
         step: the step that wrote the line; None for workflow code.
         key: position of that step in the code.
     """
@@ -83,7 +83,7 @@ class Part(Wire):
     """Data that a running step sent with `current_step().send`.
 
     Attributes:
-        number: a rising number in the run.
+        number: a number that increases within the run.
         step: the name of the step.
         key: position of the step in the code.
         attempt: the attempt of the step that sent it.
@@ -108,12 +108,12 @@ class StepRecord(Wire):
     Attributes:
         key: position in the code.
         kind: ``step``, ``sleep``, ``request`` or ``child``.
-        title: what the step is about, if `@step(title=...)` says so.
+        title: the description from `@step(title=...)`, if any.
         status: ``running``, ``completed``, ``failed`` or ``interrupted``. An interrupted step runs again when the run
             continues.
         attempts: number of attempts so far.
         progress: the progress that a running step reported.
-        arguments: what a step that failed was given, without secrets. Long values are shortened.
+        arguments: the arguments of a failed step, with secrets redacted. Long values are truncated.
         large: set if the result is over 64 KiB. Over 1 MiB, `result` is only a preview.
     """
 
@@ -147,11 +147,11 @@ class WorkerInfo(Wire):
     """A worker: a process that executes runs.
 
     Attributes:
-        queues: those of the workflows that it executes.
-        workflows: those whose runs it executes.
-        child_workflows: those that it executes only as children of such runs.
-        abandoned_threads: threads that still execute a step which timed out or was cancelled.
-        blocked_since: since when its event loop has been blocked, if that is too long.
+        queues: the queues of the workflows that it executes.
+        workflows: the workflows whose runs it executes.
+        child_workflows: the workflows that it executes only as child runs of those runs.
+        abandoned_threads: number of threads still executing a step that timed out or was cancelled.
+        blocked_since: when its event loop became blocked, if it has been blocked for too long.
         problem: why it executes nothing although it is alive, and what to do.
     """
 
@@ -176,7 +176,10 @@ class BulkResult(Wire):
     """The result of a bulk operation for one run.
 
     Attributes:
-        message: why it failed, or more about the result.
+        ok: whether the operation succeeded for this run.
+        status: the status of the run afterward; None if the operation failed.
+        code: the error code, if the operation failed.
+        message: why the operation failed, or details of the result.
     """
 
     run_id: str
@@ -187,7 +190,7 @@ class BulkResult(Wire):
 
 
 class Page(Wire, Generic[T]):
-    """One page of a list; you can loop over it. `next_cursor` leads to the next page, and is None on the last one."""
+    """One page of a list; you can loop over it. `next_cursor` fetches the next page, and is None on the last one."""
 
     items: tuple[T, ...]
     next_cursor: str | None = None

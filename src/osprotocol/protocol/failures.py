@@ -66,11 +66,11 @@ class Failure(Wire):
     Attributes:
         id: the id of the reason, for filters such as ``client.runs(failure=...)``.
         type: the class name of the exception.
-        message: the text of the exception, with ``…`` for what is not the same in all runs.
+        message: the text of the exception, with ``…`` for the parts that differ between runs.
         runs: number of these runs.
         first_at: when the first of them failed.
         last_at: when the last of them failed.
-        run_ids: ids of the last ones, at most five.
+        run_ids: ids of the most recent ones, at most five.
         columns: number of runs in each column of a histogram of the same period.
     """
 
@@ -86,13 +86,13 @@ class Failure(Wire):
 
 
 class Failures(Wire):
-    """The runs that failed in a period, by reason. Runs that continue as another run, and child runs, do not count.
+    """The runs that failed in a period, by reason. Child runs and runs that were retried or forked do not count.
 
     Attributes:
-        start: when the period begins. If more than FAILURES runs failed, it contains only the last ones.
+        start: when the period begins. If more than `FAILURES` runs failed, it covers only the most recent ones.
         end: when the period ends.
         runs: number of failed runs.
-        items: the reasons, most frequent first, at most PAGE_SIZE.
+        items: the reasons, most frequent first, at most `PAGE_SIZE`.
     """
 
     start: Instant
@@ -112,7 +112,9 @@ class HistogramColumn(Wire):
 
 
 class Histogram(Wire):
-    """How many runs ended when. Child runs, and failed or cancelled runs that continue as another run, do not count.
+    """The number of runs that ended in each time bucket.
+
+    Child runs do not count, nor do failed or cancelled runs that were retried or forked.
 
     Attributes:
         columns: oldest first, all of the same length. With a filter for labels or a start time, the oldest ones are

@@ -10,11 +10,13 @@ from osprotocol.protocol._wire import Wire
 
 
 class LargeValue(Wire):
-    """A value over 64 KiB. Beside it is the value, or over 1 MiB a preview. `Execution.read_value` reads all of it.
+    """A reference to a value over 64 KiB. `Execution.read_value` reads the value in full.
+
+    The event, step or request that has the reference also has the value itself, or only a preview if it is over 1 MiB.
 
     Attributes:
         digest: SHA-256 of the value as JSON.
-        size: bytes of the value as JSON.
+        size: size of the value as JSON, in bytes.
     """
 
     digest: str

@@ -16,23 +16,23 @@ WhenFull = Literal["wait", "join", "replace", "cancel"]
 
 @dataclass(frozen=True, init=False)
 class Limit(Options):
-    """How many runs may be unfinished at the same time, or start within a period. Other runs wait, oldest first.
+    """A concurrency limit, a rate limit, or both. Runs over the limit are queued, oldest first.
 
-    A run counts until it ends, also while it waits for people. A child run needs no place if a parent run
-    has one, but it counts as a start. A change of a workflow's limit also applies to the runs that already wait.
+    A run holds its slot until it ends, even while it waits for people. A child run needs no slot if a parent run holds
+    one, but it counts as a start. Changing a workflow's limit also affects the runs that are already queued.
 
-    Survives a crash: the places and the line of waiting runs.
+    Survives a crash: the slots and the queued runs.
 
     Attributes:
-        runs: how many runs may be unfinished at the same time.
-        starts: how many runs may start within `per_ms`.
-        per_ms: the period in milliseconds. As the argument ``per``: seconds, or a timedelta.
-        name: runs with the same name share the limit, also of different workflows. Default: the workflow's name.
+        runs: the concurrency limit: how many runs may hold a slot at the same time.
+        starts: the rate limit: how many runs may start within the period.
+        per_ms: the period in milliseconds. You can pass it as ``per`` instead, in seconds or as a timedelta.
+        name: runs with the same name share the limit, even across workflows. Default: the workflow's name.
         key: runs with different keys have separate limits. A string, or a function that returns one for the arguments
             of the run. Functions are not stored.
         when_full: what a new run does when the limit is reached: ``wait``; ``join`` returns a running or waiting run of
             the same workflow instead; ``replace`` cancels the waiting runs; ``cancel`` cancels the oldest run. Runs
-            that are cancelling or not yet due do not count. Child runs, retries and runs for later always wait.
+            that are cancelling or not yet due do not count. Child runs, retries and delayed runs always wait.
     """
 
     runs: int | None = field(default=None, metadata={"ge": 1, "le": 1_000_000})

@@ -28,9 +28,10 @@ class Response(Wire):
         reason: the reason that the person gave.
         at: when the answer was recorded.
         changed: whether the person changed the payload before approving it.
-        on_behalf_of: the person in whose place they answered, or their own other name by which the request asked
-            them, such as their account address. Else None.
-        group: the group, such as ``@finance``, of which they, or that person, are a member; None if they are named.
+        on_behalf_of: the person they answered for, or the alias under which the request names them, such as the email
+            address of their account. Otherwise None.
+        group: the group, such as ``@finance``, through which they or that person may answer; None if the request names
+            them directly.
     """
 
     by: str
@@ -43,11 +44,11 @@ class Response(Wire):
 
 
 class Delegation(Wire):
-    """One person's answer, handed on to another person.
+    """The right to answer a request, passed from one person to another.
 
     Attributes:
-        by: whose answer it is.
-        to: who may give it in their place.
+        by: the person whose answer was delegated.
+        to: who may answer on their behalf.
         reason: the reason that the person gave.
         reassigned: whether an admin reassigned it, so that `by` can no longer answer.
     """
@@ -73,13 +74,13 @@ class _Responder(Protocol):
 
 
 class Request(Wire):
-    """A question of a run to people: an approval, an input or an attention request.
+    """A request from a run to people: an approval, an input or an attention request.
 
     Attributes:
         payload: the data for the decision. If an approver changed it, the changed data.
-        original: the payload before approvers changed it, else None.
+        original: the payload before approvers changed it; None if they did not.
         digest: SHA-256 of the prompt and the payload.
-        revision: version of the request, from 1. It grows when an approver changes the payload, and when a worker
+        revision: version of the request, from 1. It increases when an approver changes the payload, and when a worker
             rejects an answer and asks again.
         schema_: JSON Schema of the answer to an input, or of the payload if approvers may change it (``schema`` in
             JSON).
@@ -87,19 +88,19 @@ class Request(Wire):
             answer requests.
         not_by: names of the people who may not answer.
         four_eyes: whether the people in `started_by` may not answer either.
-        started_by: who started, retried or forked the run, or a run that it comes from, or set its schedule. Empty if a
-            program did.
+        started_by: who started, retried or forked the run, or a run that it originates from, or who set its schedule.
+            Empty if a program did.
         escalate_to: who may answer as well from `escalates_at` on. After that, they are among the `approvers`.
-        delegations: whose answers others may give.
+        delegations: who may answer on behalf of whom.
         required_approvals: how many people must approve. With `four_eyes`, at least 2 while the payload is changed.
         reject_threshold: how many people must reject.
-        auto_approve_on_timeout: whether the approval counts as given when it expires.
-        channels: where votes of programs count: ``mcp``, ``a2a``. See `ApprovalConfig`.
+        auto_approve_on_timeout: whether the request counts as approved when it expires.
+        channels: the channels through which programs may vote: ``mcp``, ``a2a``. See `ApprovalConfig`.
         responses: the recorded answers. Votes for an earlier version of the payload are not included.
         answer: the answer to an input. After a rejected answer, the rejected value.
         large: set if the answer is over 64 KiB. Over 1 MiB, `answer` is only a preview.
         message: why the last answer was rejected.
-        gate: whether a person put the request on the run, not its code.
+        gate: whether the request was added to the run from outside, rather than by its code.
         damaged: a description of the damage if the stored record is damaged, else None.
     """
 
@@ -153,12 +154,15 @@ class Request(Wire):
             reason: recorded with the vote.
             value: approve this instead of the payload. Possible if the approval was requested with ``edit=``. Earlier
                 votes no longer count.
-            by: who votes. Default: the operating-system user. Each person has one vote.
+            by: who votes. Default: `Client.person`. Each person has one vote.
 
         Survives a crash: the vote.
 
         Raises:
-            RequestClosedError, StaleRequestError, NotAnApproverError, VoteConflictError: the vote was rejected.
+            RequestClosedError: the request is already closed.
+            StaleRequestError: the request has changed since you read it.
+            NotAnApproverError: the person may not vote on this request.
+            VoteConflictError: the person has already voted differently.
             InvalidAnswerError: the value is not valid, or the payload cannot be changed.
             RequestNotFoundError: the request is not an approval.
         """
@@ -175,26 +179,28 @@ class Request(Wire):
 
         Raises:
             InvalidAnswerError: the answer is not valid. The request stays open.
-            RequestClosedError, StaleRequestError: the answer was rejected.
+            RequestClosedError: the request is already closed.
+            StaleRequestError: the request has changed since you read it.
+            NotAnApproverError: the person may not answer this request.
             RequestNotFoundError: the request is an approval.
         """
         return await self._answered_by.respond(value, self.id, by, self.seen)
 
     async def delegate(self, to: str, reason: str | None = None, *, by: str | None = None) -> Request:
-        """Let another person answer this request in your place, and return the updated request.
+        """Let another person answer this request on your behalf, and return the updated request.
 
         You can still answer it yourself until that person does.
 
         Args:
             to: name of that person.
             reason: recorded with the request.
-            by: whose answer it is. Default: the operating-system user.
+            by: who delegates. Default: `Client.person`.
 
         Survives a crash: the delegation.
 
         Raises:
-            NotAnApproverError: it is not your own answer to give.
-            InvalidOptionError: that person may not answer, or may do so already.
+            NotAnApproverError: `by` has no answer of their own to delegate.
+            InvalidOptionError: `to` is not allowed to answer, or can already answer.
             RequestClosedError: the request is closed.
         """
         return await self._answered_by.delegate(to, reason, self.id, by)
@@ -226,7 +232,7 @@ class Approval(Wire, Generic[T]):
     Attributes:
         approved: whether it was approved.
         reason: the reason given with the deciding vote.
-        approved_by: the person with the deciding vote, also for a rejection. None if the request expired.
+        approved_by: the person who cast the deciding vote, even for a rejection. None if the request expired.
         timestamp: when it was decided.
         outcome: ``approved``, ``rejected`` or ``expired``.
         responses: all votes, in order.
@@ -249,7 +255,7 @@ class Approval(Wire, Generic[T]):
 
     @property
     def people(self) -> tuple[str, ...]:
-        """Everyone who voted, and everyone they voted for. Pass it as ``not_by`` to the next approval."""
+        """Everyone who voted, or on whose behalf someone voted. Pass it as ``not_by`` to the next approval."""
         names = (name for one in self.responses for name in (one.by, one.on_behalf_of) if name is not None)
         return tuple(dict.fromkeys(names))
 

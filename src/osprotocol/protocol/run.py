@@ -92,7 +92,7 @@ FINAL_STATUSES = frozenset((RunStatus.COMPLETED, RunStatus.FAILED, RunStatus.CAN
 class RunOptions(Options):
     """The options of a run. Everything except functions is stored with the run.
 
-    Functions given here work only while the process that started the run is running. Functions given to
+    Callbacks passed here work only while the process that started the run is running. Callbacks passed to
     ``@workflow(options=...)`` also work after a restart.
 
     Attributes:
@@ -103,15 +103,17 @@ class RunOptions(Options):
         on_failed: called with the error when the run has failed.
         on_status_change: called with each new status.
         labels: names and values to find the run by.
-        idempotency_key: the same key and input return the same run; with another input, it is an error.
+        idempotency_key: starting again with the same key and arguments returns the same run; with different arguments,
+            it raises `IdempotencyConflictError`.
         start_at: when the run starts: a datetime with a time zone, or a timedelta from now.
-        limit: how many runs may be unfinished at the same time, or start within a period.
-        head_start_ms: milliseconds, or a timedelta, that the run moves ahead in the line of its limit.
+        limit: a concurrency limit, a rate limit, or both.
+        head_start_ms: milliseconds, or a timedelta. Under a limit, the run is queued as if it had waited that much
+            longer.
         budget: what the run may spend before it asks a person.
-        connection: a psycopg, SQLAlchemy or Django connection to the PostgreSQL database of the runs. The run starts
-            in its current transaction, and exists when you commit it.
+        connection: a psycopg, SQLAlchemy or Django connection to the PostgreSQL database of the runs. The run is
+            created in the connection's current transaction, and exists once you commit.
         by: who starts the run: a name, or several. ``four_eyes`` excludes them. Default: the operating-system user.
-            On a server, they count in addition to the person of the token.
+            On a server, they count in addition to the signed-in person.
     """
 
     timeout: Timeout | None = None
@@ -183,7 +185,7 @@ class RunOptions(Options):
         return (self.by,) if isinstance(self.by, str) else self.by or ()
 
     def to_wire(self) -> dict[str, Any]:
-        """The protocol's JSON form as Python data. It has ``by`` only if that is set: earlier releases reject it."""
+        """Return the options as JSON data. ``by`` is omitted unless it is set, because earlier releases reject it."""
         return {name: value for name, value in super().to_wire().items() if name != "by" or value is not None}
 
     @cached_property

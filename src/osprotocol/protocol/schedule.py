@@ -16,7 +16,7 @@ class ScheduleInfo(Wire):
 
     Attributes:
         workflow: the workflow that it starts.
-        rule: five cron fields, a name such as ``@daily``, or ``every N`` with a number of seconds.
+        rule: a five-field cron expression, a name such as ``@daily``, or ``every N`` with a number of seconds.
         zone: the time zone of the rule.
         input: the input of the runs.
         overlap: what happens when the previous run has not ended: ``skip`` the new run, ``allow`` both, or ``cancel``
@@ -25,12 +25,12 @@ class ScheduleInfo(Wire):
         last_run: id of the newest run.
         skipped: number of runs that were skipped because the previous run had not ended.
         skipped_for: id of the run that caused the last skip.
-        skipped_in_a_row: number of the newest runs that were all skipped.
+        skipped_in_a_row: number of consecutive runs that were skipped since the last one that started.
         missed: number of runs that did not start because no worker could start them.
         overdue_since: the oldest start time that passed more than five seconds ago and that no worker has handled.
         problem: why it starts no runs, as the rest of a sentence that begins with its name; None if nothing is wrong.
-        is_blocked: it skipped two or more runs in a row, and the run `skipped_for` has still not ended.
-        is_declared: it comes from ``schedule=`` in the decorator of its workflow.
+        is_blocked: whether it skipped two or more runs in a row, and the run `skipped_for` has still not ended.
+        is_declared: whether it comes from ``schedule=`` in the decorator of its workflow.
         paused_at: when it was paused; None if it is not paused.
         paused_by: who paused it.
     """
@@ -57,14 +57,14 @@ class ScheduleInfo(Wire):
 
     @property
     def warning(self) -> str | None:
-        """The `problem`, or in the same form what blocks the schedule; None if it starts its runs."""
+        """What blocks the schedule, or its `problem`, phrased like `problem`; None if it is starting its runs."""
         if self.is_blocked:
             return f"skipped {self.skipped_in_a_row:,} runs in a row, because run {self.skipped_for} has not ended"
         return self.problem
 
     @property
     def rule_text(self) -> str:
-        """The rule for people: an interval is in its largest unit, ``every 90m``."""
+        """The rule for display. An interval is shown in its largest whole unit, such as ``every 90m``."""
         if not self.rule.startswith(EVERY):
             return self.rule
         seconds = int(self.rule.removeprefix(EVERY))

@@ -30,14 +30,14 @@ class Waiting(Wire):
     """Something that a run is waiting for.
 
     Attributes:
-        kind: what the run is waiting for.
-        since: since when.
+        kind: what the run is waiting for. ``place`` is a slot under a limit.
+        since: when the wait began.
         who: names of the people who may act. Empty means everyone who may answer requests.
         until: the deadline, if any.
         request_id: the open request, if any.
-        settled: for a pause: False while running steps still finish.
-        prompt: the question, or the reason of the pause.
-        run_id: the child run that is waiting, or the run that has the place; None for this run.
+        settled: for a pause: False while running steps are still finishing.
+        prompt: the question, or the reason for the pause.
+        run_id: the child run that is waiting, or the run that holds the slot; None for this run.
         key: for a message: its key. Its name is the prompt.
     """
 
@@ -118,7 +118,7 @@ class RunSnapshot(Wire):
         worker: name of the worker that executes it.
         timeout_at: when the attempt times out; None without a timeout or while its clock is stopped.
         timeout_left_ms: milliseconds until the timeout, while its clock is stopped.
-        spending: what the run has spent and may spend; None if it has neither spent anything nor a budget.
+        spending: what the run has spent and may spend; None if it has no budget and has spent nothing.
         stuck: why the run does not continue, for example because no running worker has its workflow.
         damaged: a description of the damage if the stored record is damaged, else None.
     """

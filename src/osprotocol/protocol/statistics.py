@@ -38,7 +38,9 @@ class Statistics(Wire):
         open_requests: number of open requests.
         oldest_request_at: when the oldest open request was opened.
         expiring_within_hour: number of requests that expire within an hour.
-        median_ms, median_wait_ms: as for a workflow, for all of them.
+        median_ms: median time in milliseconds from start to end of the newest completed runs; None without such runs.
+        median_wait_ms: median time in milliseconds until people answered the newest requests; None without requests.
+        workflows: the counts for each workflow.
     """
 
     at: Instant

@@ -139,7 +139,7 @@ class BlockingClock:
         self._holding(change)
 
     def settle(self) -> None:
-        """Wait until all runs wait for time or for people."""
+        """Wait until every run is waiting for a timer or a person."""
         self._holding(self._clock.settle)
 
     def _holding(self, move: Callable[[], Awaitable[None]]) -> None:

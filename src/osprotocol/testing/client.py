@@ -197,10 +197,10 @@ def connect(
 ) -> VirtualClient:
     """Return a client with a temporary database, virtual time and repeatable ids. Use it with ``async with``.
 
-    It stores none of the schedules that decorators declare.
+    Schedules declared with ``schedule=`` in a decorator are not created.
 
     Args:
-        people: people who answer requests by script. Default: nobody.
+        people: scripted people who answer requests. Default: nobody.
         clock: the clock. Default: a new `VirtualClock`.
         autojump: whether the new clock jumps to the next timer when nothing else happens. With False, only
             ``client.clock.advance(...)`` moves the time.
@@ -213,7 +213,8 @@ def connect(
         queues: see `osprotocol.connect`. Default: all queues.
         concurrency: see `osprotocol.connect`.
         log_level: see `osprotocol.connect`.
-        linger_ms: how many milliseconds, in real time, a worker holds a waiting run. Default: until the client closes.
+        linger_ms: how many milliseconds, in real time, a worker keeps a waiting run in memory before parking it.
+            Default: one day.
     """
     if beside is not None:
         clock, ids, path = beside.clock, beside.ids, beside.path

@@ -150,7 +150,7 @@ class VirtualClock:
             loop.call_soon(heapq.heappop(self._timers)[2].fire)
 
     async def settle(self) -> None:
-        """Wait until all runs wait for time, for people or for a running step."""
+        """Wait until every run is waiting for a timer, a person or a running step."""
         with self.hold():
             rounds = looks = 0
             while rounds < _CALM_ROUNDS:

@@ -56,10 +56,9 @@ class Given:
 
 
 class Person:
-    """A scripted person, who answers each request with the first answer that fits.
+    """A scripted person, who answers each request with the first answer that matches.
 
-    Each answer has a `prompt`: a part of the question, a compiled pattern, or None for any question. `after` is how
-    long the person takes in virtual time. `times` is how many requests the answer is for; None means all.
+    Add answers with `approve`, `reject` and `respond`. Each returns the person, so you can chain the calls.
 
     Attributes:
         name: name of the person.
@@ -82,7 +81,15 @@ class Person:
         after: float | timedelta = 0,
         times: int | None = 1,
     ) -> Self:
-        """Approve a request after a number of seconds, or a timedelta. With a `value`, approve that instead."""
+        """Add an answer that approves matching requests.
+
+        Args:
+            prompt: a substring of the request's prompt, or a compiled pattern to search for. Default: any prompt.
+            reason: recorded with the vote.
+            value: approve this instead of the payload.
+            after: how long the person takes to answer, in virtual time: seconds, or a timedelta.
+            times: how many requests the answer applies to. None means all.
+        """
         return self._add("approve", prompt, {"reason": reason, "value": value}, after, times)
 
     def reject(
@@ -93,7 +100,7 @@ class Person:
         after: float | timedelta = 0,
         times: int | None = 1,
     ) -> Self:
-        """Reject a request after a number of seconds, or a timedelta."""
+        """Add an answer that rejects matching requests. See `approve` for the arguments."""
         return self._add("reject", prompt, {"reason": reason}, after, times)
 
     def respond(
@@ -104,7 +111,7 @@ class Person:
         after: float | timedelta = 0,
         times: int | None = 1,
     ) -> Self:
-        """Answer an input or attention request after a number of seconds, or a timedelta."""
+        """Add `value` as the answer to matching input or attention requests. See `approve` for the other arguments."""
         return self._add("respond", prompt, {"value": value}, after, times)
 
     def _add(

@@ -29,8 +29,8 @@ class Message:
     Attributes:
         name: name of the message.
         value: its value.
-        key: its key. Default: that of the first wait for this name, also in a child run.
-        after: how long after the start of the run it is sent at the earliest: seconds, or a timedelta.
+        key: its correlation key. Default: the key of the first wait for this name, including waits in child runs.
+        after: the earliest time at which it is sent, from the start of the run: seconds, or a timedelta.
     """
 
     name: str

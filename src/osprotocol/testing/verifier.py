@@ -18,16 +18,16 @@ R = TypeVar("R")
 
 
 class Verifier:
-    """`verify` with settings.
+    """`verify` with scripted people, messages, stand-ins for steps, and checks of side effects.
 
     Args:
-        people: people who answer requests by script, anew in each run.
-        messages: the messages that each run gets.
-        stand_ins: by step, a function that is called in its place. The step keeps its options and its result type.
-        max_crashes: at most so many crashes, spread evenly over the commits. Default: one at each commit.
-        reset: called before each run, to undo the effects of the one before. May be async.
-        probe: returns the effects that a run has had, such as the rows of a table; their order does not count. With it,
-            steps that are not safe to repeat are named. May be async, and needs a `reset`.
+        people: scripted people who answer requests. Their scripts restart for each run.
+        messages: the messages that each run receives.
+        stand_ins: maps steps to functions that are called instead. A step keeps its options and its result type.
+        max_crashes: the maximum number of crashes, spread evenly over the commits. Default: one at each commit.
+        reset: called before each run, to undo the side effects of the previous one. May be async.
+        probe: returns the side effects of a run, such as the rows of a table, in any order. The verifier uses it to
+            report steps that are not idempotent. May be async, and requires `reset`.
 
     Raises:
         InvalidOptionError: a setting is not valid.
@@ -71,13 +71,15 @@ class Verifier:
 async def verify(workflow: Workflow[P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
     """Check that a workflow survives replays and crashes, and return its result.
 
-    Runs it in virtual time: straight, parked at every wait, and then with a crash at each commit in turn. Its steps
-    really run, many times. For people, messages, stand-ins and your own effects, use `Verifier`.
+    Runs the workflow in virtual time: first uninterrupted, then parked at every wait, and then with a crash at each
+    commit in turn. Its steps really execute, many times. For people, messages, stand-ins and checks of side effects,
+    use `Verifier`.
 
     Raises:
         AssertionError: the result or the steps called differ, workflow code breaks a rule, or the run waits for an
-            answer that nobody gives. The message names the line.
-        RunFailedError, RunCancelledError: the run ends so, and in the same way every time.
+            answer that no script provides. The message names the line.
+        RunFailedError: the run fails, in the same way every time.
+        RunCancelledError: the run is cancelled, in the same way every time.
     """
     __tracebackhide__ = True
     return await Verifier().verify(workflow, *args, **kwargs)
