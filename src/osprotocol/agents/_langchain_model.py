@@ -42,14 +42,14 @@ def durable_model(model: Model, *, stream: bool = False, **settings: Unpack[Step
 
     Args:
         model: a chat model, for example from ``init_chat_model(name)``, also with tools, retries or fallbacks. If it is
-            durable already, it keeps the options that are not given here.
-        stream: whether `Execution.parts` receives the text while the model writes it.
+            already durable, it keeps the options that you omit here.
+        stream: whether to stream the model's text to `Execution.parts`.
         **settings: `retry`, `timeout` and `at_most_once` of the steps, as in `@step`.
 
-    Survives a crash: every answer of the model.
+    Survives a crash: each model response.
 
     Raises:
-        InvalidOptionError: it is not a chat model.
+        InvalidOptionError: `model` is not a chat model.
     """
     made: Model = with_steps(model, stream, settings)
     if made is model:

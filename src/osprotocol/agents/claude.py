@@ -51,23 +51,23 @@ async def run_claude(
     at_most_once: bool = True,
     on_message: Callable[[Message], Awaitable[None] | None] | None = None,
 ) -> ResultMessage:
-    """Run a session of Claude in a workflow until its result. While people decide about a tool, no process is needed.
+    """Run a Claude Agent SDK session in a workflow, and return its result.
 
-    The session is one step until its end, or until a tool needs an approval. Then the next step continues it, on any
-    machine.
+    The session runs as one step until it ends or a tool needs an approval. While people decide, the run needs no
+    process. The next step then resumes the session, on any machine.
 
     Args:
         ctx: the context of the workflow.
-        prompt: what Claude is asked.
-        options: of the SDK.
-        policy: rules for the tools, by name; see `consent`. The rules of Claude count too, unless a rule here names
-            the tool.
+        prompt: the prompt for Claude.
+        options: the SDK's options for the session.
+        policy: rules for the tools, by name; see `consent`. Claude's own permission rules also apply, unless a rule
+            here names the tool.
         at_most_once: if the process dies during a step, a person decides whether the step runs again. With False, it
-            runs again by itself, and so do the tools that it has used.
+            runs again automatically, which repeats the tool calls that it had already made.
         on_message: called with each message of the session, in the step.
 
-    Survives a crash: the conversation until the last completed step, what the session's tools and hooks changed in the
-    workflow's variables, and every decision of people.
+    Survives a crash: the conversation up to the last completed step, what the session's tools and hooks changed in the
+    workflow's variables, and each approval decision.
 
     Raises:
         ClaudeSDKError: the session failed, as in `query`.

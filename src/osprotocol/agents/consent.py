@@ -21,7 +21,7 @@ class Decision:
     """Whether an agent may call a tool.
 
     Attributes:
-        allowed: whether it may.
+        allowed: whether the call is allowed.
         arguments: the arguments to call the tool with. Approvers may have changed them.
         reason: why the call is not allowed, for the agent. Empty if it is allowed.
         by: the people who decided. Empty if the policy did.
@@ -58,14 +58,14 @@ async def consent(
 
     Args:
         ctx: the context of the workflow.
-        policy: rules by the names of tools, for example ``{"search": Allow(), "refund": Ask(), "*": Deny("unknown")}``,
-            where ``*`` is for all other tools. Without it, they need an approval. Or a function that takes the name and
-            the arguments and returns the rule. It runs again on replay, so it must always return the same rule.
+        policy: a mapping from tool names to rules, such as ``{"search": Allow(), "refund": Ask(), "*": Deny("no")}``.
+            ``*`` matches all other tools; without it, they need an approval. Or a function that takes the tool's name
+            and arguments and returns a rule. The function runs again on replay, so it must be deterministic.
         tool: the name of the tool.
         arguments: the arguments of the call. Must be JSON.
         edit: JSON Schema of the arguments. Approvers may then change them. Arguments that do not fit are not allowed.
 
-    Survives a crash: the request, its votes and the decision, also one for the rest of the run.
+    Survives a crash: the request, its votes and the decision, including one for the rest of the run.
 
     Raises:
         InvalidOptionError: the policy does not return a rule, or `edit` is not a JSON Schema.

@@ -44,19 +44,18 @@ class Durable(AgentMiddleware[Any, Any, Any]):
     """Makes an agent durable in a workflow: ``await ctx.host(agent.ainvoke(...))``.
 
     Each request to the model and each call of a tool is a step of the run. Tools can need an approval. Put it last in
-    the list of middleware, after those that choose a model. Outside of workflows, the agent runs as without it, but a
+    the list of middleware, after those that choose a model. Outside a workflow, it has no effect, except that a
     tool that needs an approval raises an error.
 
     Args:
         policy: rules for the tools, by name; see `consent`. Default: all tools are allowed.
-        model: options for the steps of the model.
-        tools: options for the steps of tools by name, for example ``{"pay": {"at_most_once": True}}``. ``*`` is for all
-            others.
-        agents: names of tools that run an agent with `Durable`. The calls of that agent are steps of their own.
+        model: `retry`, `timeout` and `at_most_once` for the model's steps, as a dict.
+        tools: the same options by tool name, such as ``{"pay": {"at_most_once": True}}``. ``*`` matches all others.
+        agents: names of tools that run an agent with `Durable`. That agent's calls become separate steps.
             Default: ``task``, the tool of Deep Agents.
-        stream: whether `Execution.parts` receives the text of the model while it is written.
+        stream: whether to stream the model's text to `Execution.parts`.
 
-    Survives a crash: every answer of the model, every result of a tool, and every decision of people.
+    Survives a crash: each model response, each tool result and each approval decision.
     """
 
     def __init__(

@@ -39,22 +39,23 @@ async def run_graph(
 ) -> Any:
     """Run a graph in a workflow, and return its output. Use it there instead of ``graph.ainvoke(input, config)``.
 
-    Each node, conditional edge and task is a step of the run, also in subgraphs. An ``interrupt()`` waits for a
+    Each node, conditional edge and task is a step of the run, even in subgraphs. An ``interrupt()`` waits for a
     person's input, and a breakpoint for an approval. The graph needs no checkpointer.
 
     Args:
         ctx: the context of the workflow.
         graph: a compiled graph, or an entrypoint of the functional API. It is not changed.
         input: as for ``ainvoke``.
-        config: likewise.
+        config: as for ``ainvoke``.
         at_most_once: the names of steps, such as ``pay`` or ``SUBGRAPH.pay``. After a crash in one of them, a person
             decides whether it runs again.
         **options: as for ``ainvoke``, for example `context`. The only `stream_mode` is ``values``.
 
-    Survives a crash: the result of each node, each choice of an edge, and each answer of people.
+    Survives a crash: the result of each node, each routing decision, and each answer from a person.
 
     Raises:
-        InvalidOptionError: the graph is not compiled, or an option cannot have its effect.
+        InvalidOptionError: the graph is not compiled, `stream_mode` is not ``values``, or `at_most_once` names an
+            unknown step.
     """
     if not isinstance(graph, Pregel):
         raise InvalidOptionError("run_graph.graph", f"must be a compiled graph, not {graph!r:.60}; call compile()")

@@ -40,8 +40,8 @@ async def run_agent(
 ) -> RunResult:
     """Run an agent in a workflow. Use it there instead of ``Runner.run(agent, input)``.
 
-    Each request to a model and each call of a tool is a step of the run, also after handoffs and in agents that are
-    tools. Calls that need an approval wait for people.
+    Each request to a model and each call of a tool is a step of the run, including those after handoffs and in agents
+    used as tools. Calls that need an approval wait for people.
 
     Args:
         ctx: the context of the workflow.
@@ -49,14 +49,13 @@ async def run_agent(
         input: as for `Runner.run`.
         policy: rules for the tools, as for `consent`. Without it, one person must approve each call of a tool with
             ``needs_approval``, and other tools are allowed. Only a rule that names such a tool lifts its approval.
-        model: options for the steps of models.
-        tools: options for the steps of tools by name, for example ``{"pay": {"at_most_once": True}}``. ``*`` is for all
-            others.
-        stream: whether `Execution.parts` receives the text of models while it is written.
+        model: `retry`, `timeout` and `at_most_once` for the models' steps, as a dict.
+        tools: the same options by tool name, such as ``{"pay": {"at_most_once": True}}``. ``*`` matches all others.
+        stream: whether to stream the models' text to `Execution.parts`.
         **options: as for `Runner.run`.
 
-    Survives a crash: each answer of a model, each result of a tool and what it changed in `context`, each read and
-    write of a session, and each decision of people.
+    Survives a crash: each model response, each tool result with its changes to `context`, each session read and write,
+    and each approval decision.
 
     Raises:
         InvalidOptionError: a session or a tool cannot be made durable.

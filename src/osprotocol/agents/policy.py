@@ -48,7 +48,7 @@ class Deny(Rule):
 
 
 Policy: TypeAlias = Mapping[str, Rule] | Callable[[str, Mapping[str, Any]], Rule]
-"""Rules by the names of tools, where ``*`` is for all others; or a function of a tool's name and arguments."""
+"""Rules by tool name, where ``*`` matches all other tools; or a function of a tool's name and arguments."""
 
 
 def rule_for(policy: Policy, tool: str, arguments: Mapping[str, Any]) -> Allow | Ask | Deny:

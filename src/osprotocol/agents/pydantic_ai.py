@@ -57,22 +57,21 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
     """Makes an agent durable in a workflow: ``result = await ctx.host(agent.run(prompt))``.
 
     Each request to the model and each call of a tool or an output function is a step of the run. Calls that need an
-    approval wait for people. Outside of workflows, the agent makes no steps, and such calls are deferred, as Pydantic
-    AI does it.
+    approval wait for people. Outside a workflow, the agent creates no steps, and such calls are deferred, as usual in
+    Pydantic AI.
 
     Args:
         policy: rules for the tools and output functions, as for `consent`. Without it, they are allowed. A tool that
-            asks for an approval itself needs that of one person, unless a rule names the tool.
-        model: options for the steps of the model.
-        tools: options for the steps of tools by name, for example ``{"pay": {"at_most_once": True}}``. ``*`` is for all
-            others.
-        stream: whether `Execution.parts` receives the text of the model while it is written.
+            requires approval by itself needs one person's approval, unless a rule names the tool.
+        model: `retry`, `timeout` and `at_most_once` for the model's steps, as a dict.
+        tools: the same options by tool name, such as ``{"pay": {"at_most_once": True}}``. ``*`` matches all others.
+        stream: whether to stream the model's text to `Execution.parts`.
         models: as in `pydantic_ai.durable_exec.BaseDurabilityCapability`.
-        event_stream_handler: as there. Each event of a tool becomes a step.
+        event_stream_handler: as in `BaseDurabilityCapability`. Each tool event becomes a step.
         name: the name of the agent in the names of its steps. Default: the agent's own.
 
-    Survives a crash: each answer of the model, each result of a tool with its changes to `deps` and to the usage, and
-    each decision of people.
+    Survives a crash: each model response, each tool result with its changes to `deps` and to the usage, and each
+    approval decision.
     """
 
     engine_spec = DurabilityEngineSpec(
