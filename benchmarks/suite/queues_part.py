@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import ExitStack
 from typing import NamedTuple
-from typing import NamedTuple
 
 from suite import environments, phases, relay, report, servers
 from suite.figures import Figure
