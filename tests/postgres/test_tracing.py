@@ -1,5 +1,6 @@
-"""Traces on PostgreSQL: the tests of tests/tracing, and starts in the caller's transaction."""
+"""Traces on PostgreSQL: those tests of tests/tracing that depend on the store, and starts in the caller's transaction."""
 
+# ruff: noqa: F811 - a fixture is imported
 from __future__ import annotations
 
 from collections import Counter
@@ -13,9 +14,17 @@ from osprotocol import connect
 from tests.postgres.clock import SharedClock
 from tests.postgres.harness import PostgresHarness, empty_databases
 from tests.postgres.server import Server
-from tests.tracing.recording import Recording, span
-from tests.tracing.test_runs import *  # noqa: F403
-from tests.tracing.test_runs import child, of_child
+from tests.tracing.recording import Recording, span, traces  # noqa: F401
+from tests.tracing.test_runs import (  # noqa: F401
+    child,
+    of_child,
+    test_a_repeated_start_exports_nothing,
+    test_a_retry_or_fork_begins_a_trace_with_a_link,
+    test_a_run_is_one_trace_across_parks_and_a_week,
+    test_a_worker_begins_the_trace_for_a_starter_without_provider,
+    test_each_chapter_begins_a_trace_with_a_link,
+    test_each_tick_of_a_schedule_begins_a_trace,
+)
 
 
 @pytest.fixture(scope="module")

@@ -1,9 +1,10 @@
-"""The trace of a run. tests/postgres/test_tracing.py repeats these tests on PostgreSQL."""
+"""The trace of a run. tests/postgres/test_tracing.py repeats some of these tests on PostgreSQL."""
 
 # ruff: noqa: F811 - a fixture is imported, because tests in several folders use it
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 from collections import Counter
 from datetime import timedelta
@@ -20,6 +21,7 @@ from sqlalchemy import create_engine
 from sqlalchemy.orm import sessionmaker
 
 from osprotocol import Context, Retry, RunOptions, connect, current_step, step, task, testing, workflow
+from osprotocol.cli.json_log import to_line
 from tests.served import Served
 from tests.tracing.recording import Recording, span, traces  # noqa: F401
 
@@ -259,6 +261,17 @@ async def test_a_transactional_step_has_a_span(opened: Any, traces: Recording, t
         await (await booking.start()).result
     database.dispose()
     assert traces.paths["start t.booking > step book > insert"] == 1
+
+
+async def test_a_json_log_line_names_the_span_of_its_step(opened: Any, traces: Recording) -> None:
+    @task(name="t.logging")
+    async def logs() -> str:
+        return to_line(logging.makeLogRecord({"msg": "paid", "run_id": "r"}))
+
+    async with opened():
+        line = json.loads(await (await logs.start()).result)
+    [context] = [one.context for one in traces.spans if one.name.startswith("step ")]
+    assert (int(line["trace_id"], 16), int(line["span_id"], 16)) == (context.trace_id, context.span_id)
 
 
 async def test_a_cancelled_step_is_no_error(opened: Any, traces: Recording) -> None:

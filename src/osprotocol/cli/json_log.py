@@ -20,7 +20,7 @@ from osprotocol._values.redaction import MASK, is_secret_field, redact_text
 from osprotocol.cli import output
 
 _NOT_FIELDS = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "color_message", "is_alert"}
-_OWN_FIELDS = ("time", "level", "logger", "error_class", "stack", "trace_id", "span_id")
+_OWN_FIELDS = ("time", "level", "logger", "error_class", "stack")
 _MAX_DEPTH = 10
 _MAX_ITEMS = 1_000
 
@@ -38,7 +38,8 @@ def to_line(record: logging.LogRecord) -> str:
             fields[f"extra_{name}" if name in _OWN_FIELDS else name] = value
     tracer = current_tracer() if "run_id" in fields and not hasattr(record, "is_alert") else None
     if tracer is not None and (context := tracer.current_context()) is not None:
-        fields["trace_id"], fields["span_id"] = context.split("-")[1:3]
+        _, trace_id, span_id, *_ = context.split("-")
+        fields |= {} if "trace_id" in fields else {"trace_id": trace_id, "span_id": span_id}
     stack = record.exc_text
     if record.exc_info and record.exc_info[0] is not None:
         fields["error_class"] = record.exc_info[0].__name__
