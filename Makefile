@@ -163,5 +163,5 @@ lock: ## Write constraints.txt again, from the newest versions
 	@bash .ci/lock
 
 clean: ## Remove the environment, caches and built packages
-	rm -rf $(VENV) .lab .site .agents .django build dist .hypothesis .mypy_cache .pytest_cache .ruff_cache .import_linter_cache
+	rm -rf $(VENV) .python .lab .site .agents .django build dist .hypothesis .mypy_cache .pytest_cache .ruff_cache .import_linter_cache
 	find src tests examples benchmarks -name __pycache__ -type d -prune -exec rm -rf {} + 2>/dev/null || true

@@ -18,6 +18,7 @@ set -e
 mount -t tmpfs image "$0" && cd "$0" && mkdir upper work root
 mount -t overlay image -o lowerdir=/,upperdir=upper,workdir=work root
 mount --rbind /dev root/dev && mount -t proc proc root/proc && mount -t tmpfs tmp root/tmp
+mkdir -p "root$1" && mount --bind -o ro "$1" "root$1"
 for file in resolv.conf hosts; do rm -f root/etc/$file; cat /etc/$file > root/etc/$file; done
 echo mounted && cat
 """
@@ -38,13 +39,13 @@ class Image:
         self.variables = {"PATH": f"{_BASE}/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8"}
 
     def __enter__(self):
-        words = ["unshare", "--mount", "sh", "-c", _MOUNT, self._folder]
+        words = ["unshare", "--mount", "sh", "-c", _MOUNT, self._folder, sys.base_prefix]
         self._holder = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         if not self._holder.stdout.readline():
             self.__exit__()
             raise PermissionError("cannot mount an overlay in a new namespace")
         self.root = Path(f"/proc/{self._holder.pid}/root{self._folder}/root")
-        for folder in _PYTHON.resolve().parents:  # in the base image, every user can run Python
+        for folder in Path(sys.base_prefix).parents:  # in the base image, every user can run Python
             inside = self.path(folder)
             inside.chmod(inside.stat().st_mode | 0o005)
         self.run(_PYTHON, "-m", "venv", _BASE)
