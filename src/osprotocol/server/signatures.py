@@ -8,6 +8,7 @@ import hashlib
 import hmac
 from collections.abc import Callable, Mapping
 
+from osprotocol._encodings import as_utf8
 from osprotocol._services.webhooks.endpoints import SECRET_PREFIX
 from osprotocol._values.json import decode_or
 from osprotocol.errors import InvalidOptionError, InvalidSignatureError
@@ -30,7 +31,8 @@ def _stripe(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, 
     at = next((value for name, _, value in parts if name.strip() == "t"), "")
     expected = hmac.new(secret.encode(), f"{at}.".encode() + body, hashlib.sha256).hexdigest()
     _match((expected,), [value for name, _, value in parts if name.strip() == "v1"])
-    return str(decode_or(body.decode("utf-8", "replace"), dict, {}).get("id") or _digest(body)), _seconds(at)
+    event = decode_or(as_utf8(body).decode("utf-8", "replace"), dict, {})
+    return str(event.get("id") or _digest(body)), _seconds(at)
 
 
 def _github(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, None]:

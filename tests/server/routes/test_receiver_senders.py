@@ -42,6 +42,8 @@ MULTIPART = (
         (b'{"a": "b=c"}', FORM, {"a": "b=c"}),
         ('\ufeff"ü"'.encode(), "application/json", "ü"),
         ('"ü"'.encode("utf-16"), "", "ü"),
+        (b"\xef\xbb\xbfa=1", FORM, {"a": "1"}),
+        (b"payload=%EF%BB%BF%7B%7D", FORM, {}),
         ('"ü"'.encode(), "application/json; charset=latin-1", "ü"),
         ('"ü"'.encode("latin-1"), "application/json; charset=latin-1", "ü"),
         (
@@ -59,6 +61,7 @@ def test_a_body_is_read(body: bytes, kind: str, value: Any) -> None:
     ("body", "kind", "problem"),
     [
         (b'{"a": "b=c"', FORM, "is not JSON"),
+        (b'\xef\xbb\xbf{"a": "b=c"', FORM, "is not JSON"),
         (b"payload=%7B", FORM, "is not JSON"),
         (b"a=1", "application/json", "is not JSON"),
         (b"a=%F6", FORM, "charset 'utf-8'"),
@@ -137,12 +140,12 @@ async def test_github_repeats_by_its_id_or_by_the_signed_body() -> None:
         assert [(await from_github(made, "push", id, {"n": n})).json()["runs"] for id, n in sent] == [1, 0, 0, 1]
 
 
-@pytest.mark.parametrize("scheme", ["stripe", "standard"])
-async def test_a_repeat_with_another_body_is_acknowledged(scheme: str) -> None:
+@pytest.mark.parametrize(("scheme", "encoding"), [("stripe", "utf-8"), ("stripe", "utf-8-sig"), ("standard", "utf-8")])
+async def test_a_repeat_with_another_body_is_acknowledged(scheme: str, encoding: str) -> None:
     async with world() as made:
         await made.services.receivers.set(Receiver("shop", scheme, SECRET, None, echo.name), by="root")
         for pending, runs in ((2, 1), (1, 0)):
-            body = json.dumps({"id": "evt_1", "pending_webhooks": pending}).encode()
+            body = json.dumps({"id": "evt_1", "pending_webhooks": pending}).encode(encoding)
             assert (await post(made, "/webhooks/shop", body, SIGN[scheme](body, now_of(made)))).json() == {"runs": runs}
         assert await results(made) == [{"id": "evt_1", "pending_webhooks": 2}]
 
@@ -157,6 +160,7 @@ async def test_an_event_that_does_not_fit_is_acknowledged_recorded_and_can_be_se
         answer = await post(made, "/webhooks/shop", body, stripe(body, now_of(made)))
         assert (answer.status_code, reason in answer.json()["skipped"]) == (200, True)
         assert "skipped delivery 'evt_1' of event 'paid'" in caplog.text
+        assert "resend it from the service" in caplog.text
         async with made.http("admin") as http:
             entries = (await http.get("/api/v1/audit")).json()["items"]
         assert [one["detail"]["delivery"] for one in entries if one["action"] == "receiver.skip"] == ["evt_1"]

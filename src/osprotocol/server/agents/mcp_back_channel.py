@@ -18,6 +18,7 @@ from starlette.datastructures import MutableHeaders
 from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from osprotocol._encodings import as_utf8
 from osprotocol._ids import Ids
 from osprotocol._tasks import cancel_all
 from osprotocol._values.parsing import parse
@@ -57,7 +58,7 @@ class BackChannels:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Take an answer, or pass the request on."""
         request = Request(scope, receive)
-        body = await request.body()
+        body = as_utf8(await request.body())
         unread: list[Message] = [{"type": "http.request", "body": body}]
 
         async def receive_again() -> Message:

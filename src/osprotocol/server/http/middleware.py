@@ -12,6 +12,7 @@ import ipaddress
 import logging
 import re
 from collections.abc import Iterable
+from contextlib import AsyncExitStack
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -29,6 +30,7 @@ from osprotocol.errors import EngineClosedError, LimitExceededError, NotPermitte
 from osprotocol.server.auth import csrf
 from osprotocol.server.auth.permissions import Permission
 from osprotocol.server.http.problems import error_response, http_problem
+from osprotocol.server.http.spool import Spool, SpooledBody, SpoolFullError
 from osprotocol.server.http.trace_headers import joining_trace
 from osprotocol.server.inbound.access import is_expected
 from osprotocol.server.settings import ServerSettings
@@ -44,7 +46,7 @@ WEBHOOK_BODY_BYTES = 50 * 1_048_576
 _LARGE_BODY_PERMISSIONS = (Permission.START, Permission.RESPOND, Permission.STEER)
 SMALL_BYTES = 65_536
 ARRIVING_BYTES = 64 * 1_048_576
-"""The limit on all bodies still being received, whose senders are not yet authenticated. Small bodies are exempt."""
+"""The limit on all bodies arriving in memory, whose senders are not yet authenticated. Small bodies are exempt."""
 REQUEST_S = 30.0
 MAX_HEADERS = 100
 MAX_HEADER_BYTES = 32_768
@@ -89,6 +91,7 @@ class SecurityMiddleware:
         self._security_headers = _security_headers(secure=self._public.scheme == "https")
         self._arriving_bytes = 0
         self._large_body_lock = asyncio.Lock()
+        self._spool = Spool()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Forward or reject a request."""
@@ -106,10 +109,10 @@ class SecurityMiddleware:
         if scope["method"] in csrf.SAFE_METHODS:
             scope[ON_DISCONNECT] = outgoing.abandon
         try:
-            async with timeout:
+            async with timeout, AsyncExitStack() as cleanup:
                 rejection = self._rejection_of(scope)
                 if rejection is None:
-                    body = await self._read_body(scope, receive)
+                    body = await self._read_body(scope, receive, cleanup)
                     rejection = body if isinstance(body, Response) else _body_rejection_of(scope, body)
                     if rejection is None and isinstance(body, bytes):
                         with joining_trace(scope):
@@ -135,7 +138,7 @@ class SecurityMiddleware:
 
     # ------------------------------------------------------------------ reading
 
-    async def _read_body(self, scope: Scope, receive: Receive) -> bytes | Response:
+    async def _read_body(self, scope: Scope, receive: Receive, cleanup: AsyncExitStack) -> bytes | Response:
         """Read the whole body within its size limit, or return the response that rejects it."""
         declared = Headers(scope=scope).get("content-length", "0")
         if not declared.isdecimal() or not declared.isascii():
@@ -147,6 +150,7 @@ class SecurityMiddleware:
             )
         parts: list[bytes] = []
         size = counted = 0
+        spooled: SpooledBody | None = None
         try:
             while True:
                 message = await receive()
@@ -158,20 +162,27 @@ class SecurityMiddleware:
                     max_bytes = await self._max_body_bytes(scope)
                 if size > max_bytes:
                     return error_response(LimitExceededError("body of the request", size, "BODY_BYTES", max_bytes))
-                is_counted = not scope.get(_HOLDS_LARGE_LOCK)
+                if spooled is None and max_bytes == WEBHOOK_BODY_BYTES:  # its signature covers the whole body
+                    spooled = SpooledBody(self._spool, cleanup)
+                    spooled.append(b"".join(parts))
+                    self._arriving_bytes -= counted
+                    parts, counted = [], 0
+                is_counted = spooled is None and not scope.get(_HOLDS_LARGE_LOCK)
                 if is_counted:
                     counted += len(part)
                     self._arriving_bytes += len(part)
                 if size > SMALL_BYTES and is_counted and self._arriving_bytes > ARRIVING_BYTES:
                     return http_problem(503, "too many large requests at the same time", {"Retry-After": "1"})
-                parts.append(part)
+                (parts if spooled is None else spooled).append(part)
                 if not message.get("more_body", False):
-                    return b"".join(parts)
+                    return b"".join(parts) if spooled is None else await spooled.read()
+        except SpoolFullError as error:
+            return http_problem(503, str(error), {"Retry-After": "1"})
         finally:
             self._arriving_bytes -= counted
 
     async def _max_body_bytes(self, scope: Scope) -> int:
-        """Return the maximum body size of a request, which depends on its token. A large one takes the lock."""
+        """Return the maximum body size of a request, which depends on its token. The API's large ones lock."""
         request = Request(scope)
         if scope["path"].startswith("/webhooks/"):
             services, token = request.app.state.shared.services, request.query_params.get("token", "")
@@ -233,7 +244,7 @@ class SecurityMiddleware:
         raise NotPermittedError(
             f"a request for host {(hosts or [''])[0][:80]!r}",
             "use this server",
-            "if that is a name of the server, start it with --allow-host",
+            "if that is a name of the server, start it with --public-url URL, or add --allow-host NAME",
         )
 
     def _is_own_host(self, scope: Scope, name: str, port: int | None) -> bool:

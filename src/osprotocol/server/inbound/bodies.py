@@ -6,12 +6,14 @@ import base64
 import binascii
 import json
 import re
+from codecs import BOM_UTF8
 from collections.abc import Iterable
 from contextlib import suppress
 from email import message_from_bytes, policy
 from email.message import Message
 from typing import Any, Final
 
+from osprotocol._encodings import BYTE_ORDER_MARK
 from osprotocol._values.parsing import parse
 from osprotocol.errors import InvalidValueError
 
@@ -35,6 +37,7 @@ def read_body(body: bytes, content_type: str) -> Any:
     kind, charset = header.get_content_type(), header.get_content_charset()
     if kind == _MULTIPART and b"--" + (header.get_boundary() or "").encode() in body and header.get_boundary():
         return _form(_multipart_fields(body, content_type))
+    body = body.removeprefix(BOM_UTF8)
     try:
         return parse(_json_text(body, charset), "body")
     except InvalidValueError:
@@ -103,6 +106,7 @@ def _form(fields: Iterable[tuple[str, Any]]) -> Any:
         values_by_name.setdefault(name, []).append(value)
     form = {name: all if len(all) > 1 or name.endswith("[]") else all[0] for name, all in values_by_name.items()}
     payload = form.get("payload")
-    if len(form) == 1 and isinstance(payload, str) and payload.lstrip().startswith(("{", "[")):
-        return parse(payload, "field payload")
+    text = payload.removeprefix(BYTE_ORDER_MARK) if isinstance(payload, str) else ""
+    if len(form) == 1 and text.lstrip().startswith(("{", "[")):
+        return parse(text, "field payload")
     return form

@@ -82,7 +82,8 @@ async def receive_webhook(name: str, here: Here, request: Request, envelope: Env
     """Receive JSON or a form from another service, signed with the receiver's secret. A repeat counts once."""
     receiver, body, headers = await here.services.receivers.find(name), await request.body(), request.headers
     now_s = here.services.clock.now() // US_PER_S
-    signed_id = check_signature(receiver.scheme, receiver.secret, headers, body, now_s)
+    check = partial(check_signature, receiver.scheme, receiver.secret, headers, body, now_s)
+    signed_id = await _convert(len(body), check)
     value = await _read(request)
     if (response := handshake_response(request, value)) is not None:
         return response
@@ -171,7 +172,11 @@ async def _has_run(here: ScopedState, workflow: str, key: str, labels: dict[str,
 async def _skip(here: ScopedState, receiver: Receiver, delivery: _Delivery, reason: str) -> Skipped:
     """Acknowledge an event that does not fit, and record it. Its id stays unused, so it can be sent again."""
     await here.services.receivers.record_skipped(receiver.name, delivery.id, delivery.event, reason)
-    _log.warning("receiver %s skipped delivery %r of event %r: %s", receiver.name, delivery.id, delivery.event, reason)
+    _log.warning(
+        "receiver %s skipped delivery %r of event %r: %s. Its body is not stored; "
+        "if you want it, correct the workflow or the receiver, and resend it from the service",
+        *(receiver.name, delivery.id, delivery.event, reason),
+    )
     return Skipped(runs=0, skipped=reason)
 
 
