@@ -6,6 +6,7 @@ import inspect
 import logging
 import os
 import signal
+import socket
 from collections.abc import Generator, Iterator
 from functools import cache
 from pathlib import Path
@@ -128,6 +129,14 @@ def _commands_built_once() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(typer.main, "get_command", cache(typer.main.get_command))
         yield
+
+
+@pytest.fixture
+def closed_port() -> Iterator[int]:
+    """A port on loopback that refuses connections: the test holds it, and does not listen."""
+    with socket.socket() as held:
+        held.bind(("127.0.0.1", 0))
+        yield held.getsockname()[1]
 
 
 @pytest.fixture

@@ -10,14 +10,14 @@ from tests.cli.conftest import Osp
 
 pytestmark = pytest.mark.slow
 
-MAIL = "smtp://ann:hunter2@127.0.0.1:9?from=runs@example.org"
+MAIL = "smtp://ann:hunter2@127.0.0.1:{port}?from=runs@example.org"
 
 
 @pytest.fixture
-def mail(monkeypatch: pytest.MonkeyPatch) -> None:
+def mail(monkeypatch: pytest.MonkeyPatch, closed_port: int) -> None:
     """A mail server at which nobody listens."""
-    monkeypatch.setenv("OSP_CHANNEL_MAIL", MAIL)
-    monkeypatch.setenv("OSP_CHANNEL_PHONE", "ntfy://127.0.0.1:9/{to}")
+    monkeypatch.setenv("OSP_CHANNEL_MAIL", MAIL.format(port=closed_port))
+    monkeypatch.setenv("OSP_CHANNEL_PHONE", f"ntfy://127.0.0.1:{closed_port}/{{to}}")
 
 
 def test_addresses_are_chosen_listed_and_removed(osp: Osp, mail: None) -> None:
@@ -32,7 +32,7 @@ def test_addresses_are_chosen_listed_and_removed(osp: Osp, mail: None) -> None:
 
 
 def test_a_test_says_why_nothing_arrived(osp: Osp, mail: None) -> None:
-    """Exit code 1; nobody listens on port 9 here."""
+    """Exit code 1."""
     osp("user", "add", "ann", "--reach", "mail=ann@example.org")
     said = osp("reach", "ann", "--test")
     assert (said.code, "Connection refused" in said.out, "hunter2" in said.out + said.err) == (1, True, False)
@@ -65,9 +65,9 @@ def test_what_cannot_be_an_address_is_refused(osp: Osp, mail: None, words: tuple
     assert (said.code, said.out, len(said.err.splitlines()), told in said.err) == (2, "", 1, True)
 
 
-def test_a_channel_can_be_in_a_file(osp: Osp, monkeypatch: pytest.MonkeyPatch, folder: Path) -> None:
+def test_a_channel_can_be_in_a_file(osp: Osp, monkeypatch: pytest.MonkeyPatch, folder: Path, closed_port: int) -> None:
     """A container gets its secrets like that."""
-    (folder / "secret").write_text(f"{MAIL}\n")
+    (folder / "secret").write_text(MAIL.format(port=closed_port) + "\n")
     monkeypatch.setenv("OSP_CHANNEL_TEAM_MAIL_FILE", str(folder / "secret"))
     assert osp("user", "add", "ann", "--reach", "team-mail=ann@example.org").code == 0
 

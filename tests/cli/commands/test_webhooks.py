@@ -27,9 +27,9 @@ def test_a_webhook_is_added_listed_switched_and_removed(osp: Osp) -> None:
     assert osp("webhook", "remove", "ci").code == 4
 
 
-def test_a_test_message_says_why_it_was_not_accepted(osp: Osp) -> None:
-    """Exit code 1; nobody listens on port 9 here."""
-    osp("webhook", "add", "ci", "http://127.0.0.1:9/", "--private")
+def test_a_test_message_says_why_it_was_not_accepted(osp: Osp, closed_port: int) -> None:
+    """Exit code 1."""
+    osp("webhook", "add", "ci", f"http://127.0.0.1:{closed_port}/", "--private")
     said = osp("webhook", "test", "ci")
     assert (said.code, said.out.startswith("ci: no answer (")) == (1, True)
     assert osp("webhook", "test", "none").code == 4

@@ -93,9 +93,10 @@ async def test_a_password_is_not_sent_without_encryption(tmp_path: Path) -> None
         assert problem == "the mail server offers no encryption, so the password was not sent"
 
 
-async def test_nobody_listens(tmp_path: Path) -> None:
+async def test_nobody_listens(tmp_path: Path, closed_port: int) -> None:
     async with opened(tmp_path) as services:
-        problem = await sent(Channels([settings("smtp://127.0.0.1:9?from=runs@example.org")], services), letter())
+        down = settings(f"smtp://127.0.0.1:{closed_port}?from=runs@example.org")
+        problem = await sent(Channels([down], services), letter())
         assert problem == "no connection to the mail server (Connection refused)"
 
 
@@ -164,10 +165,10 @@ async def test_a_url_that_cannot_work_is_refused_without_being_repeated(tmp_path
         assert "hunter2" not in str(raised.value)
 
 
-async def test_a_test_tells_what_came_of_each_address(tmp_path: Path) -> None:
+async def test_a_test_tells_what_came_of_each_address(tmp_path: Path, closed_port: int) -> None:
     async with opened(tmp_path) as services, MailServer() as server:
         tried = list[tuple[str, bool]]()
-        down = settings("smtp://127.0.0.1:9?from=runs@example.org", "down")
+        down = settings(f"smtp://127.0.0.1:{closed_port}?from=runs@example.org", "down")
         channels = Channels([settings(server.url), down], services, lambda channel, ok: tried.append((channel, ok)))
         results = await channels.test([ANN, ANN.model_copy(update={"channel": "down"})])
         assert [one.ok for one in results] == [True, False]

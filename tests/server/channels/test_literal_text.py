@@ -21,7 +21,7 @@ from osprotocol.server.channels.markup import break_markup, escape_markdown
 from osprotocol.server.channels.messages import Listing, NotificationMessage
 from tests.server.channels.test_channels import LINK, letter, settings
 
-SMTP = "smtp://127.0.0.1:9?from=runs@example.org"
+SMTP = "smtp://mail.invalid?from=runs@example.org"
 ENCODED = "=?utf-8?q?Acme=0D=0AReply-To:_x@example.org?="
 PARTS = [ENCODED, "=?utf-8?b?DQpCY2M6IHg=?=", "=?", "?=", "\r\n", "\n", "\x85", "\u2028", "Bcc: x", "é", "x" * 80, ";"]
 
@@ -47,7 +47,7 @@ def test_only_one_plain_address_gets_mail(to: str) -> None:
 
 def test_the_name_of_the_sender_adds_no_header() -> None:
     with pytest.raises(InvalidOptionError, match="has no sender"):
-        Mail(settings("smtp://127.0.0.1:9?from==?utf-8?q?A=0D=0ABcc=3A_x?= <runs@example.org>"))
+        Mail(settings("smtp://mail.invalid?from==?utf-8?q?A=0D=0ABcc=3A_x?= <runs@example.org>"))
 
 
 # ---------------------------------------------------------------------------- chats
