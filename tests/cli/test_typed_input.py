@@ -48,9 +48,16 @@ def test_a_broken_json_file_is_an_error_with_line_and_column(word, text, tmp_pat
         input_of([word.format(tmp_path / "in.JSON")], TOPIC, "input")
 
 
-def test_a_json_file_is_text_only_for_a_named_argument(tmp_path):
-    (tmp_path / "in.json").write_text('{"subject": 1}\n')
-    assert input_of([f"topic=@{tmp_path}/in.json"], TOPIC, "input") == {"topic": '{"subject": 1}'}
+@pytest.mark.parametrize("text", ['{"subject": 1}', "[1, 2]", '{"topics": ["a", "b"]}'])
+def test_a_json_file_that_names_no_argument_is_text_as_released_with_a_note(text, tmp_path, capsys):
+    (tmp_path / "in.json").write_text(f"{text}\n")
+    assert input_of([f"@{tmp_path}/in.json"], TOPIC, "input") == {"topic": text}
+    assert "has no field 'topic'" in capsys.readouterr().err
+
+
+def test_a_json_file_with_a_misspelt_name_is_text_only_for_a_named_argument(tmp_path):
+    (tmp_path / "in.json").write_text('{"topik": "a"}\n')
+    assert input_of([f"topic=@{tmp_path}/in.json"], TOPIC, "input") == {"topic": '{"topik": "a"}'}
     with pytest.raises(CommandError, match="to pass the file as text, use topic=@"):
         input_of([f"@{tmp_path}/in.json"], TOPIC, "input")
 
@@ -112,3 +119,9 @@ def test_a_file_in_a_package_is_a_target(osp, folder, line):
     (folder / "src/shop/jobs/daily.py").write_text(code)
     assert "shop" not in sys.modules
     assert osp("run", "src/shop/jobs/daily.py", "--quiet").out == "tea\n"
+
+
+def test_roles_and_schemes_may_have_any_letter_case(osp, monkeypatch):
+    assert osp("user", "add", "ann", "--role", "Approver").out == "ann is approver\n"
+    pipe(monkeypatch, b"secret\n")
+    assert osp("receiver", "add", "hub", "--scheme", "GitHub", "--key", "a", "--json").lines[0]["scheme"] == "github"

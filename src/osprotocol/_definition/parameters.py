@@ -14,6 +14,7 @@ from typing_extensions import TypedDict
 from osprotocol._values.annex import Annexed, annex_of, notes_in, without_annex
 from osprotocol._values.binary import with_any_bytes
 from osprotocol._values.codec import EXACT, Codec, Report
+from osprotocol._values.durations import with_iso_durations
 from osprotocol._values.ignored import ignored_fields
 from osprotocol._values.json import digest, encode
 from osprotocol._values.kinds import kind_of
@@ -171,7 +172,16 @@ class Parameters:
         Raises:
             InvalidValueError: the object does not match the parameters.
         """
-        return self._arguments(self._codec.load(encode(fields)))
+        return self._arguments(self._load_given(fields))
+
+    def _load_given(self, fields: Any) -> dict[str, Any]:
+        """Load the JSON of an outside caller, who may write a duration as ``"2h"``."""
+        try:
+            return self._codec.load(encode(fields))
+        except InvalidValueError:
+            if (rewritten := with_iso_durations(fields, self.schema or {})) == fields:
+                raise
+        return self._codec.load(encode(rewritten))
 
     def _read_bare(self, value: dict[str, Any] | None) -> Arguments | None:
         """Read a value as the only argument; return None if it looks like a mistake in a named argument instead.
@@ -184,7 +194,7 @@ class Parameters:
         if declared and name not in declared and isinstance(given.get(name), dict) and self._takes_empty_object():
             return None
         try:
-            values = self._codec.load(encode({name: value}))
+            values = self._load_given({name: value})
         except InvalidValueError:
             if (given.keys() - {name}) & declared.keys():
                 raise

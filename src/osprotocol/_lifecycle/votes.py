@@ -34,9 +34,11 @@ from osprotocol._lifecycle.eligibility import (
 from osprotocol._lifecycle.eligibility import identity as identity
 from osprotocol._lifecycle.policy import with_starters
 from osprotocol._lifecycle.rules import Handed, escalates_at, parse_rules, text_of
-from osprotocol._lifecycle.schema import Strictness, problems_in
+from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.transition import Transition
+from osprotocol._values.annex import annex_of
+from osprotocol._values.durations import with_iso_durations
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import is_large, placeholder_for
 from osprotocol.errors import (
@@ -245,27 +247,36 @@ def respond(transition: Transition, command: Respond) -> None:
     if ready is None:
         return
     request = _escalate_if_due(transition, ready[0])
-    slot = _voter_slot(transition, request, command)
+    slot, answer = _voter_slot(transition, request, command), command.answer
     if request.kind == "attention":
         if len(command.answer) > _limits.PAYLOAD_BYTES:
             size = len(command.answer)
             raise LimitExceededError("answer to an attention request", size, "PAYLOAD_BYTES", _limits.PAYLOAD_BYTES)
         _check_attention_answer(transition, request, decode(command.answer))
     elif request.schema is not None:
-        # Workflow code always has a type, even if an earlier release stored its schema without marking that.
-        strictness = Strictness.WHOLE if request.position is None else Strictness.TYPE
-        problems = problems_in(decode(command.answer), decode(request.schema), strictness)
-        if problems:
-            raise InvalidAnswerError(transition.state.id, request.id, problems)
-    _close_with_answer(
-        transition, request, _response_record(transition, slot, command.by, None, None), command.answer, {}
-    )
+        answer = _checked_answer(transition, request, request.schema, answer)
+    _close_with_answer(transition, request, _response_record(transition, slot, command.by, None, None), answer, {})
     if spending.is_for_budget(request):
         spending.raise_budget(transition, request, decode(command.answer))
     if request.kind == "attention" and _action(decode(command.answer)) == "accept":
         payload = decode(request.payload)
         transition.emit("record.accepted", {"by": command.by}, payload["key"], payload["accept"]["name"])
         transition.events[-1] = transition.events[-1]._replace(digest=payload["accept"]["digest"])
+
+
+def _checked_answer(transition: Transition, request: RequestState, schema_json: str, answer: str) -> str:
+    """Return the answer to store. If only durations such as ``"2h"`` keep it from fitting, they become ISO 8601."""
+    # Workflow code always has a type, even if an earlier release stored its schema without marking that.
+    strictness = Strictness.WHOLE if request.position is None else Strictness.TYPE
+    value, schema = decode(answer), decode(schema_json)
+    problems = problems_in(value, schema, strictness)
+    # A large answer is already stored under its digest.
+    if problems and isinstance(schema, dict) and schema.get(FROM_TYPE) is True and not is_large(answer):
+        value = with_iso_durations(value, schema)
+        answer, problems = encode(value) + annex_of(answer), problems_in(value, schema, strictness)
+    if problems:
+        raise InvalidAnswerError(transition.state.id, request.id, problems)
+    return answer
 
 
 def deliver(transition: Transition, command: Deliver) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta, tzinfo
+from difflib import get_close_matches
 from typing import Any, cast
 
 from osprotocol import _limits
@@ -28,6 +29,8 @@ from osprotocol.protocol.retry import Retry
 _JSON_NUMBER = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?")
 _ISO = re.compile(r"\d{4}-\d\d-\d\d(\Z|T)|\d\d:\d\d(:|\Z)")
 _DIGITS = 9
+_MISSPELT = 0.75
+"""How alike two names are, from 0 to 1, if one is a mistake for the other."""
 
 
 def duration(text: str, option: str) -> timedelta:
@@ -297,13 +300,23 @@ def _value_of(word: str, only: str | None, schema: dict[str, Any], what: str) ->
     if text.lstrip()[:1] == "{" and (not is_text or _names_any(text, schema["properties"])):
         return dict(named(parse(text, what), schema))
     if is_text and is_file_of_json:
-        if not isinstance(value := parse(text, what), str):
-            advice = f"to pass the file as text, use {only}={word}"
-            raise CommandError(f'{what}: {word[1:]} must be an object such as {{"{only}": "..."}}; {advice}', "input")
-        return {str(only): value}
+        return {str(only): _text_in_json_file(word, text, str(only), what)}
     if only is None:
         raise CommandError(f"{what}: use key=value pairs or a JSON object: {wanted(schema)}", "input")
     return {only: value_for(text, kind, what, schema)}
+
+
+def _text_in_json_file(word: str, text: str, name: str, what: str) -> str:
+    """The argument in a JSON file that does not name it: the file's text, as released, unless the name is misspelt."""
+    value = parse(text, what)
+    if isinstance(value, str):
+        return value
+    if isinstance(value, dict) and len(value) == 1 and isinstance(next(iter(value.values())), str):
+        for key in get_close_matches(name, value, cutoff=_MISSPELT):
+            advice = f"to pass the file as text, use {name}={word}"
+            raise CommandError(f"{what}: {word[1:]} has {key!r}, not {name!r}; correct it, or, {advice}", "input")
+    say(f"{word[1:]} has no field {name!r}, so its whole text is that argument")
+    return text
 
 
 def _names_any(text: str, names: Mapping[str, Any]) -> bool:

@@ -243,12 +243,12 @@ def _reserve_account(transaction: Transaction, key: int, address: str) -> None:
 
 
 def check_roles(roles: Iterable[str]) -> tuple[str, ...]:
-    """Return roles without duplicates, in the order of `ROLES`.
+    """Return roles in lower case and without duplicates, in the order of `ROLES`.
 
     Raises:
         InvalidOptionError: a role is unknown, or there are none.
     """
-    requested = {str(role) for role in roles}
+    requested = {str(role).lower() for role in roles}
     unknown = sorted(requested - set(ROLES))
     if unknown or not requested:
         problem = f"{unknown[0][:_SHOWN_CHARACTERS]!r} is not a role" if unknown else "at least one is required"

@@ -35,7 +35,10 @@ async def audit_export(
     format: Annotated[
         Literal["ndjson", "csv"],
         typer.Option(
-            "--format", case_sensitive=False, help="ndjson has a line for each request, csv a row for each vote."
+            "--format",
+            metavar="FORMAT",
+            case_sensitive=False,
+            help="ndjson has a line for each request, csv a row for each vote.",
         ),
     ] = "ndjson",
     delimiter: Annotated[

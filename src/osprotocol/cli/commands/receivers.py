@@ -56,8 +56,9 @@ async def receiver_add(
     from osprotocol._services.webhooks.receivers import Receiver
     from osprotocol.server.signatures import SCHEMES, key_of
 
-    if scheme not in SCHEMES:
+    if scheme.lower() not in SCHEMES:
         raise CommandError(f"--scheme: must be one of {', '.join(SCHEMES)}, not {scheme!r}")
+    scheme = scheme.lower()
     if (key is None) == (start is None):
         raise CommandError("use --key PATH to send messages, or --start WORKFLOW to start runs")
     workflow = load_workflow(start).name if start is not None and (":" in start or start.endswith(".py")) else start

@@ -77,7 +77,7 @@ def sso_settings(
         raise CommandError("--proxy-groups and --proxy-from need --proxy-user")
     proxy = None if proxy_user is None else ProxySettings(proxy_user, proxy_groups, tuple(proxy_from or ()))
     rules = tuple(
-        (role, group if sign else None) for role, sign, group in (one.partition("=") for one in sso_role or ())
+        (role.lower(), group if sign else None) for role, sign, group in (one.partition("=") for one in sso_role or ())
     )
     return {"provider": _provider(sso, sso_client, sso_groups), "proxy": proxy, "group_roles": rules}
 

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from typing import Annotated, Literal, TypeVar
 
 from fastapi import Query, Request
-from pydantic import Field
+from pydantic import BeforeValidator, Field
 from starlette.responses import Response, StreamingResponse
 
 from osprotocol import _limits
@@ -31,7 +31,10 @@ router = api_router("people")
 Anybody = Annotated[Principal, allow(Permission.OWN)]
 Keeper = Annotated[Principal, allow(Permission.PEOPLE)]
 Auditor = Annotated[Principal, allow(Permission.AUDIT)]
-RoleName = Literal["viewer", "operator", "approver", "admin"]
+RoleName = Annotated[
+    Literal["viewer", "operator", "approver", "admin"],
+    BeforeValidator(lambda name: name.lower() if isinstance(name, str) else name),
+]
 
 
 class NewUserBody(Wire):
