@@ -379,4 +379,4 @@ async def test_a_removed_file_is_a_problem(tmp_path: Path, caplog: pytest.LogCap
 @pytest.mark.parametrize("refusal", [apsw.BusyError("database is locked"), apsw.ProtocolError("locking protocol")])
 def test_a_lock_that_another_process_keeps_is_named(refusal: apsw.Error) -> None:
     """SQLite has two names for it, and waited before it gave either."""
-    assert "another process has locked it" in str(database.translate(refusal, "runs.db"))
+    assert "database is locked: another process has locked it" in str(database.translate(refusal, "runs.db"))

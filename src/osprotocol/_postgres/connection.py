@@ -61,7 +61,7 @@ _ADVICE = (
     ("database .* does not exist", "create it ('createdb NAME'), or correct the URL"),
     ("role .* does not exist", "correct the user in the URL"),
     ("invalid", "correct the URL"),
-    ("too many", "raise max_connections, or use a connection pooler"),
+    ("too many|connection slots are reserved", "raise max_connections, or use a connection pooler"),
     ("", "is PostgreSQL running there, and can this machine reach it?"),
 )
 

@@ -113,8 +113,14 @@ def translate(error: apsw.Error, path: Path | str) -> StoreError:
     if isinstance(error, apsw.CorruptError | apsw.NotADBError):
         return CorruptDatabaseError(str(path), detail)
     if isinstance(error, apsw.BusyError | apsw.ProtocolError):  # the latter is about a lock of the log
-        return StoreError(str(path), f"another process has locked it for {BUSY_MS} ms")
+        return locked_error(str(path))
     return StoreError(str(path), detail)
+
+
+def locked_error(path: str) -> StoreError:
+    """The error after `BUSY_MS` without a lock. It begins with SQLite's words, which people search for."""
+    advice = "find that process with 'lsof', and let it commit, or close it"
+    return StoreError(path, f"database is locked: another process has locked it for {BUSY_MS} ms; {advice}")
 
 
 def failure_of(error: Exception, path: Path) -> OSProtocolError:

@@ -23,8 +23,8 @@ import apsw
 
 from osprotocol._clock import monotonic_s, stand_still
 from osprotocol._platform import at_fork
-from osprotocol._sqlite.database import BUSY_MS, identity_of
-from osprotocol.errors import EngineError, StoreError
+from osprotocol._sqlite.database import BUSY_MS, identity_of, locked_error
+from osprotocol.errors import EngineError
 
 try:
     import fcntl
@@ -165,7 +165,7 @@ class FileLocks:
 
     def _take(self, descriptor: int, kind: int, start: int, length: int) -> None:
         if not _wait(descriptor, kind, start, length, monotonic_s() + BUSY_MS / 1_000):
-            raise StoreError(self.path, f"another process has locked it for {BUSY_MS} ms")
+            raise locked_error(self.path)
 
 
 def _order(kind: int, start: int, length: int) -> tuple[int, int, int, int, int]:

@@ -29,7 +29,7 @@ async def voter_slot_or_denial(here: ScopedState, request: Request) -> VoterSlot
         return f"This cannot be answered: {request.damaged}."
     if not here.who.may(permission_to_answer(request.kind)):
         if request.kind == "attention":
-            return "This is about the code. It needs a person with the role operator."
+            return "Only people with the role operator can answer this."
         return "Only people with the role approver can answer this."
     slot = await here.services.open_requests.voter_slot(request.id, here.who.name, strict=here.who.strict)
     match slot:

@@ -140,7 +140,7 @@ def _stuck(reader: Reader, state: RunState) -> str | None:
     if queue is not None:
         return describe_unserved(queue, name)
     return (
-        f"no running worker has workflow {name!r}; start one with 'osp worker'. If you renamed the function, "
+        f"no running worker has workflow {name!r}; start one with 'osp worker TARGET'. If you renamed the function, "
         f"add @workflow(name={name!r})"
     )
 

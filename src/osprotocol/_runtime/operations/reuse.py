@@ -94,7 +94,7 @@ def uncertain_call_request(match: Match, position: str, name: str) -> tuple[str,
     prompt = (
         f"Step {name!r} at position {position} may be the call that an earlier attempt made at position "
         f"{recorded.position}, but {why}. It was not executed. Answer 'retry' to execute it, "
-        f"{accept}or 'skip' with the value that it should return."
+        f'{accept}or {{"action": "skip", "value": ...}} to give its result instead.'
     )
     payload: dict[str, Any] = {"reason": "uncertain", "step": name, "key": position, "earlier": recorded.position}
     if outcome is not None:

@@ -179,7 +179,7 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
     else:
         prompt = (
             f"Step {call.name!r} was interrupted while it was running, so it may or may not have had its effect. "
-            f"Answer 'retry' to run it again, or 'skip' with the value that it should return."
+            """Answer 'retry' to run it again, or {"action": "skip", "value": ...} to give its result instead."""
         )
         payload = {"reason": "interrupted", "step": call.name, "key": position}
     is_opened = begun is not None and begun.type == "request.opened"

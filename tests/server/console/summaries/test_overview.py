@@ -58,7 +58,8 @@ async def renew(ctx: Context, customer: str) -> None:
         ),
         (
             Overview(workers=0, failed=1, same_cause=1),
-            ("No worker is running, so no run continues. Start one with 'osp worker'.", "1 run failed in 24 hours."),
+            ("No worker is running, so no run continues. Start one with 'osp worker TARGET'.",
+             "1 run failed in 24 hours."),
         ),
         (
             Overview(orphans={"deploy": 2}),

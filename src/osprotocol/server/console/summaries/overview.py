@@ -93,7 +93,7 @@ def sentences(overview: Overview, now: datetime) -> tuple[str, ...]:
 
 def _outage_sentences(overview: Overview) -> Iterable[str]:
     if not overview.workers:
-        yield "No worker is running, so no run continues. Start one with 'osp worker'."
+        yield "No worker is running, so no run continues. Start one with 'osp worker TARGET'."
     elif overview.orphans:
         queues = overview.queue_by_orphan
         unknown = [name for name in overview.orphans if name not in queues]
