@@ -1,4 +1,4 @@
-"""Traces on PostgreSQL: those tests of tests/tracing that depend on the store, and starts in the caller's transaction."""
+"""Traces on PostgreSQL: what depends on the store, and starts in the caller's transaction."""
 
 # ruff: noqa: F811 - a fixture is imported
 from __future__ import annotations
