@@ -400,6 +400,12 @@ class Client:
         only = filter_of(None, workflow, label, None)
         if label is not None and not only.labels:
             raise InvalidOptionError("label", "is empty; name a label, or leave it out to prune runs with any labels")
+        if label is not None and not isinstance(label, str | Mapping):
+            for name, _, value in (one.partition("=") for one in label):
+                if only.labels[name] != value:
+                    raise InvalidOptionError(
+                        "label", f"{name!r} has two values, but a run has one; prune once for each"
+                    )
         return await self._engine.prune(older_than, only)
 
     async def backup(self, target: str | Path) -> None:

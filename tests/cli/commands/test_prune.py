@@ -28,6 +28,12 @@ def test_an_empty_filter_deletes_nothing(osp, words):
     assert len(left(osp)) == 1
 
 
+def test_two_values_of_one_label_are_rejected(osp):
+    osp("run", "flow.py:echo", "--label", "customer=other")
+    said = osp("prune", "--older-than", "0s", "-l", "customer=acme", "-l", "customer=other")
+    assert (said.code, "prune once for each" in said.err, left(osp)) == (2, True, ["other"])
+
+
 def test_in_a_script_a_bare_number_is_seconds_and_says_so(osp):
     osp("run", "flow.py:echo")
     said = osp("prune", "--older-than", "0")
