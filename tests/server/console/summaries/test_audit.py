@@ -28,6 +28,12 @@ def entry(action: str, **detail: Any) -> AuditEntry:
         (entry("request.vote", approved=True, reason="as agreed"), Sentence("approved", reason="as agreed")),
         (entry("request.vote", approved=False, onBehalfOf="bea"), Sentence("rejected", more="in place of bea")),
         (entry("run.cancel", graceful=False), Sentence("cancelled", more="without cleanup")),
+        (entry("run.cancel", erased=True), Sentence("cancelled", more="(reason deleted with the run)")),
+        (
+            entry("request.vote", approved=True, erased=True),
+            Sentence("approved", more="(reason or changes deleted with the run)"),
+        ),
+        (entry("request.vote", approved=True, damaged=True), Sentence("approved", more="(the details are damaged)")),
         (entry("run.fork", afterStep="pay"), Sentence("forked", more="after step pay")),
         (entry("runs.prune", runs=12), Sentence("deleted", "12 old runs")),
         (entry("webhook.off", webhook="ci", reason="full"), Sentence("switched off webhook", "ci", reason="full")),

@@ -94,7 +94,15 @@ def sentence_of(entry: AuditEntry) -> Sentence:
             return Sentence(f"changed and {verb}", more=more, reason=reason)
     elif entry.action == "runs.prune":
         return Sentence("deleted", count(detail.get("runs", 0), "old run"))
-    return Sentence(verb, more=_qualifier(entry.action, detail), reason=reason)
+    return Sentence(verb, more=f"{_qualifier(entry.action, detail)} {_missing_text(entry)}".strip(), reason=reason)
+
+
+def _missing_text(entry: AuditEntry) -> str:
+    """Return why an entry lacks the text that it had, so that an edit does not pass for a plain approval."""
+    if entry.detail.get("damaged"):
+        return "(the details are damaged)"
+    what = "reason or changes" if entry.detail.get("approved") else "reason"
+    return f"({what} deleted with the run)" if entry.detail.get("erased") else ""
 
 
 def _qualifier(action: str, detail: Mapping[str, Any]) -> str:
