@@ -1,11 +1,12 @@
 """The gauges for scaling, as facts that hold on both engines. Each takes a client that executes nothing."""
 
+import asyncio
 from datetime import timedelta
 
 import httpx2
 from prometheus_client.parser import text_string_to_metric_families
 
-from osprotocol import Context, Limit, workflow
+from osprotocol import Context, Limit, step, workflow
 from tests.served import Served
 
 MINUTE = timedelta(minutes=1)
@@ -54,6 +55,32 @@ async def a_due_schedule_is_ready_and_overdue(client):
     await client.clock.advance(3 * MINUTE)
     found = await gauges(client)
     assert (found["runs_ready"], found["schedule_overdue_seconds"]) == (1, 120)
+
+
+async def the_last_worker_dies(client, worker):
+    """No other worker is left to release its run. `worker` is a client on the same database."""
+    began = asyncio.Event()
+
+    @step
+    async def hold() -> None:
+        began.set()
+        await asyncio.Event().wait()
+
+    @workflow(name="orphaned")
+    async def orphaned(ctx: Context) -> None:
+        await ctx.step(hold)
+
+    async def statuses():
+        return [one.status for one in await client.workers()]
+
+    async with worker:
+        await worker.start(orphaned)
+        await began.wait()
+        await worker.crash()
+    while await statuses() == ["alive"]:  # noqa: ASYNC110 - PostgreSQL shows it with the next heartbeat
+        await asyncio.sleep(0.01)
+    found = await gauges(client, "orphaned")
+    assert (found["runs_ready"], found["runs_executing"], found["workers"], await statuses()) == (1, 0, 0, ["dead"])
 
 
 FACTS = [

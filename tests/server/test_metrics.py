@@ -9,7 +9,7 @@ import pytest
 
 from osprotocol import Context, Limit, connect, step, testing, workflow
 from osprotocol.server import metrics
-from tests.server.backlog import FACTS, MINUTE, gauges, scaled
+from tests.server.backlog import FACTS, MINUTE, gauges, scaled, the_last_worker_dies
 
 pytestmark = pytest.mark.slow
 
@@ -29,6 +29,11 @@ async def test_a_run_whose_rate_limit_allows_it_is_ready_after_the_last_worker_h
         assert (await gauges(client))["runs_ready"] == 0
         await client.clock.advance(2 * MINUTE)
         assert (await gauges(client))["runs_ready"] == 1
+
+
+async def test_a_dead_worker_does_not_count_and_its_run_is_ready(tmp_path):
+    async with testing.connect(path=tmp_path / "runs.db", autojump=False, worker=False) as client:
+        await the_last_worker_dies(client, testing.connect(beside=client, autojump=False))
 
 
 async def test_a_sleeping_run_needs_no_worker():

@@ -682,7 +682,7 @@ class EmbeddedEngine:
         rows = await self.readers.read_small(
             lambda reader: reader.rows_for_display("all_workers", (_limits.PAGE_SIZE,))
         )
-        return [worker_info(row, self.clock.now()) for row in rows]
+        return [worker_info(row, self.clock.now(), self.store.liveness.is_alive) for row in rows]
 
     async def evict(self, worker_id: str) -> int:
         self._check_open()

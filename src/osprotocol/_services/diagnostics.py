@@ -20,7 +20,8 @@ class Diagnostics:
 
     async def backlog(self) -> Backlog:
         """Return the work that waits for a worker, and the workers for it."""
-        return await self._database.read(lambda reader: read_backlog(reader, self._database.clock.now()))
+        database = self._database
+        return await database.read(lambda reader: read_backlog(reader, database.clock.now(), database.is_worker_alive))
 
     async def deadlocks(self) -> list[tuple[Holder, ...]]:
         """Return the cycles of runs that wait for each other's slots."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable
 from typing import NamedTuple
 
 from osprotocol._lifecycle.schedules import Schedule
@@ -28,19 +29,23 @@ class Backlog(NamedTuple):
     skipping_since: dict[str, int]
 
 
-def read_backlog(reader: Reader, now: int) -> Backlog:
-    """Return the backlog at an instant."""
+def read_backlog(reader: Reader, now: int, is_alive: Callable[[int], bool]) -> Backlog:
+    """Return the backlog at an instant. The runs of a dead worker are ready, even if nobody has released them yet."""
+    peers = list(map(Peer._make, reader.rows_for_display("living_workers")))
+    died_at = {peer.id: peer.seen_at for peer in peers if not is_alive(peer.key)}
+    owned = reader.rows("owned_workflows")
     schedules = list(map(Schedule._make, reader.rows("all_schedules")))
     waiting = [*reader.rows("ready_by_workflow"), *reader.rows("due_by_workflow", (now,))]
     waiting += [(one.workflow, 1, one.next_at) for one in schedules if one.next_at is not None and one.next_at <= now]
+    waiting += [(workflow, 1, died_at[worker]) for worker, workflow in owned if worker in died_at]
     ready, ready_since = Counter[str](), dict[str, int]()
     for workflow, runs, since in waiting:
         ready[workflow] += runs
         ready_since[workflow] = min(since, ready_since.get(workflow, since))
     workers = Counter[str]()
-    for peer in map(Peer._make, reader.rows_for_display("living_workers")):
-        workers.update(dict.fromkeys(codes_in(peer.workflows), int(peer.takes_runs(now))))
-    executing = Counter(workflow for _, workflow in reader.rows("owned_workflows"))
+    for peer in peers:
+        workers.update(dict.fromkeys(codes_in(peer.workflows), int(peer.id not in died_at and peer.takes_runs(now))))
+    executing = Counter(workflow for worker, workflow in owned if worker not in died_at)
     skipping_since = {one.name: tick for one in schedules if (tick := _first_skipped(reader, one)) is not None}
     return Backlog(ready, ready_since, executing, workers, skipping_since)
 

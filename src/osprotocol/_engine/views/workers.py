@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from typing import Any
 
 from osprotocol import _limits
@@ -47,9 +48,15 @@ def queue_named_in(stuck: str | None) -> str | None:
     return None if found is None else found[1]
 
 
-def worker_info(row: tuple[Any, ...], now: int) -> WorkerInfo:
-    """Return a row of the query ``all_workers`` in its wire form."""
-    worker_id, name, status, started_at, seen_at, workflows, accepts, abandoned, stopped_at, runs, holds_since = row
+def worker_info(row: tuple[Any, ...], now: int, is_alive: Callable[[int], bool]) -> WorkerInfo:
+    """Return a row of the query ``all_workers`` in its wire form.
+
+    The row of a dead worker says "alive" until another worker notices, so `is_alive` is asked too.
+    """
+    key, worker_id, name, status, started_at, seen_at, workflows, accepts, abandoned, stopped_at, *held = row
+    runs, holds_since = held
+    if status == "alive" and not is_alive(key):
+        status = "dead" if stopped_at is None else "stopped"
     selected, definitions = definitions_in(workflows, accepts)
     is_working = status == "alive" and stopped_at is None
     # An idle worker of an earlier release writes no heartbeats.

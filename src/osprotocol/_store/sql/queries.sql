@@ -125,7 +125,7 @@ SELECT DISTINCT owner FROM runs
 WHERE owner IS NOT NULL AND owner NOT IN (SELECT key FROM workers WHERE status = 'alive');
 
 -- name: all_workers
-SELECT w.id, w.name, w.status, w.started_at, w.seen_at, w.workflows, w.accepts, w.abandoned_threads, w.stopped_at,
+SELECT w.key, w.id, w.name, w.status, w.started_at, w.seen_at, w.workflows, w.accepts, w.abandoned_threads, w.stopped_at,
        (SELECT count(*) FROM runs WHERE owner = w.key), (SELECT min(updated_at) FROM runs WHERE owner = w.key)
 FROM workers w ORDER BY w.key DESC LIMIT ?;
 
