@@ -219,6 +219,7 @@ class Message(NamedTuple):
         key: which of those, for example the number of an order; not looked at where it is sent to one run.
         id: the sender's own name for it: the same one again is the same message.
         by: who sends it; by default who acts on the engine.
+        is_shared: any run may wait for its key. False if the key stands for the one run that it is sent to.
     """
 
     name: str
@@ -226,6 +227,7 @@ class Message(NamedTuple):
     key: str = ""
     id: str | None = None
     by: str | None = None
+    is_shared: bool = True
 
 
 class NewSchedule(NamedTuple):

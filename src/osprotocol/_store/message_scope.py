@@ -86,13 +86,21 @@ def detach(transaction: Transaction, deleted: Collection[RunState]) -> None:
 
 
 def erase(transaction: Transaction, deleted: Collection[RunState]) -> None:
-    """Erase the messages to runs that are about to be deleted, except those that a remaining retry or fork can read."""
+    """Erase the messages to runs that are about to be deleted, except those that a remaining retry or fork can read.
+
+    A message with the id of such a run as its key may be meant for another run, so it stays unless that run had it.
+    """
     gone, seeds = {state.key for state in deleted}, [(seed,) for seed in {state.seed for state in deleted}]
     transaction.prefetch("runs_from_or_of_seed", seeds)
     related = {key for seed in seeds for key in transaction.keys("runs_from_or_of_seed", *seed)}
     addressed = _keys_of(transaction, deleted) - _keys_of(transaction, map(transaction.state, related - gone))
     transaction.prefetch("messages_with_key", ((key,) for key in addressed))
-    messages = sorted(message for key in addressed for message in transaction.keys("messages_with_key", key))
+    is_shared = dict(row for key in addressed for row in transaction.rows("messages_with_key", key))
+    taken = set[int]()
+    if any(is_shared.values()):
+        transaction.prefetch("taken_by", ((key,) for key in gone))
+        taken = {message for key in gone for message, _ in transaction.rows("taken_by", key)}
+    messages = sorted(message for message in is_shared if not is_shared[message] or message in taken)
     if messages:
         transaction.change_many("erase_message", [(message,) for message in messages])
         transaction.release_values({digest for one in messages for (digest,) in transaction.rows("delete_uses", -one)})

@@ -59,7 +59,8 @@ def _was_sent(transaction: Transaction, message: Message, until: int = ALL_ROWS)
 
 
 def _store(transaction: Transaction, message: Message, by: str) -> int:
-    row = topic_of(message.name, message.key), message.value, by, transaction.now, transaction.keys("last_event")[0]
+    topic, event = topic_of(message.name, message.key), transaction.keys("last_event")[0]
+    row = topic, message.value, by, transaction.now, event, int(message.is_shared)
     first, second = (None, None) if message.id is None else _ids_of(message)
     return (transaction.keys("add_message", first, *row) or transaction.keys("add_message", second, *row))[0]
 
@@ -72,7 +73,7 @@ def send_to(transaction: Transaction, key: int, message: Message, by: str, who: 
         InvalidAnswerError: the run waits for a message of that name, and the value does not match its schema.
     """
     state = transaction.state(key)
-    message = message._replace(key=state.root_of_keys)
+    message = message._replace(key=state.root_of_keys, is_shared=False)
     if state.is_final:
         if _is_repetition(transaction, state, message):
             return 0  # the first one may have ended the run

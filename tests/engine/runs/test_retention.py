@@ -67,6 +67,32 @@ async def test_a_retry_still_receives_a_message_to_its_deleted_source():
         assert await third.result == "kept"
 
 
+async def test_a_message_whose_key_is_the_id_of_a_deleted_run_stays_for_other_runs():
+    @workflow(name="follow_up")
+    async def follow_up(ctx: Context, job: str) -> str:
+        await ctx.sleep(60)
+        return await ctx.wait_for_message("done", key=job, timeout=60)
+
+    async with testing.connect(autojump=False) as client:
+        job = await decided(client)
+        waiting = await follow_up.start(job.id)
+        await client.send("done", "kept", key=job.id)
+        await client.delete(job.id)
+        await client.clock.advance(timedelta(minutes=5))
+        assert await waiting.result == "kept"
+
+
+async def test_a_message_with_a_key_is_erased_with_the_run_of_that_id_that_received_it():
+    async with testing.connect(autojump=False) as client:
+        run = await ask.start()
+        await client.send("note", NAME, key=run.id)
+        await client.clock.settle()
+        await run.approve(by="ann")
+        assert await run.result == NAME
+        await client.delete(run.id)
+        assert found_in(client) == []
+
+
 async def test_a_new_run_with_the_id_of_a_deleted_one_gets_no_erased_message():
     async with testing.connect(autojump=False) as client:
         keyed = ask.with_options(key="same")

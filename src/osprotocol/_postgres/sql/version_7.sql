@@ -13,3 +13,6 @@ CREATE INDEX audit_texts_run ON {schema}.audit_texts (run);
 
 -- The body of a reply is deleted with its run.
 CREATE INDEX replies_run ON {schema}.replies (run) WHERE run IS NOT NULL;
+
+-- 1 if a message was sent to a key, for any run that waits for it, and not to one run.
+ALTER TABLE {schema}.messages ADD COLUMN is_shared bigint;

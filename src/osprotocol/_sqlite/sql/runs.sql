@@ -36,6 +36,7 @@
 -- joined_keys   The idempotency key of each start that joined another run, for as long as that run exists.
 -- messages      Append-only, until they are older than a week and than the work of every run that can still execute.
 --               `sent_as` stands for the id that the sender gave to it: with the same topic, it is the same message.
+--               `is_shared` is 1 if it was sent to a key, and not to one run.
 -- taken         Which run had which message, and at which position of its code; without one it was passed over.
 -- schedules     One row a schedule: what it starts, when, and how far its ticks are dealt with. A tick, its run and the next
 --               tick are one commit, made by any worker that knows the workflow. `set_by` is who started its runs.
@@ -363,7 +364,8 @@ CREATE TABLE messages (
   value TEXT NOT NULL,
   by TEXT NOT NULL,
   at INTEGER NOT NULL,
-  event INTEGER NOT NULL
+  event INTEGER NOT NULL,
+  is_shared INTEGER
 ) STRICT;
 CREATE INDEX messages_topic ON messages (topic);
 -- The retries and forks of a run that is deleted, and the messages to a run that ends.

@@ -14,3 +14,6 @@ CREATE INDEX audit_texts_run ON audit_texts (run);
 
 -- The body of a reply is deleted with its run.
 CREATE INDEX replies_run ON replies (run) WHERE run IS NOT NULL;
+
+-- 1 if a message was sent to a key, for any run that waits for it, and not to one run.
+ALTER TABLE messages ADD COLUMN is_shared INTEGER;

@@ -398,7 +398,8 @@ SELECT hash FROM audit WHERE id = ?;
 SELECT {requests} FROM requests WHERE topic = ? AND status = 'open' ORDER BY key;
 
 -- name: add_message
-INSERT INTO messages (sent_as, topic, value, by, at, event) VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (sent_as) DO NOTHING RETURNING key;
+INSERT INTO messages (sent_as, topic, value, by, at, event, is_shared) VALUES (?, ?, ?, ?, ?, ?, ?)
+ON CONFLICT (sent_as) DO NOTHING RETURNING key;
 
 -- name: next_message
 SELECT key, value, by, at, (

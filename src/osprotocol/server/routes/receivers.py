@@ -116,7 +116,7 @@ async def receive_callback(
     id = event_id(request.headers, value) or hashlib.sha256(body).hexdigest()
     delivery = _Delivery(id, event_name(request.headers, value), value, envelope, len(body))
     message = await _convert(len(body), partial(message_of, name, delivery.value, key, f"{key}/{id}", "callback-url"))
-    return acknowledgement(request, Received(runs=await here.unscoped.engine.send(message)))
+    return acknowledgement(request, Received(runs=await here.unscoped.engine.send(message._replace(is_shared=False))))
 
 
 async def _read(request: Request) -> Any:
