@@ -55,6 +55,25 @@ async def test_records_name_their_run_workflow_and_step(caplog: pytest.LogCaptur
     assert logging.Logger.handle is original
 
 
+@pytest.mark.parametrize("logs_again", [False, True])
+async def test_a_program_may_replace_the_root_handlers(monkeypatch: pytest.MonkeyPatch, logs_again: bool) -> None:
+    """As `basicConfig(force=True)` and `dictConfig` do. Runs keep their logs, and the client closes."""
+
+    @workflow(name="logs.configured")
+    async def configured(ctx: Context) -> None:
+        await ctx.step(on_loop)
+
+    original, own = logging.Logger.handle, logging.NullHandler()
+    monkeypatch.setattr(logging.root, "handlers", [])
+    async with testing.connect():
+        logging.basicConfig(force=True, handlers=[own])
+        if logs_again:
+            execution = await configured.start()
+            await execution.result
+            assert list(execution.logs) == ["on loop"]
+    assert (logging.Logger.handle, logging.root.handlers) == (original, [own])
+
+
 async def chatty(ctx: Context) -> None:
     async def quick() -> None:
         await ctx.step(on_loop)

@@ -59,7 +59,8 @@ class RunHandler(logging.Handler):
             worker = self.worker
             worker.on_loop(worker.log, attempt, record.levelname.lower(), message, step, {"logger": record.name})
         handlers = logging.getLogger().handlers
-        if handlers == _ours() and self is handlers[0] and record.levelno >= logging.WARNING and sys.stderr is not None:
+        is_alone = handlers[:1] == [self] and all(isinstance(one, RunHandler) for one in handlers)
+        if is_alone and record.levelno >= logging.WARNING and sys.stderr is not None:
             # Logging is not configured, so print what Python would print without our handler.
             logging.lastResort.handle(record) if logging.lastResort else None
 
@@ -83,7 +84,7 @@ class _AsBefore(logging.Filter):
 
 
 def _ours() -> list[RunHandler]:
-    return [handler for handler in logging.getLogger().handlers if isinstance(handler, RunHandler)]
+    return [handler for handler in log_context.handlers if isinstance(handler, RunHandler)]
 
 
 def install(worker: Host, level: int) -> Callable[[], None]:
@@ -94,14 +95,12 @@ def install(worker: Host, level: int) -> Callable[[], None]:
     others = [other for other in root.handlers if other not in ours] if level < before else []
     for other in others:
         other.addFilter(as_before)
-    root.addHandler(handler)
-    log_context.add_worker()
+    log_context.add_worker(handler)
     root.setLevel(min(root.level, level))
 
     def remove() -> None:
         lowest = min(one.level for one in _ours())
-        root.removeHandler(handler)
-        log_context.remove_worker()
+        log_context.remove_worker(handler)
         for other in others:
             other.removeFilter(as_before)
         if root.level == lowest:  # else the program has set another one meanwhile

@@ -20,26 +20,40 @@ run_of_callback: ContextVar[RunState | None] = ContextVar("osprotocol_run_of_cal
 
 
 class _Wrapper:
-    """The wrapper of `Logger.handle`, and how many workers need it."""
+    """The wrapper of `Logger.handle`.
+
+    Attributes:
+        handlers: those of the open workers, which fill the logs of runs.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._workers = 0
+        self.handlers: tuple[logging.Handler, ...] = ()
         self._undo: Callable[[], None] = lambda: None
 
-    def add_worker(self) -> None:
-        """Wrap the method, unless another worker has."""
+    def add_worker(self, handler: logging.Handler) -> None:
+        """Add a worker's handler to the root logger, and wrap the method unless another worker has."""
         with self._lock:
-            self._workers += 1
-            if self._workers == 1:
+            self.handlers += (handler,)
+            logging.root.addHandler(handler)
+            if len(self.handlers) == 1:
                 self._wrap()
 
-    def remove_worker(self) -> None:
-        """Restore the method after the last worker."""
+    def remove_worker(self, handler: logging.Handler) -> None:
+        """Remove a worker's handler, and restore the method after the last worker."""
         with self._lock:
-            self._workers -= 1
-            if self._workers == 0:
+            self.handlers = tuple(one for one in self.handlers if one is not handler)
+            logging.root.removeHandler(handler)
+            if not self.handlers:
                 self._undo()
+
+    def restore_handlers(self) -> None:
+        """Add the handlers again if the program has replaced those of the root logger, as `dictConfig` does."""
+        for handler in self.handlers:
+            if handler not in logging.root.handlers:
+                with self._lock:
+                    if handler in self.handlers:
+                        logging.root.addHandler(handler)
 
     def _wrap(self) -> None:
         original = logging.Logger.handle
@@ -67,6 +81,7 @@ def _prepare(record: logging.LogRecord) -> bool:
     if attempt is not None and state is None:
         state = attempt.state
     if state is not None:
+        log_context.restore_handlers()
         name = step.name if isinstance(step, RunningStep) else None
         for field, value in (("run_id", state.id), ("workflow", state.workflow), ("step", name)):
             vars(record).setdefault(field, value)
