@@ -7,6 +7,7 @@ import logging
 import signal
 import sys
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -109,3 +110,23 @@ def test_any_record_becomes_one_line_of_valid_json() -> None:
     assert line.splitlines() == [line]
     assert (fields["level"], fields["extra_level"], fields["nan"]) == ("INFO", "gold", "nan")
     assert fields["user"] == {"password": "[redacted]", "1": "b'\\xff'"}
+
+
+def test_no_value_in_extra_stalls_or_loses_a_line() -> None:
+    class Changing(dict[str, int]):
+        def items(self) -> Any:
+            raise RuntimeError("dictionary changed size during iteration")
+
+    loop: dict[str, Any] = {}
+    loop.update(dict.fromkeys("abcdefgh", loop))
+    extra = {"loop": loop, "huge": 10**5_000, "changing": Changing(a=1), "twice": [[1]] * 2}
+    line = json.loads(to_line(logging.makeLogRecord(extra)))
+    assert [line[name] for name in extra] == [dict.fromkeys(loop, "<recursion>"), "<int>", "{'a': 1}", [[1], [1]]]
+
+
+def test_an_event_of_structlog_becomes_fields() -> None:
+    """Its `wrap_for_formatter` passes the event as the message."""
+    event = {"event": "paid", "order": 7, "name": "Ann", "api_key": "canary"}
+    line = json.loads(to_line(logging.makeLogRecord({"name": "shop", "msg": event})))
+    assert (line["message"], line["logger"], line["order"], line["extra_name"]) == ("paid", "shop", 7, "Ann")
+    assert "canary" not in str(line)

@@ -23,17 +23,23 @@ _NOT_FIELDS = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime"
 _OWN_FIELDS = ("time", "level", "logger", "error_class", "stack")
 _MAX_DEPTH = 10
 _MAX_ITEMS = 1_000
+_MAX_BITS = 1_000
+"""Parsers reject larger numbers, and Python refuses to print much larger ones."""
 
 
 def to_line(record: logging.LogRecord) -> str:
     """Return a record as JSON without secrets. What `extra` has added becomes fields."""
+    message, given = _message_of(record), dict(vars(record))
+    if type(record.msg) is dict and not record.args and "event" in record.msg:  # from structlog
+        given |= {f"extra_{name}" if name in _NOT_FIELDS else name: one for name, one in record.msg.items()}
+        message = _text_of(given.pop("event"))
     fields: dict[str, Any] = {
         "time": to_iso(int(record.created * US_PER_S)),
         "level": record.levelname,
         "logger": record.name,
-        "message": _message_of(record),
+        "message": message,
     }
-    for name, value in tuple(vars(record).items()):
+    for name, value in given.items():
         if name not in _NOT_FIELDS and value is not None and not str(name).startswith("_"):
             fields[f"extra_{name}" if name in _OWN_FIELDS else name] = value
     tracer = current_tracer() if "run_id" in fields and not hasattr(record, "is_alert") else None
@@ -41,12 +47,12 @@ def to_line(record: logging.LogRecord) -> str:
         _, trace_id, span_id, *_ = context.split("-")
         fields |= {} if "trace_id" in fields else {"trace_id": trace_id, "span_id": span_id}
     stack = record.exc_text
-    if record.exc_info and record.exc_info[0] is not None:
+    if isinstance(record.exc_info, tuple) and record.exc_info[0] is not None:
         fields["error_class"] = record.exc_info[0].__name__
         stack = stack or logging.Formatter().formatException(record.exc_info)
     if stack or record.stack_info:
         fields["stack"] = "\n".join(text for text in (stack, record.stack_info) if text)
-    return output.to_json(_plain(fields, 0))
+    return output.to_json(_plain(fields, ()))
 
 
 def _message_of(record: logging.LogRecord) -> str:
@@ -63,17 +69,23 @@ def _text_of(value: object) -> str:
         return f"<{type(value).__name__}>"
 
 
-def _plain(value: object, depth: int) -> Any:
-    """Return any value as one that JSON has, redacted."""
-    if value is None or isinstance(value, int) or (isinstance(value, float) and math.isfinite(value)):
+def _plain(value: object, outer: tuple[int, ...]) -> Any:
+    """Return any value as one that JSON has, redacted. `outer` has the ids of the containers that it is in."""
+    if value is None or (isinstance(value, float) and math.isfinite(value)):
         return value
-    if depth < _MAX_DEPTH and isinstance(value, Mapping) and len(value) <= _MAX_ITEMS:
-        return {
-            redact_text(_text_of(name)): MASK if is_secret_field(name, one) else _plain(one, depth + 1)
-            for name, one in value.items()
-        }
-    if depth < _MAX_DEPTH and isinstance(value, list | tuple | set | frozenset) and len(value) <= _MAX_ITEMS:
-        return [_plain(one, depth + 1) for one in value]
+    if isinstance(value, int) and value.bit_length() <= _MAX_BITS:
+        return value
+    if id(value) in outer:
+        return "<recursion>"
+    inner = *outer, id(value)
+    with suppress(Exception):  # the class is the user's, or another thread changes the value
+        if len(outer) < _MAX_DEPTH and isinstance(value, Mapping) and len(value) <= _MAX_ITEMS:
+            return {
+                redact_text(_text_of(name)): MASK if is_secret_field(name, one) else _plain(one, inner)
+                for name, one in value.items()
+            }
+        if len(outer) < _MAX_DEPTH and isinstance(value, list | tuple | set | frozenset) and len(value) <= _MAX_ITEMS:
+            return [_plain(one, inner) for one in value]
     return redact_text(_text_of(value), fully=True)
 
 
