@@ -5,6 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+_SUFFIX = r"(?:com?|org|net|ac|gov)\.[a-z]{2}"
+_END_OF_HOST = r"(?![\w-]|\.\w)"
+_LABELS = rf"[\w-]++(?:\.[\w-]++){{0,4}}?(?!\.{_SUFFIX}{_END_OF_HOST})"
+_SUBDOMAIN = rf"""(?<![\w.-])(?:
+      (?:(?<=://)|(?<=@)|(?<=host=')|(?<=host[ =])|(?<=host:[ ])|(?<=host[ ]name[ ]")|(?<=resolve[ ])|(?<=resolve[ ]'))
+      {_LABELS}(?=\.[a-z][\w-]*+\.(?:{_SUFFIX}|[a-z]{{2,}}+){_END_OF_HOST})
+    | {_LABELS}(?=\.[a-z][\w-]*+\.(?:{_SUFFIX}|com|net|org|io){_END_OF_HOST})
+)"""
+"""Many services have one for each customer. The words before a host, or its ending, tell it from a name in the code."""
 # Each alternative begins only at the start of a word, or at a quote, so that a search takes linear time.
 _UNQUOTED = r"""
       (?<![\w+.-])[a-z][a-z0-9+.-]*+://(?P<host>[^\s/?\#'"<>]*+)(?P<resource>(?:[^\s'"<>]*[^\s'"<>.,;:)\]])?)
@@ -20,7 +29,7 @@ _UNQUOTED = r"""
 _QUOTED = r"""(?P<quoted>(?<![\w'])b?'(?:[^'\\]|\\.|'(?=\w)){0,300}+'|(?<!\w)"(?:[^"\\]|\\.){0,300}+"|“[^”]{0,300}+”)"""
 _NO_PLAIN_WORD = r"(?<!\w)(?![a-zA-Z]*+[ ])"
 """Rules out most positions before any alternative is tried."""
-_CANDIDATE = re.compile(f"{_NO_PLAIN_WORD}(?:{_QUOTED}|{_UNQUOTED})", re.VERBOSE)
+_CANDIDATE = re.compile(f"{_NO_PLAIN_WORD}(?:{_QUOTED}|{_SUBDOMAIN}|{_UNQUOTED})", re.VERBOSE)
 _BEFORE_CODE = re.compile(
     r"""(?ix)(?:
       \b(?:step|workflow|attribute|module|function|argument|parameter|field|variable|class|type|column|table|relation
@@ -58,7 +67,7 @@ def _varying(text: str, start: int, end: int, heading: str) -> Iterator[tuple[in
                 yield from _varying(text, *inside, heading)
             else:
                 yield found.span()
-        elif found["host"] is not None:  # another host is another cause
+        elif found["host"] is not None:  # another domain is another cause
             yield from _varying(text, *found.span("host"), heading)
             yield found.span("resource")
         elif found["number"] is None or not _is_client_error(text, found):
