@@ -36,6 +36,7 @@ def noisy() -> None:
 @step(process=True)
 def apart() -> None:
     log.info("apart")
+    log.info({"event": "structured", "order": 8, "lock": threading.Lock()})
     warnings.warn("older")
     raise KeyError("currency")
 
@@ -80,6 +81,7 @@ def test_every_line_of_a_process_is_json(folder: Path, osp: Osp, command: tuple[
     about = {"run_id": run_id, "workflow": "noise"}
     assert one("two\nlines").items() >= {**about, "step": "noisy", "order": 7, "level": "INFO"}.items()
     assert one("UserWarning: older").items() >= {**about, "step": "apart", "logger": "py.warnings"}.items()
+    assert one("structured").items() >= {"message": "structured", "step": "apart", "order": 8}.items()
     assert one("KeyError").items() >= {**about, "step": "apart", "level": "ERROR"}.items()
     assert ", in apart" in str(one("KeyError")["stack"])
     assert "ZeroDivisionError" in str(one("thread lost")["stack"])

@@ -148,7 +148,11 @@ class Forwarder(logging.Handler):
             if record.name == MAIN_ALIAS:
                 fields["name"] = MAIN
             step = running.get()
-            self._events.send("record", step.number if isinstance(step, ProcessStep) else None, pack_fields(fields))
+            number = step.number if isinstance(step, ProcessStep) else None
+            # The formatters of structlog and others need the dict that was logged, and fail on its text.
+            event: Any = record.msg
+            is_structured = type(event) is dict and not record.args and all(type(name) is str for name in event)
+            self._events.send("record", number, pack_fields(fields), pack_fields(event) if is_structured else None)
         except Exception:  # noqa: BLE001 - logging never raises into the code that logs
             self.handleError(record)
 

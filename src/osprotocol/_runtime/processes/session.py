@@ -132,6 +132,8 @@ class Session:
             self._on_loop(self._finish, event)
         elif kind == "record":
             record = logging.makeLogRecord(unpack_fields(details[0]))
+            if details[1] is not None:
+                record.msg = unpack_fields(details[1])
             variables = contextvars.Context() if receiver is None else receiver.variables
             variables.run(logging.getLogger(record.name).handle, record)
         elif kind == "callback_url":
