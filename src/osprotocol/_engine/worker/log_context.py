@@ -27,7 +27,7 @@ class _Wrapper:
     """
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()  # a finalizer or a signal handler may log while it is held
         self.handlers: tuple[logging.Handler, ...] = ()
         self._undo: Callable[[], None] = lambda: None
 
