@@ -92,6 +92,7 @@ DOORS = {
 }
 
 TEXT_SUFFIXES = {".py", ".sql", ".md", ".toml", ".txt", ".html", ".js", ".css", ".json", ".sh", ".cfg", ""}
+GENERATED = {".git", ".venv", ".agents", ".django", ".python", ".site", ".bench", ".hypothesis"}
 NOT_OURS = {"__pycache__", "node_modules"}
 HOME_PATH = re.compile(r"(?<![\w./~}])/(?:root|home|Users|work|mnt|opt)/[\w.-]+")
 INSTALL_FILES = (
@@ -266,7 +267,7 @@ def place(path: Path, node: ast.AST) -> str:
 def own_texts() -> Iterator[Path]:
     """Every text file of the project that a person wrote, except this one."""
     for top in sorted(ROOT.iterdir()):
-        if top.name in {".git", ".venv", ".agents", ".django", ".bench", ".hypothesis"} or top.name.endswith("_cache"):
+        if top.name in GENERATED or top.name.endswith("_cache"):
             continue
         for path in [top] if top.is_file() else top.rglob("*"):
             ours = path != Path(__file__) and not NOT_OURS & set(path.relative_to(ROOT).parts)

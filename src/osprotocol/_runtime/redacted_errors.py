@@ -16,6 +16,7 @@ from weakref import WeakKeyDictionary
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, is_users, text_of
 from osprotocol._text.alerts import Cause
 from osprotocol._values.redaction import redact_text
+from osprotocol._values.type_tags import STAND_IN
 from osprotocol.errors import RecordedTraceback, StepFailedError, StepTimedOutError
 
 _MOST_ERRORS, _MOST_FRAMES = 30, 100
@@ -124,7 +125,7 @@ def _of_same_type(error: BaseException, seen: set[int]) -> BaseException:
 
 
 def _stand_in(name: str, module: str, text: str) -> BaseException:
-    cls = type(name.rpartition(".")[2], (Exception,), {"__module__": module, "__qualname__": name})
+    cls = type(name.rpartition(".")[2], (Exception,), {"__module__": module, "__qualname__": name, STAND_IN: True})
     made: BaseException = cls(text)
     return made
 

@@ -38,6 +38,8 @@ TYPE: Final = "$type"
 _SAME = "same"
 _BASES: tuple[Any, ...] = (OrderedDict, dict, list, deque, set, frozenset, tuple)
 _PLAIN = {"tuple": tuple, "set": set, "frozenset": frozenset, "dict": dict}
+STAND_IN = "__osp_stand_in__"
+"""Marks a class that only has the name of another one, for a log. A stored name never refers to it."""
 
 
 class UnstorableError(Exception):
@@ -63,7 +65,7 @@ def _with_subclasses(bases: tuple[type, ...]) -> Iterator[type]:
     for cls in pending:
         yield cls
         subclasses: list[type] = type.__subclasses__(cls)
-        below = [one for one in reversed(subclasses) if id(one) not in seen]
+        below = [one for one in reversed(subclasses) if id(one) not in seen and STAND_IN not in vars(one)]
         seen.update(map(id, below))
         pending += below
 

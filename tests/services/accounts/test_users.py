@@ -59,7 +59,7 @@ async def test_a_name_that_cannot_be_shown_is_refused(tmp_path: Path, name: str)
             await services.users.add(name, ["viewer"], by="root")
 
 
-@pytest.mark.parametrize("roles", [[], ["root"], ["viewer", "Admin"]])
+@pytest.mark.parametrize("roles", [[], ["root"], ["viewer", "Admins"]])
 async def test_a_role_that_is_none_is_refused(tmp_path: Path, roles: list[str]) -> None:
     """So is a person without any."""
     async with opened(tmp_path) as services:
