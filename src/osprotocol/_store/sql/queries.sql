@@ -201,8 +201,9 @@ SELECT id, hash FROM audit ORDER BY id DESC LIMIT ?;
 -- name: add_audit
 INSERT INTO audit (id, at, by, via, action, run, request, detail, hash) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?);
 
+-- A log whose end was cut off gives numbers again, and must not stop all votes.
 -- name: add_audit_text
-INSERT INTO audit_texts (id, run, text) VALUES (?, ?, ?);
+INSERT INTO audit_texts (id, run, text) VALUES (?, ?, ?) ON CONFLICT (id) DO UPDATE SET run = excluded.run, text = excluded.text;
 
 -- name: delete_audit_texts
 DELETE FROM audit_texts WHERE run = ?;
