@@ -47,13 +47,13 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
 
 
 @contextlib.contextmanager
-def opened_desk(house: House, folder: Path, **settings: Any) -> Iterator[Desk]:
+def opened_desk(house: House, folder: Path, browser: Browser | None = None, **settings: Any) -> Iterator[Desk]:
     stack = contextlib.AsyncExitStack()
 
     async def enter(context: contextlib.AbstractAsyncContextManager[Desk]) -> Desk:
         return await stack.enter_async_context(context)
 
-    desk = house.run(enter(open_desk(house.browser, folder, **settings)))
+    desk = house.run(enter(open_desk(browser or house.browser, folder, **settings)))
     try:
         yield desk
     finally:
@@ -65,6 +65,18 @@ def desk(house: House, tmp_path: Path) -> Iterator[Desk]:
     """A server on a new database; the test fails when a page of it did what no page may do."""
     with opened_desk(house, tmp_path) as opened:
         yield opened
+    assert not opened.watch.problems
+
+
+@pytest.fixture
+def whole_desk(house: House, tmp_path: Path) -> Iterator[Desk]:
+    """A desk with a whole browser, which shows notifications."""
+    browser = house.run(house.whole_browser())
+    try:
+        with opened_desk(house, tmp_path, browser) as opened:
+            yield opened
+    finally:
+        house.run(browser.close())
     assert not opened.watch.problems
 
 

@@ -50,9 +50,9 @@ async def test_a_button_turns_notifications_on(desk: Desk) -> None:
     assert re.match("Chrome on", device.name)
 
 
-async def test_a_notification_is_shown_by_the_worker(desk: Desk) -> None:
+async def test_a_notification_is_shown_by_the_worker(whole_desk: Desk) -> None:
     """With its text and where it leads, whatever page is open."""
-    page = await turned_on(desk)
+    page = await turned_on(whole_desk)
     session = await page.context.new_cdp_session(page)
     activated: asyncio.Queue[str] = asyncio.Queue()
     session.on(
@@ -68,6 +68,6 @@ async def test_a_notification_is_shown_by_the_worker(desk: Desk) -> None:
     message = {"text": "Pay 500?", "link": "/requests/1"}
     await session.send(
         "ServiceWorker.deliverPushMessage",
-        {"origin": desk.server.url, "registrationId": registration, "data": json.dumps(message)},
+        {"origin": whole_desk.server.url, "registrationId": registration, "data": json.dumps(message)},
     )
     assert await asyncio.wait_for(worker.evaluate("self.shown"), PATIENCE) == ["Pay 500?", "/requests/1"]
