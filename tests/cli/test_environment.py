@@ -1,5 +1,7 @@
 """Options of `osp serve` and `osp worker` from OSP_ variables."""
 
+from functools import cache
+
 import pytest
 from typer.main import get_command
 
@@ -7,13 +9,18 @@ from osprotocol.cli.app import load
 from osprotocol.cli.environment import variables_of
 
 
+@cache
+def command_of(name):
+    return get_command(load()).commands[name]
+
+
 def parsed(name, *words):
-    return get_command(load()).commands[name].make_context(name, list(words)).params
+    return command_of(name).make_context(name, list(words)).params
 
 
 @pytest.mark.parametrize("name", ["serve", "worker"])
 def test_every_option_takes_the_value_of_its_variable(name, monkeypatch):
-    command = get_command(load()).commands[name]
+    command = command_of(name)
     options = {one.opts[0] for one in command.params if one.param_type_name == "option"}
     assert {one.opts[0] for one in variables_of(command).values()} == options - {"--db"}
     for variable, option in variables_of(command).items():

@@ -45,7 +45,7 @@ SPELLINGS = {
 """People, and how they write their names where nobody checks them."""
 NAMES = {spelling: name for name, spellings in SPELLINGS.items() for spelling in spellings}
 GROUPS = ("finance", "leads")
-_TABLES = ("runs", "journal", "requests", "users", "replies", "audit")
+_TABLES = ("runs", "journal", "requests", "users", "replies", "audit", "audit_texts")
 _STEPS = 40
 _PAUSES_S = (1, 60, 1_800, 2 * HOUR_S)
 

@@ -10,6 +10,7 @@ import io
 import json
 import os
 import select
+import shutil
 import signal
 import socket
 import sys
@@ -36,6 +37,7 @@ for module, names in POSIX_ONLY.items():
 sys.modules.update(dict.fromkeys(("fcntl", "grp", "pty", "pwd", "resource", "termios", "tty")))
 sys.modules["msvcrt"] = types.SimpleNamespace(kbhit=lambda: False)
 asyncio.SelectorEventLoop.add_reader = asyncio.SelectorEventLoop.add_signal_handler = None
+shutil._use_fd_functions = False  # as on Windows: `rmtree` would need O_NONBLOCK
 os.environ["USERNAME"] = "ann"
 sys.platform = "win32"
 

@@ -380,8 +380,12 @@ async def errors(run):
             raise ConnectionError(effect("dropped"))
         return {"log": [effect("connected")]}
 
+    # LangGraph knows handled exceptions by their `id`, so alone it swallows one that has the address of a freed one.
+    raised = []
+
     def order(state):
-        raise SoldOutError(effect("ordered"), 3)
+        raised.append(SoldOutError(effect("ordered"), 3))
+        raise raised[-1]
 
     def handle(state, error: NodeError):
         return Command(update={"log": [repr(error.error)]}, goto="fatal")

@@ -82,7 +82,7 @@ def test_past_runs_need_the_code_of_their_workflow(osp: Osp) -> None:
     [
         (("add", "x", "0 0 9 * * *", "flow.py:echo"), 2, "six fields"),
         (("add", "x", "0 0 30 2 *", "flow.py:echo"), 2, "Bad day-of-month"),
-        (("add", "x", "every soon", "flow.py:echo"), 2, "not a duration"),
+        (("add", "x", "every soon", "flow.py:echo"), 2, "is not an interval"),
         (("add", "x", "every 0s", "flow.py:echo"), 2, "at least 1"),
         (("add", "x", "@daily", "flow.py:echo", "--zone", "Mars/Olympus"), 2, "not a time zone"),
         (("add", "x", "@daily", "flow.py:echo", "--overlap", "maybe"), 2, "'skip', 'allow' or 'cancel'"),

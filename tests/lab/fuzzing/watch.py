@@ -15,6 +15,7 @@ from pathlib import Path
 from types import FrameType
 from typing import Any
 
+from osprotocol._runtime.redacted_errors import _never_started
 from tests.lab.harness import Violation
 
 HANG_S = 20
@@ -26,6 +27,7 @@ _WATCHED = (
 )  # fmt: skip
 _HARMLESS = frozenset(("os.listdir", "os.scandir"))
 _READING = frozenset(("open", "compile"))
+_EMPTY_CODE = _never_started.__code__.co_code
 _RESET = Path("/proc/self/clear_refs")
 """Where Linux forgets how much memory a process had at most."""
 
@@ -43,9 +45,17 @@ class _Watch:
         if self.is_awake and event.startswith(_WATCHED) and event not in _HARMLESS:
             self.is_awake = False  # what follows may itself be audited
             told = f"{event} {arguments[:2]!r}"
-            if not told.startswith(self.allowed) and not (event in _READING and _is_of_traceback()):
+            is_shown = (event in _READING and _is_of_traceback()) or _is_empty_frame(event, arguments)
+            if not told.startswith(self.allowed) and not is_shown:
                 self.seen.append(told[:300])
             self.is_awake = True
+
+
+def _is_empty_frame(event: str, arguments: tuple[Any, ...]) -> bool:
+    """Whether it is a frame of a logged stack. Its bytecode is fixed, so it cannot come from the input."""
+    if event == "function.__new__":
+        return arguments[0].co_code == _EMPTY_CODE
+    return event == "code.__new__" and arguments[0] == _EMPTY_CODE
 
 
 def _is_of_traceback() -> bool:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import datetime as dt
-from typing import Literal
+from typing import Annotated, Literal
 
-from pydantic import BaseModel, Field
+from pydantic import AfterValidator, BaseModel, Field
 
 from osprotocol import ApprovalConfig, Context, step, workflow
 from osprotocol.agents import Ask, consent
@@ -61,10 +61,16 @@ async def number(ctx: Context) -> int:
     return await ctx.wait_for_input("How many?", int)
 
 
+def _whole_days(length: dt.timedelta) -> dt.timedelta:
+    if length.seconds:
+        raise ValueError("must be whole days")
+    return length
+
+
 @workflow(name="page-picky")
 async def picky(ctx: Context) -> str:
-    """Asks for a value that only the type can judge: a length of time, whose schema is a plain text."""
-    return str(await ctx.wait_for_input("How long?", dt.timedelta))
+    """Asks for a value that only the type can judge: its schema does not have the validator."""
+    return str(await ctx.wait_for_input("How long?", Annotated[dt.timedelta, AfterValidator(_whole_days)]))
 
 
 @workflow(name="page-long")

@@ -32,8 +32,8 @@ REFUSED = {
     "raw surrogate": (body('"\ud800"'), 422, "$"),
     "5,000 digits": (body("9" * 5_000), 422, "$"),
     "no UTF-8": (b'{"workflow":"\xff"}', 422, "$"),
-    "UTF-16": ('{"workflow":"api-echo"}'.encode("utf-16"), 422, "$"),
-    "byte order mark": (b"\xef\xbb\xbf{}", 422, "$"),
+    "UTF-16 that is cut off": ('{"workflow":"api-echo"}'.encode("utf-16")[:-1], 422, "$"),
+    "byte order mark in the middle": (b"{\xef\xbb\xbf}", 422, "$"),
     "comment": (b'{"workflow":"api-echo" /* x */}', 422, "$"),
     "trailing comma": (b'{"workflow":"api-echo",}', 422, "$"),
     "single quotes": (b"{'workflow':'api-echo'}", 422, "$"),
@@ -60,6 +60,14 @@ async def test_refused(name: str) -> None:
         if path is not None:
             assert answer.json()["errors"][0][0] == path
         assert not (await made.client.runs()).items
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+async def test_a_body_with_a_byte_order_mark_is_read(encoding: str) -> None:
+    data = '{"workflow":"api-echo","input":{"value":"Zoë"}}'.encode(encoding)
+    async with world() as made, made.http("operator") as http:
+        answer = await http.post(f"{API}/runs", content=data, headers={"Content-Type": "application/json"})
+        assert await (await made.client.get(answer.json()["id"])).result == "Zoë"
 
 
 KEPT = {

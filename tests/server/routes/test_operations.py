@@ -242,7 +242,7 @@ async def test_metrics() -> None:
         assert found["osp_problems", ""] == 0
         assert found["osp_http_requests_total", "/api/v1/runs/{run_id},200,GET"] == 1
         assert not [names for names in found if run in names[1]]
-        assert not [names for names in found if "nothing" in names[1]]
+        assert not [names for names in found if "nothing/here" in names[1]]
 
 
 async def test_every_application_has_its_own_metrics() -> None:

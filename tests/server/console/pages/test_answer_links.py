@@ -166,7 +166,7 @@ async def test_an_input_is_answered_with_a_link() -> None:
         empty = await send(browser, first, action_of(request), "respond", v="")
         assert empty.status_code == 422
         assert "You answer as approver" in text_of(empty.text)
-        assert (await send(browser, empty.text, action_of(request), "respond", v="soon")).status_code == 303
+        assert (await send(browser, empty.text, action_of(request), "respond", v="PT5H")).status_code == 303
         await made.client.clock.settle()  # the worker rejects that, and asks again
         stale = await send(browser, first, action_of(request), "respond", v="P1D")
         assert stale.status_code == 409

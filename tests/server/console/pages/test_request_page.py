@@ -129,13 +129,13 @@ async def test_what_the_worker_refuses_is_asked_again_with_its_words() -> None:
         request = await asked(made, "page-picky")
         browser = await made.browser("approver")
         page = (await browser.get(f"/requests/{request.id}")).text
-        assert (await send(browser, page, action_of(request), "respond", v="soon")).status_code == 303
+        assert (await send(browser, page, action_of(request), "respond", v="PT5H")).status_code == 303
         await made.client.clock.settle()
         page = (await browser.get(f"/requests/{request.id}")).text
         assert "The last answer was rejected" in page
         form = dict(form_in(page, action_of(request)))
         assert form["seen"].startswith("2:")
-        assert form["v"] == "soon"  # to be mended, not to be typed again
+        assert form["v"] == "PT5H"  # to be mended, not to be typed again
 
 
 async def test_who_is_no_approver_sees_why_and_has_no_buttons() -> None:

@@ -70,7 +70,7 @@ async def test_others_see_who_decides_it_and_are_refused(person: str) -> None:
     async with world() as made:
         request = await interrupted(made)
         browser, page = await opened(made, person, f"/requests/{request.id}")
-        assert "It needs a person with the role operator." in page
+        assert "Only people with the role operator can answer this." in page
         assert not buttons_in(page, action_of(request))
         forged = {"decision": "retry", "seen": request.seen}
         assert (await browser.post(action_of(request), data=forged)).status_code == 403
