@@ -19,6 +19,10 @@ _LATE_S: Final = SILENT_S / 2
 """A process without a heartbeat for this long checks before each effect that it still owns the run."""
 GONE: Final = 0
 """The heartbeat count of a worker that has announced its own exit."""
+EXITING: Final = -1
+"""That of a worker whose steps execute until its process has ended, which follows the announcement."""
+_EXIT_S: Final = 1.0
+_SILENT_S_BY_COUNT: Final = {GONE: 0.0, EXITING: _EXIT_S}
 
 
 class Heartbeat:
@@ -33,7 +37,7 @@ class Heartbeat:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._own: set[int] = set()
-        self._leaving: set[int] = set()
+        self._leaving: dict[int, int] = {}
         self._seen: dict[int, tuple[int, float]] = {}
         self._described: list[tuple[int, int, bool]] = []
         self.revision = 0
@@ -46,13 +50,13 @@ class Heartbeat:
             self._own.add(worker)
             self.beaten_at = monotonic_s()
 
-    def unregister(self, worker: int) -> None:
+    def unregister(self, worker: int, *, at_exit: bool = False) -> None:
         """Mark a worker as gone. Other processes learn of it from the next heartbeat, which is sent at once."""
         with self._lock:
             if worker not in self._own:
                 return
             self._own.discard(worker)
-            self._leaving.add(worker)
+            self._leaving[worker] = EXITING if at_exit else GONE
         self.on_leaving()
 
     def is_alive(self, worker: int) -> bool:
@@ -61,7 +65,7 @@ class Heartbeat:
             if worker in self._own:
                 return True
             count, since = self._seen.get(worker, (1, self._observed_at))
-            return count != GONE and self._observed_at - since < SILENT_S
+            return self._observed_at - since < _SILENT_S_BY_COUNT.get(count, SILENT_S)
 
     @property
     def is_late(self) -> bool:
@@ -77,9 +81,9 @@ class Heartbeat:
         """Send a heartbeat and read the others. Return False if another process has reaped a worker of this one."""
         started_at = monotonic_s()
         with self._lock:
-            own, leaving = list(self._own), list(self._leaving)
-        if leaving:
-            connection.change("stop_beating", (GONE, leaving))
+            own, leaving = list(self._own), dict(self._leaving)
+        for worker, count in leaving.items():
+            connection.change("stop_beating", (count, [worker]))
         sent_at = clock.own() if isinstance(clock, ServerClock) else 0
         rows = connection.rows("beat", (numbers(own),))
         server_time, updated, has_orphans, *_ = rows[0]  # the same in every row
@@ -95,7 +99,7 @@ class Heartbeat:
                 worker: (count, before[worker][1] if before.get(worker, (None,))[0] == count else now)
                 for worker, count, _, _ in workers
             }
-            self._leaving.difference_update(leaving)
+            self._leaving = {worker: count for worker, count in self._leaving.items() if worker not in leaving}
             if updated == len(own):
                 self.beaten_at = started_at  # not `now`: the process may have been frozen since
         described = [(key, digest, silent_since(at, None, clock.now()) is None) for key, _, at, digest in workers]

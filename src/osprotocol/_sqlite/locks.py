@@ -119,8 +119,10 @@ class FileLocks:
             self._take(self._file, fcntl.F_WRLCK, _WRITING + worker, 1)
         self._workers[worker] += 1
 
-    def unregister(self, worker: int) -> None:
-        """It does not live any more."""
+    def unregister(self, worker: int, *, at_exit: bool = False) -> None:
+        """It does not live any more. With `at_exit`, the system releases its lock."""
+        if at_exit:
+            return
         if self._workers[worker] > 1:
             self._workers[worker] -= 1
         elif self._workers.pop(worker, 0):

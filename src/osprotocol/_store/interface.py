@@ -66,8 +66,8 @@ class Liveness(Protocol):
     def register(self, worker: int) -> None:
         """Mark a worker as alive until this process ends or unregisters it."""
 
-    def unregister(self, worker: int) -> None:
-        """Stop marking a worker as alive."""
+    def unregister(self, worker: int, *, at_exit: bool = False) -> None:
+        """Stop marking a worker as alive. With `at_exit`, others first let this process end, as it is about to."""
 
     def is_alive(self, worker: int) -> bool:
         """Return whether the worker's process is alive."""

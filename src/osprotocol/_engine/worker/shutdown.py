@@ -83,7 +83,7 @@ class Shutdown:
     def _release(self) -> None:
         store, key = self._worker.store, self._worker.key
         if key is not None and not store.liveness.ends_with_process:
-            store.liveness.unregister(key)
+            store.liveness.unregister(key, at_exit=True)
             store.close()
 
     def _give_up_steps(self) -> None:
