@@ -45,9 +45,9 @@ async def asks(ctx: Context, hours: int) -> str:
 
 
 @asynccontextmanager
-async def opened(tmp_path: Path) -> AsyncIterator[tuple[Client, EmbeddedEngine, VirtualClock]]:
+async def opened(tmp_path: Path, worker: bool = True) -> AsyncIterator[tuple[Client, EmbeddedEngine, VirtualClock]]:
     clock = VirtualClock()
-    async with connect_hooked(tmp_path / "runs.db", durability="off", clock=clock) as client:
+    async with connect_hooked(tmp_path / "runs.db", durability="off", clock=clock, worker=worker) as client:
         engine = client._engine
         assert isinstance(engine, EmbeddedEngine)
         yield client, engine, clock
@@ -273,8 +273,8 @@ async def test_a_database_that_works_has_no_problems(tmp_path: Path) -> None:
 
 
 async def test_a_full_disk_is_a_problem_until_there_is_space(tmp_path: Path) -> None:
-    """It is named as such."""
-    async with opened(tmp_path) as (_, engine, _clock):
+    """It is named as such. A worker's own commit could meet the limit first."""
+    async with opened(tmp_path, worker=False) as (_, engine, _clock):
         [(pages,)] = engine.store.here.rows("PRAGMA page_count")
         sqlite_of(engine)._connected().execute(f"PRAGMA max_page_count = {pages}")
         [problem] = await engine.problems()
