@@ -28,6 +28,10 @@ Db = Annotated[
     ),
 ]
 Json = Annotated[bool, typer.Option("--json", help="Print JSON: one object, or one object per line.")]
+OfWorkflow = Annotated[str | None, typer.Option("--workflow", "-w", metavar="NAME", help="Only runs of this workflow.")]
+WithLabel = Annotated[
+    list[str] | None, typer.Option("--label", "-l", metavar="NAME=VALUE", help="Only runs with this label. Repeatable.")
+]
 
 
 class RunFilter(dict[str, Any]):
@@ -42,13 +46,8 @@ def _filter_from_options(
         list[str] | None,
         typer.Option("--status", "-s", metavar="STATUS", help="Only runs with this status. Repeatable."),
     ] = None,
-    workflow: Annotated[
-        str | None, typer.Option("--workflow", "-w", metavar="NAME", help="Only runs of this workflow.")
-    ] = None,
-    label: Annotated[
-        list[str] | None,
-        typer.Option("--label", "-l", metavar="NAME=VALUE", help="Only runs with this label. Repeatable."),
-    ] = None,
+    workflow: OfWorkflow = None,
+    label: WithLabel = None,
     text: Annotated[
         str | None,
         typer.Option(

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import shlex
-from typing import Annotated
-
-import typer
 
 from osprotocol.cli.commands.runs import EndedSince, ended
 from osprotocol.cli.output import clean, say, short, when
-from osprotocol.cli.registry import command
+from osprotocol.cli.registry import OfWorkflow, WithLabel, command
 from osprotocol.cli.session import Session
 from osprotocol.protocol.failures import Failure
 
@@ -20,13 +17,8 @@ _MAX_ERROR_CHARACTERS = 200
 @command("failures")
 async def failures(
     session: Session,
-    workflow: Annotated[
-        str | None, typer.Option("--workflow", "-w", metavar="NAME", help="Only runs of this workflow.")
-    ] = None,
-    label: Annotated[
-        list[str] | None,
-        typer.Option("--label", "-l", metavar="NAME=VALUE", help="Only runs with this label. Repeatable."),
-    ] = None,
+    workflow: OfWorkflow = None,
+    label: WithLabel = None,
     ended_since: EndedSince = _DEFAULT_PERIOD,
 ) -> None:
     """List why runs failed, and how many for each reason.

@@ -12,7 +12,7 @@ import typer
 from osprotocol._urls import is_postgres
 from osprotocol.cli.exits import CommandError, ExitCode
 from osprotocol.cli.output import say
-from osprotocol.cli.registry import command
+from osprotocol.cli.registry import OfWorkflow, WithLabel, command
 from osprotocol.cli.session import Session
 from osprotocol.cli.values import is_bare_number, moment
 from osprotocol.connect import require_postgres
@@ -59,13 +59,8 @@ async def prune(
     older_than: Annotated[
         str, typer.Option("--older-than", metavar="WHEN", help="Age since the end, such as 30d, or an ISO 8601 date.")
     ],
-    workflow: Annotated[
-        str | None, typer.Option("--workflow", "-w", metavar="NAME", help="Only runs of this workflow.")
-    ] = None,
-    label: Annotated[
-        list[str] | None,
-        typer.Option("--label", "-l", metavar="NAME=VALUE", help="Only runs with this label. Repeatable."),
-    ] = None,
+    workflow: OfWorkflow = None,
+    label: WithLabel = None,
 ) -> None:
     """Delete old runs that have ended, with their child runs.
 
