@@ -51,7 +51,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._lifecycle.votes import check_person
-from osprotocol._store import messages
+from osprotocol._store import message_scope, messages
 from osprotocol._store.database import Database
 from osprotocol._store.interface import CommitBatch, Reader
 from osprotocol._store.queries import scalar
@@ -641,7 +641,8 @@ class EmbeddedEngine:
             some = partial(retention.prune, keys=keys, before=before, who=who)
             removed += await self.writer.execute(some, force_sync=True)
             after = keys[-1]
-        while await self.writer.execute(retention.forget_expired, force_sync=True):
+        await self.writer.execute(retention.forget_expired, force_sync=True)
+        while await self.writer.execute(message_scope.forget_old, force_sync=True):
             pass
         self.router.notify_deleted()
         await retention.reclaim_space(self.store, self._backend.new_thread())

@@ -87,11 +87,10 @@ def prune(transaction: Transaction, keys: Sequence[int], before: int, who: Actin
     return removed
 
 
-def forget_expired(transaction: Transaction) -> bool:
-    """Delete expired responses, deliveries that nobody needs, and some old messages. Return whether more are left."""
+def forget_expired(transaction: Transaction) -> None:
+    """Delete the stored responses that have expired, and the abandoned deliveries of deleted runs."""
     transaction.execute("forget_replies", transaction.now - REPLY_KEPT_US)
     transaction.execute("forget_orphaned_deliveries")
-    return message_scope.forget_old(transaction)
 
 
 async def reclaim_space(store: Store, thread: DatabaseThread) -> None:
