@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import mmap
 from contextlib import suppress
 from pathlib import Path
 from random import Random
@@ -17,7 +18,7 @@ from tests.lab.fuzzing.corpus import inputs_of
 from tests.lab.fuzzing.found import FOUND
 from tests.lab.fuzzing.mutation import grown, mutated
 from tests.lab.fuzzing.target import Target, Try, plain
-from tests.lab.fuzzing.watch import bounded, watched
+from tests.lab.fuzzing.watch import MOST_BYTES, bounded, watched
 from tests.lab.harness import Tally, Violation
 
 
@@ -77,9 +78,9 @@ def test_what_is_allowed_is_not_told(tmp_path: Path) -> None:
 
 
 def test_memory_is_watched() -> None:
-    """The most that there was at once."""
-    with pytest.raises(Violation, match="bytes of memory"), bounded():
-        (b"x" * 80 * 1_048_576).count(b"y")
+    """The peak counts, even if it is over. The pages are new ones: `bytes` may reuse what earlier tests freed."""
+    with pytest.raises(Violation, match="bytes of memory"), bounded(), mmap.mmap(-1, 2 * MOST_BYTES) as pages:
+        pages[:: mmap.PAGESIZE] = b"x" * (len(pages) // mmap.PAGESIZE)
 
 
 def test_a_square_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
