@@ -41,6 +41,13 @@ def test_a_url_that_is_none_is_refused(url: str) -> None:
     assert "secret" not in str(caught.value)
 
 
+@pytest.mark.parametrize("part", ["/", "p:", "?", "//["])
+def test_a_url_of_a_megabyte_is_rejected(part: str) -> None:
+    """A search for its password that backtracks would take hours."""
+    with pytest.raises(e.InvalidOptionError):
+        read_address(f"http://{part * 1_000_000} ")
+
+
 def test_the_token_is_the_argument_then_the_variable_then_the_file(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ipaddress
 import os
-import re
 from dataclasses import dataclass, field
 from urllib.parse import urlsplit
 
@@ -46,7 +45,7 @@ def read_address(url: str) -> Address:
         InvalidOptionError: it is not the URL of a server, or others could read the token on the way to it.
     """
     # No error quotes the URL: in one that is wrong, any part may be a password.
-    if re.match(r"[^:]*:/*(?:[^/]*|.*[:?#].*)@", url, re.DOTALL):
+    if _has_login(url):
         raise InvalidOptionError("url", "contains a user name or password; set a token in OSP_TOKEN instead")
     try:
         parts = urlsplit(url)
@@ -67,6 +66,13 @@ def read_address(url: str) -> Address:
         )
     shown = f"{parts.scheme}://{host}{'' if port is None else f':{port}'}{parts.path.rstrip('/')}"
     return Address(shown, is_local, is_plain)
+
+
+def _has_login(url: str) -> bool:
+    """Whether a URL has a user name or password, even one with a slash that makes it look like a path."""
+    rest = url.partition(":")[2].lstrip("/")
+    before_at = rest.rpartition("@")[0]
+    return "@" in rest.partition("/")[0] or any(mark in before_at for mark in ":?#")
 
 
 def is_loopback(host: str) -> bool:
