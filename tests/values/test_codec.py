@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import math
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -402,6 +403,15 @@ def test_text_from_outside_is_bounded_in_depth() -> None:
         parse("[" * 500_000, "answer")
     with pytest.raises(InvalidValueError, match="JSON_DEPTH"):
         parse("[" * 100 + "]" * 100, "answer")
+
+
+@pytest.mark.parametrize("innermost", ["[]", "{}", "[1]"])
+def test_text_from_outside_is_as_deep_as_can_be_stored(innermost: str) -> None:
+    """An empty list or object is a level too."""
+    deepest = "[" * (_limits.JSON_DEPTH - 1) + innermost + "]" * (_limits.JSON_DEPTH - 1)
+    assert dumped(Any, parse(deepest, "answer")) == json.loads(deepest)
+    with pytest.raises(InvalidValueError, match="JSON_DEPTH"):
+        parse(f"[{deepest}]", "answer")
 
 
 def test_text_from_outside_is_bounded_in_bytes() -> None:
