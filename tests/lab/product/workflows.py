@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import shutil
 import time
 from pathlib import Path
 
@@ -45,7 +46,7 @@ def in_thread(label: str, ms: int) -> str:
     note("effect", label)
     for path in Path(os.environ[LEDGER]).parent.glob("*.db*"):
         with contextlib.suppress(FileNotFoundError):
-            path.read_bytes()
+            shutil.copyfile(path, os.devnull)  # not into memory, where `soak` would count the growing file
     time.sleep(ms / 1_000)
     note("returns", label)
     return label
