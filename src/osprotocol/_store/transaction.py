@@ -253,7 +253,7 @@ class Transaction(ABC):
             return None
 
     def find(self, run_id: str) -> RunState | None:
-        """Return the run with that id, as this transaction leaves it; None if there is none."""
+        """Return the run with that id, as this transaction leaves it; None if there was none before it."""
         found = self._load("load_run_by_id", run_id)
         return None if found is None else self.state(found.key)
 

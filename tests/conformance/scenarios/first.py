@@ -76,6 +76,29 @@ async def a_child_run_that_is_not_first_is_cancelled(h: Harness) -> None:
     assert lost.status is RunStatus.CANCELLED
 
 
+@scenario(2)
+async def a_child_run_that_loses_before_its_start_is_stored_is_cancelled(h: Harness) -> None:
+    """A child run is cancelled even if it starts and loses in one commit."""
+
+    @h.workflow
+    async def child(ctx: Context) -> None:
+        await ctx.wait_for_approval("slow?")
+
+    async def at_once() -> None:
+        pass
+
+    @h.workflow
+    async def flow(ctx: Context) -> int:
+        number, _ = await ctx.first(ctx.run(child), at_once())
+        return number
+
+    execution = await h.start(flow)
+    await h.settle()
+    (lost,) = (await h.client.runs(parent=execution.id)).items
+    assert lost.status is RunStatus.CANCELLED
+    assert await h.result(execution) == 1
+
+
 @scenario(2, CLOCK)
 async def a_failure_that_is_first_is_raised(h: Harness) -> None:
     """When the first outcome is an error, it is raised."""

@@ -125,11 +125,12 @@ class _ChildCall(OperationCall):
 
     def withdraw(self) -> None:
         """Cancel the child run, whose outcome is no longer needed."""
-        attempt, key = self.attempt, self.key
+        attempt = self.attempt
         cancel = c.Cancel(f"run:{attempt.id}", WITHDRAWN, following=True)
 
         def begin(transaction: Transaction) -> None:
-            child = transaction.find(self.id) if not key else transaction.state(key)
+            # The start may be part of this transaction: it has set the key by now, and `find` would not see it.
+            child = transaction.state(self.key) if self.key else transaction.find(self.id)
             if child is not None:
                 transaction.apply(child.key, cancel)
 
