@@ -4,11 +4,13 @@ import re
 import threading
 from contextvars import ContextVar
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
 from email.message import EmailMessage
 from functools import cache, partial
 from operator import itemgetter
 from types import SimpleNamespace
+from typing import Any
 
 import pandas as pd
 import pytest
@@ -405,3 +407,38 @@ async def test_a_child_run_with_the_same_json_and_other_set_fields_is_another_on
         return await ctx.run(changed, Change())
 
     assert await outcome(body) == []
+
+
+NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
+
+
+@pytest.mark.parametrize("way", ["step", "run"])
+@pytest.mark.parametrize(
+    ("kind", "provisional", "final"),
+    [
+        (Any, {"a": [1, None]}, {"a": [1.0, None]}),
+        (Any, 1, True),
+        (float, 0.0, -0.0),
+        (set[int | float], {1}, {1.0}),
+        (Decimal, Decimal("1.5"), Decimal("1.50")),
+        (datetime, NOON, NOON.astimezone(timezone(timedelta(hours=2)))),
+    ],
+)
+async def test_a_call_with_an_equal_value_that_prints_differently_is_another_one(way, kind, provisional, final):
+    async def shown(value: kind) -> str:
+        return str(value)
+
+    async def child(ctx, value: kind) -> str:
+        return str(value)
+
+    called = shown if way == "step" else workflow(name="values.retries.shown")(child)
+
+    async def body(ctx):
+        try:
+            await ctx.step(transfer, "a")
+        except StepFailedError as error:
+            await getattr(ctx, way)(called, provisional)
+            raise RuntimeError("provisional") from error
+        return await getattr(ctx, way)(called, final)
+
+    assert await outcome(body) == str(final)

@@ -14,6 +14,7 @@ from typing_extensions import TypedDict
 from osprotocol._values.annex import Annexed, annex_of, notes_in, without_annex
 from osprotocol._values.binary import with_any_bytes
 from osprotocol._values.codec import EXACT, Codec, Report
+from osprotocol._values.content import canonical
 from osprotocol._values.durations import with_iso_durations
 from osprotocol._values.ignored import ignored_fields
 from osprotocol._values.json import digest, encode
@@ -229,10 +230,13 @@ class Parameters:
             return self._arguments(self._codec.load(data))
         return self._arguments(self._load_bare(data if isinstance(data, str) else data.decode()))
 
-    def is_same(self, stored: str | bytes, digest: str, data: bytes, *, exactly: bool = False) -> bool:
+    def is_same(
+        self, stored: str | bytes, digest: str, data: bytes, *, as_written: bool = False, exactly: bool = False
+    ) -> bool:
         """Return whether a stored input equals that of a new call, when the current types load both.
 
-        With `exactly`, their annexes must match too. Earlier releases wrote none.
+        With `as_written`, equal values with different JSON differ, such as 1 and 1.0; the order of sets and keys does
+        not count. With `exactly`, their annexes must match too. Earlier releases wrote none.
 
         Raises:
             InvalidValueError: the stored input does not match the current types.
@@ -242,7 +246,8 @@ class Parameters:
             return True
         if exactly and notes_in(known) != notes_in(data):
             return False
-        return is_same(self._codec.load(known), self._codec.load(data))
+        one, other = self._codec.load(known), self._codec.load(data)
+        return is_same(one, other) and (not as_written or canonical(one) == canonical(other))
 
     def _load_bare(self, data: str) -> dict[str, Any]:
         """Load an input of version 0.1, which stored the value of its one parameter alone, or null without one."""

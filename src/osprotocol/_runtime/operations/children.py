@@ -170,7 +170,8 @@ def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any]
     run_id = recorded.run_id
     stored = None if run_id is None else attempt.read(_input_of, attempt.worker.store, run_id)
     with suppress(InvalidValueError):
-        return bool(stored and workflow.parameters.is_same(*stored, data, exactly=MARK in (recorded.digest or "")))
+        exactly = MARK in (recorded.digest or "")
+        return bool(stored and workflow.parameters.is_same(*stored, data, as_written=True, exactly=exactly))
     return False
 
 
