@@ -93,15 +93,16 @@ def wrong_ticks(world: World) -> list[str]:
     wrong, runs = [], defaultdict(list)
     for name, tick, run_id, began, ended in world.rows(_TICKS):
         runs[name].append((tick, run_id, began, ended))
-    sql = "SELECT name, overlap, since, settled_at, skipped, missed FROM schedules"
-    for name, overlap, since, settled_at, skipped, missed in world.rows(sql):
+    sql = "SELECT name, overlap, since, created_at, settled_at, skipped, missed FROM schedules"
+    for name, overlap, since, created_at, settled_at, skipped, missed in world.rows(sql):
         started = runs[name]
         world.mark("a schedule started a run", len(started))
         world.mark("a tick was skipped", skipped)
         world.mark("a tick was missed", missed)
         if len({tick for tick, *_ in started}) != len(started):
             wrong.append(f"a tick of schedule {name} has several runs: {started}")
-        ticks = (settled_at - since) // US_PER_S
+        # The interval counts from the call, but there are no ticks before the commit that stores the schedule.
+        ticks = max(0, settled_at - since) // US_PER_S - max(0, created_at - since) // US_PER_S
         if missed < _MOST_MISSED and len(started) + skipped + missed != ticks:
             told = f"{len(started)} runs, {skipped} skipped and {missed} missed"
             wrong.append(f"schedule {name} had {ticks} ticks; it tells of {told}")

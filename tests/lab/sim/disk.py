@@ -62,7 +62,7 @@ class Disk:
         """From now on stores open their connections here."""
         self._patches.enter_context(mock.patch(f"{_PATCHED}.open_connection", self._open_connection))
         self._patches.enter_context(mock.patch(f"{_PATCHED}.open_reader", self.open_reader))
-        self._patches.enter_context(mock.patch(f"{_PATCHED}.check_filesystem"))
+        self._patches.enter_context(mock.patch(f"{_PATCHED}.check_filesystem", return_value=None))
 
     def unmount(self) -> None:
         """The world is over: empty the file for the next."""
