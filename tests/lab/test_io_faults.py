@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import shutil
 import subprocess
@@ -14,7 +15,7 @@ import pytest
 
 from tests.lab.faulty_disk import BURST, FAULTS, LASTING, ONCE, Fault, FaultyDisk
 from tests.lab.harness import Tally
-from tests.lab.io_faults import CALLS, HARNESS, REGRESSIONS, ROOM, Case, case_of, cases, number_of
+from tests.lab.io_faults import CALLS, HARNESS, REGRESSIONS, ROOM, Bench, Case, case_of, cases, number_of
 from tests.lab.io_plays import PLAYS
 from tests.lab.io_process import error_log
 from tests.patience import PATIENCE_S
@@ -133,6 +134,14 @@ def test_every_number_is_one_case() -> None:
     assert len({case_of(number) for number in range(len(cases()))}) == len(cases()) == HARNESS.full
     assert set(ROOM) == {play.name for play in PLAYS}
     assert {fault.call for fault in FAULTS} == set(CALLS)
+
+
+def test_the_cases_reach_every_call() -> None:
+    """A change that makes more calls has to raise ROOM, or the last ones never fail."""
+    with contextlib.closing(Bench()) as bench:
+        made = {play.name: bench.measure(play) for play in PLAYS}
+    rooms = [(name, call, room) for name in made for call, room in zip(CALLS, ROOM[name], strict=True)]
+    assert [(name, call, made[name][call]) for name, call, room in rooms if made[name][call] > room] == []
 
 
 @pytest.fixture
