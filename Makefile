@@ -71,7 +71,7 @@ test-all: check ## Check, then run the quick and the slow tests
 test-long: setup ## Run the suites that take minutes (BUDGET_S seconds each)
 	OSP_TEST_BUDGET_S=$(BUDGET_S) $(BIN)/pytest -m long -o faulthandler_timeout=0
 
-lab: setup ## Run the reliability lab (90 minutes on two cores) and write .lab/report.md
+lab: setup ## Run the reliability lab (two hours on two cores) and write .lab/report.md
 	$(BIN)/python -m tests.lab $(LAB_ARGS)
 
 lab-long: setup ## Run 300,000 cases of the simulation (about three hours on two cores)

@@ -1,7 +1,7 @@
 """Runs the whole lab and writes its report: ``python -m tests.lab`` (or ``make lab``).
 
 The harnesses' cases are split into shares. Each share is a process; as many run at once as the machine has cores.
-Simulation comes last and is what is shortened when the time is up, never below its floor.
+Simulation comes last and is what is shortened when the time is up; the report then says so.
 """
 
 from __future__ import annotations
@@ -188,13 +188,13 @@ def main() -> None:
     parser.add_argument("--only", nargs="*", choices=NAMES, default=list(NAMES), help="these harnesses")
     parser.add_argument("--scale", type=float, default=1.0, help="what part of the full size (1)")
     parser.add_argument("--first", type=int, default=0, help="number of the first case of each harness (0)")
-    parser.add_argument("--minutes", type=float, default=85, help="after which no further share begins (85)")
+    parser.add_argument("--minutes", type=float, default=180, help="after which no further share begins (180)")
     parser.add_argument("--lanes", type=int, default=os.cpu_count() or 1, help="processes at once (one a core)")
     parser.add_argument("--out", type=Path, default=ROOT / ".lab", help="folder of the report (.lab)")
     options = parser.parse_args()
     if not options.only or options.lanes < 1 or options.scale <= 0 or options.first < 0 or options.minutes <= 0:
         parser.error("--only needs a name; --lanes, --scale and --minutes have to be above 0, --first not below")
-    options.out.mkdir(parents=True, exist_ok=True)  # not found out after 90 minutes
+    options.out.mkdir(parents=True, exist_ok=True)  # not found out after two hours
     began = time.monotonic()
     lab = Lab([load(name) for name in options.only], options.scale, options.first, options.minutes)
     try:
