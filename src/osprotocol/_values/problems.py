@@ -33,7 +33,7 @@ def path_to(path: str, key: object) -> str:
 
 def find_problem(value: Any, path: str = "$", depth: int = 0, *, any_bytes: bool = False) -> tuple[str, str] | None:
     """The first part of a value that JSON cannot carry, as (path, message). Encoded, it carries `any_bytes`."""
-    if depth > _limits.JSON_DEPTH or (depth == _limits.JSON_DEPTH and isinstance(value, list | dict)):
+    if depth > _limits.JSON_DEPTH or (depth == _limits.JSON_DEPTH and isinstance(value, list | dict) and not value):
         return path, TOO_DEEP
     if isinstance(value, float) and not math.isfinite(value):
         return path, f"{value} {NOT_A_NUMBER}"
