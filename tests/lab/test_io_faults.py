@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import contextlib
+import json
 import logging
 import shutil
 import subprocess
@@ -15,7 +15,7 @@ import pytest
 
 from tests.lab.faulty_disk import BURST, FAULTS, LASTING, ONCE, Fault, FaultyDisk
 from tests.lab.harness import Tally
-from tests.lab.io_faults import CALLS, HARNESS, REGRESSIONS, ROOM, Bench, Case, case_of, cases, number_of
+from tests.lab.io_faults import CALLS, HARNESS, REGRESSIONS, ROOM, Case, case_of, cases, number_of
 from tests.lab.io_plays import PLAYS
 from tests.lab.io_process import error_log
 from tests.patience import PATIENCE_S
@@ -136,12 +136,22 @@ def test_every_number_is_one_case() -> None:
     assert {fault.call for fault in FAULTS} == set(CALLS)
 
 
+MEASURING = """
+import contextlib, json
+from tests.lab.io_faults import PLAYS, Bench
+
+with contextlib.closing(Bench()) as bench:
+    print(json.dumps({play.name: bench.measure(play) for play in PLAYS}))
+"""
+
+
 def test_the_cases_reach_every_call() -> None:
     """A change that makes more calls has to raise ROOM, or the last ones never fail."""
-    with contextlib.closing(Bench()) as bench:
-        made = {play.name: bench.measure(play) for play in PLAYS}
-    rooms = [(name, call, room) for name in made for call, room in zip(CALLS, ROOM[name], strict=True)]
-    assert [(name, call, made[name][call]) for name, call, room in rooms if made[name][call] > room] == []
+    # In a process of its own, as in the lab: a worker here would also store the workflows of all other tests.
+    command, root = [sys.executable, "-c", MEASURING], Path(__file__).parents[2]
+    made = json.loads(subprocess.run(command, cwd=root, stdout=subprocess.PIPE, check=True, timeout=PATIENCE_S).stdout)
+    rooms = [(play.name, call, room) for play in PLAYS for call, room in zip(CALLS, ROOM[play.name], strict=True)]
+    assert [(name, call, made[name][call]) for name, call, room in rooms if made[name].get(call, 0) > room] == []
 
 
 @pytest.fixture
