@@ -69,7 +69,8 @@ async def test_a_keyboard_answers_too(desk: Desk) -> None:
     page = await (await desk.window()).new_page()
     await page.goto(await link_to(desk, execution))
     await page.get_by_role("link", name="Reject…").press("Enter")
-    await page.get_by_role("button", name="Reject").press("Enter")
+    async with page.expect_event("load"):
+        await page.get_by_role("button", name="Reject").press("Enter")
     assert (await execution.result).startswith("rejected by ada")
     question = await desk.client.create_run(flows.ask_for_even).start()
     await until_open(question)

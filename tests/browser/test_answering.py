@@ -75,7 +75,8 @@ async def test_the_voter_gets_a_receipt(desk: Desk) -> None:
     execution = await asked(desk)
     page, path = await desk.sign_in("ada"), request_path(execution)
     await page.goto(path)
-    await decide(page, "Approve")
+    async with page.expect_event("load"):
+        await decide(page, "Approve")
     await execution.wait()
     await page.goto(path)
     await expect(page.get_by_role("main")).to_contain_text("You approved this")

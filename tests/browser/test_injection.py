@@ -171,7 +171,8 @@ async def test_reasons_of_people_are_text(desk: Desk) -> None:
     execution = await asked(desk)
     page = await desk.sign_in("ada")
     await page.goto(request_path(execution))
-    await decide(page, "Reject", COMPOSITES[0])
+    async with page.expect_event("load"):
+        await decide(page, "Reject", COMPOSITES[0])
     await execution.wait()
     for path in (request_path_of(execution, await desk.client.requests(open=False)), f"/runs/{execution.id}", "/audit"):
         await page.goto(path)

@@ -116,7 +116,8 @@ async def test_the_link_of_osp_serve_opens_the_console(browser: Browser, tmp_pat
         context = await browser.new_context()
         page = await context.new_page()
         await page.goto(told["signIn"])
-        await page.get_by_role("button", name=re.compile("Sign in")).click()
+        async with page.expect_event("load"):
+            await page.get_by_role("button", name=re.compile("Sign in")).click()
         await page.goto(told["address"] + "/workflows/many_steps/start")
         await page.locator("main form input:not([type=hidden])").first.fill("3")
         await page.get_by_role("button", name="Start").click()
