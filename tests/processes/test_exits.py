@@ -73,6 +73,29 @@ async def main():
 if __name__ == "__main__":
     asyncio.run(main())
 """
+_REPLACED = f"""
+def ends_on_sigterm() -> bool:
+    return signal.getsignal(signal.SIGTERM) is signal.SIG_DFL and signal.set_wakeup_fd(-1) == -1
+
+@step
+def compute() -> list[bool]:
+    pool = multiprocessing.get_context("fork").Pool(1, maxtasksperchild=1)
+    answers = [pool.apply(ends_on_sigterm) for _ in range(2)]
+    pool.close()
+    pool.join()
+    return answers
+
+@workflow
+async def job(ctx: Context) -> list[bool]:
+    return await ctx.step(compute)
+
+async def main():
+    {_LOOP_HANDLER}
+    async with osprotocol.connect():
+        print(await (await job.start()).result)
+
+asyncio.run(main())
+"""
 
 
 async def test_a_hung_thread_does_not_keep_a_script_alive(site) -> None:
@@ -127,6 +150,11 @@ async def test_a_program_that_handles_sigterm_goes_on_and_keeps_its_handler(site
 async def test_a_pool_in_a_step_ends_only_its_own_processes(site, before) -> None:
     assert await exit_code(site.python(_POOLS.format(before=before))) == 0
     assert site.output == "7 False\n"
+
+
+async def test_a_process_that_a_pool_in_a_step_replaced_ends_on_sigterm_too(site) -> None:
+    assert await exit_code(site.python(_REPLACED)) == 0
+    assert site.output == "[True, True]\n"
 
 
 async def test_a_pool_in_a_step_ends_under_osp(site) -> None:

@@ -26,6 +26,7 @@ _ours: dict[signal.Signals, Callable[..., None]] = {}
 _engines: list[EmbeddedEngine] = []
 _terminating = threading.Event()
 _forking = threading.local()
+_step_has_forked = False
 
 
 def set_handler(number: signal.Signals, handler: Callable[[int, FrameType | None], None]) -> Any:
@@ -82,7 +83,17 @@ def _terminate() -> NoReturn:
         os._exit(_TERMINATED)  # Linux ignores that signal in process 1, the first of a container
 
 
+def _is_fork_for_step() -> bool:
+    global _step_has_forked
+    if isinstance(running.get(), CurrentStep):
+        _step_has_forked = True
+        return True
+    # A step's pool replaces its processes from a thread of its own, which lacks the step's context.
+    return _step_has_forked and threading.current_thread() is not threading.main_thread()
+
+
 def _before_fork() -> None:
+    _forking.is_for_step = _is_fork_for_step()
     # A pool may end its process right away. Until the child has its own handlers, a signal would be lost.
     _forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, _DEFAULTS)
 
@@ -93,12 +104,11 @@ def _after_fork() -> None:
 
 def _after_fork_in_child() -> None:
     """Our handlers must not stop the parent or keep the child alive; in a step, neither must those of the program."""
-    is_in_step = isinstance(running.get(), CurrentStep)
     for number, default in _DEFAULTS.items():
         handler = signal.getsignal(number)
-        if callable(handler) and (is_in_step or handler == _ours.get(number)):
+        if callable(handler) and (_forking.is_for_step or handler == _ours.get(number)):
             signal.signal(number, default)
-    if is_in_step:
+    if _forking.is_for_step:
         signal.set_wakeup_fd(-1)
     _engines.clear()
     _terminating.clear()
