@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from osprotocol import connect
 from osprotocol._clock import SystemClock
 from osprotocol._lifecycle import commands as c
 from osprotocol._postgres.address import read_address
@@ -97,3 +98,21 @@ def test_a_commit_that_somebody_changed_after_is_not_done_again(server: Server) 
         finally:
             ours.close()
             theirs.close()
+
+
+async def test_a_worker_whose_registration_is_not_acknowledged_joins_once(server: Server, monkeypatch) -> None:
+    """That commit has no event to tell whether it was made, so it is repeated."""
+    send, registrations = Store._send, []
+
+    def send_and_lose(store: Store, connection: Any, transaction: Any) -> Any:
+        if not store.owner and connection.rows("SELECT id FROM workers", ()):
+            registrations.append(transaction)
+            proxy.lose_next("answer" if len(registrations) == 1 else "")
+        return send(store, connection, transaction)
+
+    monkeypatch.setattr(Store, "_send", send_and_lose)
+    with Proxy(server.port) as proxy:
+        url = f"postgresql://osp@127.0.0.1:{proxy.port}/postgres?schema={new_schema()}&listen={server.url}"
+        async with connect(url) as client:
+            assert [worker.status for worker in await client.workers()] == ["alive"]
+    assert len(registrations) == 2

@@ -100,7 +100,9 @@ AND run IN (SELECT key FROM runs WHERE parent = ? AND status = 'awaiting') ORDER
 SELECT key FROM runs WHERE owner = ?;
 
 -- name: add_worker
-INSERT INTO workers (id, name, status, started_at, seen_at, workflows) VALUES (?, ?, 'alive', ?, ?, ?) RETURNING key;
+-- The row exists if the first try was committed but not acknowledged. It owns no run yet.
+INSERT INTO workers (id, name, status, started_at, seen_at, workflows) VALUES (?, ?, 'alive', ?, ?, ?)
+ON CONFLICT (id) DO UPDATE SET status = 'alive' RETURNING key;
 
 -- name: touch_worker
 UPDATE workers SET seen_at = ?2, abandoned_threads = ?3 WHERE key = ?1 AND status = 'alive';
