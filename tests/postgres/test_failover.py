@@ -15,7 +15,7 @@ from osprotocol._clock import SystemClock
 from osprotocol._postgres import failover
 from osprotocol._postgres.address import read_address
 from osprotocol._postgres.store import Store
-from osprotocol.errors import EngineError
+from osprotocol.errors import EngineError, RunNotFoundError
 from tests.postgres.server import Server
 from tests.postgres.stores import commit, noting, start
 from tests.processes.programs import Ledger, pair
@@ -142,3 +142,19 @@ async def test_a_run_that_a_deposed_primary_does_not_know_is_not_taken_for_delet
             await until_it(lambda: _is_asked(other))
             await (await other.get(execution.id)).approve()
         await until(lambda: execution.status.is_final)
+
+
+async def test_waiting_for_a_run_that_a_failover_lost_raises(
+    primary: Server, standby: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """With asynchronous replication, the standby may take over without the newest commits."""
+    monkeypatch.setattr(failover, "_BEHIND_S", 0.1)
+    primary.set("synchronous_standby_names", "")
+    async with connect(url_of(primary, standby), worker=False) as client:
+        await asyncio.to_thread(standby.stop, "fast")
+        execution = await client.start(asked)
+        await asyncio.to_thread(primary.stop, "immediate")
+        await asyncio.to_thread(standby.start)
+        await asyncio.to_thread(standby.promote)
+        with pytest.raises(RunNotFoundError):
+            await execution.result

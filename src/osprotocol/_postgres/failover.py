@@ -29,9 +29,13 @@ class Failover:
     Args:
         connect: opens a connection to the current primary.
         is_behind: returns whether the server of a connection lacks commits that this process has seen.
+
+    Attributes:
+        losses: how many connections were accepted although their server lacks such commits.
     """
 
     def __init__(self, connect: Callable[[], Connection], is_behind: Callable[[Connection], bool]) -> None:
+        self.losses = 0
         self._connect = connect
         self._is_behind = is_behind
         self._behind_since = inf
@@ -66,6 +70,7 @@ class Failover:
         if monotonic_s() - self._behind_since < _BEHIND_S:
             connection.close()
             raise StoreError(connection.shown, "the server lacks the newest commits; another one is taking its place")
+        self.losses += 1
 
     def connect(self) -> Connection:
         """Return a watched connection, or raise at once if none can be opened."""

@@ -88,6 +88,7 @@ class Store:
         self._closed = False
         self._seen_event_by_run: dict[int, int] = {}
         self._newest_seen = 0, 0
+        self._known_losses = 0
         self._readings: list[PostgresReader] = []
         self._writer: Connection | None = self._new_connection()
         try:
@@ -372,7 +373,10 @@ class Store:
         """
         settled = self._scanned_to if payload is not None else self.watermark.advance(connection)
         touched = self._missed(connection) if payload is None else payload.first_by_run
-        if payload is not None and payload.has_deleted:
+        known_losses, self._known_losses = self._known_losses, self._failover.losses
+        # A run that was lost in a failover is gone, like a deleted one.
+        has_deleted = (payload is not None and payload.has_deleted) or self._known_losses > known_losses
+        if has_deleted:
             self._newest_seen = 0, 0  # that run may be deleted
         wanted = self.watched_among(set(touched)) | (touched.keys() & self.owned.keys())
         states, events = self._read_since(
@@ -386,7 +390,7 @@ class Store:
                 self._queue_change(state, events.get(key, []))
             self.ready += ready
             self.due_at = min((at for at in (self.due_at, due) if at is not None), default=None)
-            self.deletions += (payload is not None and payload.has_deleted) or len(states) < len(wanted)
+            self.deletions += has_deleted or len(states) < len(wanted)
             self.has_external_commits = self.has_external_commits or payload is None or payload.has_workers
         self._scanned_to = max(settled, self._scanned_to)
         self.wake_readers()
