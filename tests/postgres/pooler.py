@@ -7,6 +7,7 @@ import shutil
 import signal
 import subprocess
 import tempfile
+import threading
 from pathlib import Path
 from types import TracebackType
 from typing import Self
@@ -47,7 +48,7 @@ class Pooler:
         self._process: subprocess.Popen[bytes] | None = None
 
     def _write(self, server: int) -> None:
-        new = self._settings.with_suffix(".new")  # it may be read at any moment
+        new = self._settings.with_suffix(f".{threading.get_ident()}")  # it may be read at any moment
         new.write_text(_SETTINGS.format(server=server, port=self.port, role=self._role), encoding="utf-8")
         new.replace(self._settings)
 
