@@ -83,17 +83,14 @@ def _terminate() -> NoReturn:
         os._exit(_TERMINATED)  # Linux ignores that signal in process 1, the first of a container
 
 
-def _is_fork_for_step() -> bool:
-    global _step_has_forked
-    if isinstance(running.get(), CurrentStep):
-        _step_has_forked = True
-        return True
-    # A step's pool replaces its processes from a thread of its own, which lacks the step's context.
-    return _step_has_forked and threading.current_thread() is not threading.main_thread()
-
-
 def _before_fork() -> None:
-    _forking.is_for_step = _is_fork_for_step()
+    global _step_has_forked
+    is_in_step = isinstance(running.get(), CurrentStep)
+    if is_in_step:
+        _step_has_forked = True
+    # A step's pool replaces its processes from a thread of its own, which lacks the step's context.
+    may_be_pool = _step_has_forked and threading.current_thread() is not threading.main_thread()
+    _forking.is_for_step = is_in_step or may_be_pool
     # A pool may end its process right away. Until the child has its own handlers, a signal would be lost.
     _forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, _DEFAULTS)
 
