@@ -90,8 +90,10 @@ def test_later_migrations_are_listed_and_unchanged():
 @each_dump()
 async def test_retry_many_retries_only_what_was_never_retried(url, dump):
     async with connect(url, worker=False) as client:
-        left = await run_of(client, dump, "failed_and_not_retried")
-        assert [one.run_id for one in await client.retry_many()] == [left.id]
+        runs = databases.manifest_of(dump)["runs"]
+        names = ("failed_and_not_retried", "failed_in_a_hosted_task", ": failed")
+        left = [run_id for name, run_id in runs.items() if name.endswith(names)]
+        assert sorted(one.run_id for one in await client.retry_many()) == sorted(left)
 
 
 @each_dump()

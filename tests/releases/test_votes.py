@@ -19,7 +19,7 @@ RESULTS = {
 }
 
 
-@pytest.fixture(params=RELEASES)
+@pytest.fixture(params=RELEASES[:2])
 def dump(request):
     return Path(program.__file__).with_name(f"sqlite-{request.param}.sql")
 

@@ -33,6 +33,8 @@ def load(modules):
 async def store(url):
     is_first = not hasattr(osprotocol.Context, "continue_with")
     modules = ["arguments", "waits", "retries", "outcomes", "first_release" if is_first else "second_release"]
+    if osprotocol.__version__ != "0.1.0":
+        modules.append("third_release")
     load(modules)
     socket.gethostname = lambda: "somewhere"
     connect = osprotocol.connect if is_first else sys.modules["osprotocol.connect"].connect_hooked

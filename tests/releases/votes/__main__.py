@@ -10,7 +10,7 @@ from tests.releases.databases import dump_sqlite, osp
 
 FOLDER = Path(__file__).parent
 
-for release in RELEASES:
+for release in RELEASES[:2]:
     with tempfile.TemporaryDirectory(prefix="release-") as temporary:
         checkout = check_out(release, Path(temporary))
         database, is_first = str(checkout / "runs.db"), release == RELEASES[0]
