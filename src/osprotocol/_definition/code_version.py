@@ -12,8 +12,9 @@ from pathlib import Path
 from types import FunctionType, ModuleType
 from typing import Any
 
+from osprotocol._packages import installed_root
+
 _DIGEST_CHARACTERS = 12
-_INSTALL_FOLDERS = ("site-packages", "dist-packages")
 
 
 def digest_of_source(function: Callable[..., Any], *kinds: type) -> str:
@@ -46,7 +47,7 @@ def _imported_files(module: ModuleType, kinds: tuple[type, ...]) -> set[str]:
     depth = (module.__spec__.name if module.__spec__ is not None else module.__name__).count(".")
     is_package = Path(own).name == "__init__.py"
     folder = Path(own).parents[max(0, depth - (not is_package))]
-    if folder.name in _INSTALL_FOLDERS:
+    if installed_root(own) == own:
         return set()  # that folder holds unrelated projects
     # Inspect known types only: attribute access on other objects may run arbitrary code.
     values = [value for value in vars(module).values() if type(value) in kinds or issubclass(type(value), type)]

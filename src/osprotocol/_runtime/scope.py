@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import gc
-import sys
-import sysconfig
 from collections.abc import Callable
-from functools import cached_property, lru_cache
+from functools import cached_property
 from types import CellType, FunctionType, ModuleType
 from typing import Any
 
 from pydantic import BaseModel
 
+from osprotocol._packages import is_infrastructure, is_installed, package_of
 from osprotocol._runtime.failures import is_users
 from osprotocol._values.columns import address
 from osprotocol._values.kinds import SCALARS, attributes_of, kind_of
@@ -22,19 +21,22 @@ _MEMBERS = 200
 _REACHABLE = 200_000
 _WITHOUT_MEMBERS = SCALARS | {FunctionType, ModuleType, type, type(BaseModel), Workflow}
 """The classes of most variables of a module."""
-_LIBRARIES = tuple({sysconfig.get_path(name) for name in ("stdlib", "purelib", "platlib")})
 
 
 class Scope:
     """What exists outside the runs of a workflow: its module's variables, and those that its function closes over.
 
     A value that has a name there is the same one in every run, whatever steps have done to it since.
+
+    Attributes:
+        has_new_marks: release 0.2.0 would identify a hosted task of this pass differently.
     """
 
     def __init__(self, function: Callable[..., Any]) -> None:
         self._globals: list[dict[str, Any]] = []
         self._cells: dict[int, tuple[str, CellType]] = {}
         self.parts_read = 0.0
+        self.has_new_marks = False
         self.package = str(getattr(function, "__module__", "")).partition(".")[0]
         self._add(function, "")
 
@@ -106,16 +108,12 @@ class Scope:
         return () if kind in ("atom", "iterator") or is_ours else gc.get_referents(value)
 
     def is_library(self, module: str) -> bool:
-        """Whether a module belongs to Python or to an installed package other than the workflow's."""
-        return str(module).partition(".")[0] != self.package and _is_installed(module)
+        """Whether a module belongs to Python or to an installed package other than the workflow's. Only a hint."""
+        return package_of(module) != self.package and is_installed(module)
 
-
-@lru_cache(maxsize=1_024)
-def _is_installed(module: str) -> bool:
-    file = getattr(sys.modules.get(module), "__file__", None)
-    if file is None:
-        return module in sys.builtin_module_names
-    return not is_users(file) or file.startswith(_LIBRARIES) or "-packages" in file
+    def is_infrastructure(self, module: str) -> bool:
+        """Whether a module is known by its name not to be the user's, wherever it is installed."""
+        return package_of(module) != self.package and is_infrastructure(module)
 
 
 def _is_set(cell: CellType) -> bool:

@@ -26,6 +26,7 @@ from typing import Any, Final
 from pydantic import BaseModel
 
 from osprotocol import _limits
+from osprotocol._packages import is_installed
 from osprotocol._values import http_messages
 from osprotocol._values.codec import codec
 from osprotocol._values.content import canonical
@@ -92,14 +93,9 @@ def _in_other_role(name: str) -> type | None:
     if inner == name:
         found = getattr(sys.modules.get("__main__"), name.rpartition(".")[2], None)
         return found if isinstance(found, type) else None
-    alike = [cls for cls in _with_subclasses((object,)) if cls.__qualname__ == inner and not _is_installed(cls)]
+    alike = [cls for cls in _with_subclasses((object,)) if cls.__qualname__ == inner]
+    alike = [cls for cls in alike if not is_installed(str(cls.__module__))]
     return alike[0] if len(alike) == 1 else None
-
-
-def _is_installed(cls: type) -> bool:
-    module = str(cls.__module__)
-    file = getattr(sys.modules.get(module), "__file__", None) or ""
-    return module.partition(".")[0] in sys.stdlib_module_names or "-packages" in file
 
 
 def base_of(cls: type) -> Any:

@@ -10,20 +10,18 @@ from pathlib import Path
 from types import CodeType
 from typing import Any, Literal
 
+from osprotocol._packages import PYTHON, installed_root
+
 OURS = f"{Path(__file__).parent.parent}{os.sep}"
-PYTHON = f"{Path(os.__file__).parent}{os.sep}"
-_INSTALLED = ("site-packages", "dist-packages")
 _SCRIPTS = f"{sysconfig.get_path('scripts')}{os.sep}"
 _own_packages: set[str] = set()
 
 
 def count_as_users(function: Callable[..., Any]) -> None:
     """The package of a workflow is the user's code, also if it is installed."""
-    parts = Path(function.__code__.co_filename).parts
-    for number, part in enumerate(parts[:-1]):
-        if part in _INSTALLED:
-            _own_packages.add(str(Path(*parts[: number + 2])))
-            owner_of.cache_clear()
+    if root := installed_root(function.__code__.co_filename):
+        _own_packages.add(root)
+        owner_of.cache_clear()
 
 
 @lru_cache(maxsize=4_096)
@@ -31,12 +29,8 @@ def owner_of(file: str) -> Literal["user", "library", "python", "ours"]:
     """Whose code it is."""
     if file.startswith(OURS):
         return "ours"
-    if file.startswith(_SCRIPTS) or any(part in _INSTALLED for part in Path(file).parts):
-        return (
-            "user"
-            if file in _own_packages or file.startswith(tuple(one + os.sep for one in _own_packages))
-            else "library"
-        )
+    if (root := installed_root(file)) or file.startswith(_SCRIPTS):
+        return "user" if root in _own_packages else "library"
     return "python" if file.startswith((PYTHON, "<frozen ")) else "user"
 
 

@@ -11,6 +11,7 @@ import contextvars
 from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import TYPE_CHECKING, Any
+from weakref import WeakSet
 
 from osprotocol._clock import monotonic_s
 from osprotocol._runtime.call_sites import Call, location_of
@@ -47,6 +48,7 @@ class Hosted:
     Attributes:
         attempt: whose code called `ctx.host`.
         numbering: assigns positions to its operations.
+        tasks: those that were created in its code, outside of steps.
     """
 
     def __init__(self, attempt: Attempt, branch: Branch) -> None:
@@ -56,6 +58,7 @@ class Hosted:
         self._task: asyncio.Task[Any] | None = None
         self._wait: Wait | None = None
         self.numbering = Numbering(attempt, self._position)
+        self.tasks: WeakSet[asyncio.Task[Any]] = WeakSet()
         self._open: dict[Branch, BranchGroup] = {}
         self._unclaimed: set[asyncio.Future[Any]] = set()
         self.is_over = False

@@ -1,7 +1,7 @@
 """Identifies which of the user's tasks calls an operation in `ctx.host`.
 
 A task is identified by its parent and by the data in its coroutine's arguments, or else by its index among its parent's
-children. Tasks that libraries create do not count, since their number may depend on what is replayed: they belong to
+children. Tasks that frameworks create do not count, since their number may depend on what is replayed: they belong to
 the task that encloses them.
 """
 
@@ -17,8 +17,10 @@ from contextvars import ContextVar
 from types import FrameType
 from typing import Any
 
+from osprotocol._packages import INSTRUMENTATION, package_of
 from osprotocol._runtime.core.awaitables import ContextOperation, hosting
 from osprotocol._runtime.marks import short_digest, subject_of
+from osprotocol._runtime.scope import Scope
 from osprotocol._runtime.watchers import on_library_task
 from osprotocol._values.content import Content
 from osprotocol._values.kinds import LIVE, SCALARS, attributes_of, kind_of
@@ -26,15 +28,16 @@ from osprotocol.workflow import OwnCode, running
 
 _UNSTORED = 8
 _PARTS, _TEXT, _DEPTH = 200, 2_000, 3
-_CREATING = ("asyncio", "anyio", "contextlib")
+_CREATING = INSTRUMENTATION | {"asyncio", "anyio", "contextlib"}
 """Packages that create a task for their caller."""
+_ASYNC = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 
 
 class Lineage:
-    """A task of the user's code, with those that libraries create in it.
+    """A task of the user's code, with those that frameworks create in it.
 
     Args:
-        is_library: whether a module is not the user's.
+        scope: of the workflow.
         born: shared by all tasks of one `ctx.host`: the `task` and the `kin` of each so far.
 
     Attributes:
@@ -45,10 +48,10 @@ class Lineage:
         unstored: the marks of its newest operations that have no record. Its next step carries them.
     """
 
-    __slots__ = ("_children", "_count", "birth", "born", "count_by_call", "is_library", "kin", "task", "unstored")
+    __slots__ = ("_children", "_count", "birth", "born", "count_by_call", "kin", "scope", "task", "unstored")
 
-    def __init__(self, is_library: Callable[[str], bool], born: set[str]) -> None:
-        self.is_library, self.born = is_library, born
+    def __init__(self, scope: Scope, born: set[str]) -> None:
+        self.scope, self.born = scope, born
         self.task = self.kin = self.birth = ""
         self.count_by_call: dict[str, int] = {}
         self.unstored: deque[Callable[[], str]] = deque(maxlen=_UNSTORED)
@@ -57,7 +60,7 @@ class Lineage:
 
     def child(self, coroutine: Any) -> Lineage:
         """Return the lineage of the next task that this one creates."""
-        child, given = Lineage(self.is_library, self.born), subject_of(self.arguments_of(coroutine))
+        child, given = Lineage(self.scope, self.born), subject_of(self.arguments_of(coroutine))
         self._count += 1
         self._children.update((given.exact, f"~{given.timeless}"))
         child.task = short_digest(f"{self.task} {given.exact} {self._children[given.exact]}".encode())
@@ -79,6 +82,9 @@ class Lineage:
         elif inspect.iscoroutine(coroutine):
             for name, value in inspect.getcoroutinelocals(coroutine).items():
                 (closure if name in coroutine.cr_code.co_freevars else given).append(value)
+            inner = [one for one in (*given, *closure) if issubclass(type(one), Coroutine)]
+            if inner and coroutine.cr_frame and package_of(_module_of(coroutine.cr_frame)) in INSTRUMENTATION:
+                return self.arguments_of(inner[0], depth)
         data, objects = self._read(given, depth)
         return data or objects or self._read(closure, depth)[0]
 
@@ -93,7 +99,8 @@ class Lineage:
             for _, live in content.live:
                 if issubclass(type(live), Coroutine) and depth < _DEPTH:
                     data += self.arguments_of(live, depth + 1)
-                elif kind_of(live) == "object" and not self.is_library(type(live).__module__):
+                elif kind_of(live) == "object" and not self.scope.is_infrastructure(type(live).__module__):
+                    self.scope.has_new_marks |= self.scope.is_library(type(live).__module__)
                     objects += [one for one in attributes_of(live).values() if type(one) in SCALARS]
         return data, objects
 
@@ -112,14 +119,15 @@ class _TaskFactory:
         return getattr(self.previous, name)  # anyio looks for the code of the eager factory
 
     def __call__(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> Any:
-        parent = None if hosting.get() is None else lineage.get()
-        creator = None if parent is None or not isinstance(running.get(), OwnCode) else _creator(sys._getframe(1))
-        if parent is None or creator is None:
+        hosted, parent = hosting.get(), lineage.get()
+        if hosted is None or parent is None or not isinstance(running.get(), OwnCode):
             return self._task(loop, coroutine, options)
-        if parent.is_library(creator):
-            for watcher in on_library_task:
-                watcher(creator)
-            return self._task(loop, coroutine, options)
+        is_users = _is_users_task(parent.scope, sys._getframe(1))
+        task = self._child(parent, loop, coroutine, options) if is_users else self._task(loop, coroutine, options)
+        hosted.tasks.add(task)
+        return task
+
+    def _child(self, parent: Lineage, loop: asyncio.AbstractEventLoop, coroutine: Any, options: dict[str, Any]) -> Any:
         child = parent.child(coroutine)
         if options.get("context") is not None:
             with suppress(RuntimeError):  # it is the current one
@@ -136,16 +144,32 @@ class _TaskFactory:
         return self.previous(loop, coroutine, **options)
 
 
-def _creator(frame: FrameType | None) -> str | None:
-    """Return the module whose code creates a task; None for a callback of the loop."""
+def _is_users_task(scope: Scope, frame: FrameType | None) -> bool:
+    """Return whether the user's code creates a task, and tell the watchers if a framework does.
+
+    The nearest coroutine decides, unless it has called a framework. Other functions may only wrap `create_task`.
+    """
+    has_library = False
     while frame is not None:
-        module, function = str(frame.f_globals.get("__name__")), frame.f_code.co_name
-        if module == __name__ or (module, function) == ("asyncio.events", "_run"):
-            return None
-        if module.partition(".")[0] not in _CREATING and "task_factory" not in function:
-            return module
+        module = _module_of(frame)
+        if module == __name__ or (module, frame.f_code.co_name) == ("asyncio.events", "_run"):
+            break  # a callback of the loop
+        package = package_of(module)
+        has_library |= package in INSTRUMENTATION or (package not in _CREATING and scope.is_library(module))
+        if package == scope.package or not (package in _CREATING or package in sys.stdlib_module_names):
+            if scope.is_infrastructure(module):
+                for watcher in on_library_task:
+                    watcher(module)
+                break
+            if frame.f_code.co_flags & _ASYNC:
+                scope.has_new_marks |= has_library
+                return True
         frame = frame.f_back
-    return None
+    return False
+
+
+def _module_of(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__"))
 
 
 @contextmanager

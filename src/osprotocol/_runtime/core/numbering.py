@@ -46,7 +46,7 @@ class Numbering:
     def __init__(self, attempt: Attempt, position: str) -> None:
         self._attempt, self._position = attempt, position
         self._twins: dict[str, Twins] = {}
-        self.root = Lineage((attempt.replay.scope or Scope(attempt.workflow.function)).is_library, set())
+        self.root = Lineage(attempt.replay.scope or Scope(attempt.workflow.function), set())
 
     @property
     def caller(self) -> Lineage:

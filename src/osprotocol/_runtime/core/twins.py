@@ -27,7 +27,7 @@ class Twins:
 
     def __init__(self, recorded: Iterable[Mark], is_kept: Callable[[Mark], bool]) -> None:
         self._is_kept = is_kept
-        self._free = {mark.label: mark for mark in recorded}
+        self._free = {mark.label: mark for mark in sorted(recorded, key=lambda one: (len(one.label), one.label))}
         self._recorded, self._taken = dict(self._free), set(self._free)
         self._numbers = count(1)
         self._by_task = {(mark.task, mark.turn): mark for mark in self._free.values()}

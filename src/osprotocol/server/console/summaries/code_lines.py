@@ -5,13 +5,12 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
+from osprotocol._packages import installed_root
+
 _FRAME = re.compile(r'  File "(?P<file>[^"]+)", line (?P<number>[0-9]+), in (?P<function>.+)')
 _GROUP_PREFIX = re.compile(r"(?: *\| )+")
 """The prefix of the lines of an exception group."""
-_PACKAGE = re.compile(
-    r"[/\\](?:site|dist)-packages[/\\](?P<installed>[^/\\]+)"
-    r"|[/\\]lib[/\\]python3[^/\\]*[/\\](?P<library>[^/\\]+)|^<frozen (?P<frozen>[^>]+)>"
-)
+_OF_PYTHON = re.compile(r"[/\\]lib[/\\]python3[^/\\]*[/\\][^/\\]+|^<frozen [^>]+>")
 _WRAPPER_ERROR = re.compile(r"osprotocol\.errors\.(?:StepFailed|ChildFailed)Error\b")
 _MAX_SOURCE_LINES = 5
 
@@ -46,8 +45,8 @@ class _Frame(NamedTuple):
     @property
     def package(self) -> str | None:
         """The frame's package; None for code that is not installed."""
-        found = _PACKAGE.search(self.file)
-        return None if found is None else found[found.lastindex or 0]
+        found = _OF_PYTHON.search(self.file)
+        return installed_root(self.file) or (found[0] if found else None)
 
 
 def raised_at(traceback: str) -> CodeLine | None:
