@@ -18,6 +18,7 @@ from osprotocol._sqlite.database import MOVED, give_up, open_alone, open_connect
 from osprotocol._sqlite.database import migrate as prepare_file
 from osprotocol._sqlite.database import translated as file_errors
 from osprotocol._sqlite.queries import QUERIES
+from osprotocol._store.queries import DEATHS
 from osprotocol._store.restore import MARK, OFF, marker_for
 from osprotocol._values.json import encode
 from osprotocol.errors import EngineError, ReadOnlyError
@@ -134,5 +135,6 @@ def _everything(address: Address, tables: Tables) -> Iterator[tuple[str, list[st
             ]
         for table, columns in _copied(tables):
             at_once = _PARTS_AT_ONCE if table == "large_values" else _ROWS_AT_ONCE
-            with server.stream(_all_of(table, columns), at_once) as rows:
+            selected = [DEATHS if column == "deaths" else column for column in columns]
+            with server.stream(_all_of(table, selected), at_once) as rows:
                 yield table, columns, rows

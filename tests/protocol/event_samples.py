@@ -71,8 +71,17 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
                 "epoch": "how many times the run was picked up",
                 "worker": "number of the worker",
                 "code": "version of the workflow, or a digest of its source",
+                "format": "the newest format that the worker knows; missing up to 0.2.0",
             },
-            {"status": "in-progress", "data": {"attempt": 1, "epoch": 1, "worker": 3, "code": "614e633b61ee"}},
+            {
+                "status": "in-progress",
+                "data": {"attempt": 1, "epoch": 1, "worker": 3, "code": "614e633b61ee", "format": 2},
+            },
+        ),
+        "run.format-raised": Sample(
+            "The run stores something that older releases would misread. Their workers no longer pick it up.",
+            {"format": "the format that a worker must know"},
+            {"data": {"format": 2}},
         ),
         "run.progress": Sample(
             "The workflow, a map or a step reported progress.",

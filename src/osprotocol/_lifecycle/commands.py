@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from osprotocol._lifecycle.eligibility import Eligibility
+from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.policy import Quota
 from osprotocol.protocol.approval import Channel
 
@@ -61,6 +62,7 @@ class Start(NamedTuple):
     limit_source: str | None = None
     when_full: str | None = None
     trace_context: str | None = None
+    format: int = FIRST_FORMAT
 
 
 class TakePlace(NamedTuple):
@@ -88,6 +90,13 @@ class Record(NamedTuple):
 
     epoch: int
     entries: tuple[Entry, ...]
+
+
+class RequireFormat(NamedTuple):
+    """From here on, only workers that know this format may execute the run."""
+
+    epoch: int
+    format: int
 
 
 class SetProgress(NamedTuple):
@@ -401,6 +410,7 @@ class ForgetSuccessor(NamedTuple):
 
 AttemptCommand = (
     Record
+    | RequireFormat
     | SetProgress
     | Yield
     | Activate

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from osprotocol._clock import to_iso
 from osprotocol._lifecycle.commands import Cancel, Complete, Continue, EndCancelled, Fail, JudgeCancel
+from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from osprotocol._lifecycle.policy import backoff_us
 from osprotocol._lifecycle.transition import Transition
 from osprotocol._values.json import decode
@@ -138,6 +139,8 @@ def end_cancelled_by_code(transition: Transition, command: EndCancelled) -> None
 def record_successor(transition: Transition, command: Continue) -> None:
     """Record a retry or fork as the run's successor. Of two concurrent retries, the second fails naming the first."""
     state = transition.state
+    if state.format > NEWEST_FORMAT:
+        raise transition.rejection(command.kind, "it has records of a newer osprotocol; use that release")
     if command.kind == "retry":
         if state.status not in (RunStatus.FAILED, RunStatus.CANCELLED):
             raise transition.rejection("retry")

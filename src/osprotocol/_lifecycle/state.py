@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from operator import itemgetter
 from typing import Any, NamedTuple
 
+from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._values.json import decode
 from osprotocol.protocol.run import RunStatus
 
@@ -92,6 +93,8 @@ class RunState:
             runs that a release stored.
         when_full: ``cancel`` or ``replace`` of a start in the caller's transaction, which applies after the commit.
         trace_context: the parent of its spans, or the cause of a trace that has not begun; see `_tracing.contexts`.
+        format: what a worker must know to execute it; see `formats`. It only grows.
+        abandoned_step: the step whose abandoned thread keeps its slot under a limit.
     """
 
     key: int = 0
@@ -154,6 +157,8 @@ class RunState:
     limit_source: str | None = None
     when_full: str | None = None
     trace_context: str | None = None
+    format: int = FIRST_FORMAT
+    abandoned_step: str | None = None
     requests: tuple[RequestState, ...] = ()
 
     def copy(self) -> RunState:

@@ -32,6 +32,7 @@ from osprotocol._lifecycle.eligibility import (
     voter_slot_to_reassign,
 )
 from osprotocol._lifecycle.eligibility import identity as identity
+from osprotocol._lifecycle.formats import tried_codes
 from osprotocol._lifecycle.policy import with_starters
 from osprotocol._lifecycle.rules import Handed, escalates_at, parse_rules, text_of
 from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, problems_in
@@ -431,7 +432,7 @@ def _action(answer: Any) -> Any:
 def reconsider(transition: Transition, command: Reconsider) -> None:
     """Cancel the attention request about a code mismatch, once there is a code version that has not been tried."""
     for request in transition.state.requests:
-        tried = (decode(request.payload) or {}).get("tried") if request.holds and request.kind == "attention" else None
+        tried = tried_codes(decode(request.payload) or {}) if request.holds and request.kind == "attention" else None
         if tried is not None and command.code not in tried:
             close(transition, request, "cancelled", {"requestId": request.id, "code": command.code})
 

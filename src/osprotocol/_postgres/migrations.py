@@ -15,7 +15,7 @@ from osprotocol._postgres.queries import Queries
 from osprotocol._store.queries import read_sql
 from osprotocol.errors import EngineError, SchemaTooNewError, StoreError
 
-SCHEMA_VERSION = 7
+SCHEMA_VERSION = 8
 MIGRATIONS = {
     1: read_sql("_postgres", "version_1.sql") + read_sql("_postgres", "views.sql"),
     2: read_sql("_postgres", "version_2.sql"),
@@ -24,9 +24,10 @@ MIGRATIONS = {
     5: read_sql("_postgres", "version_5.sql"),
     6: read_sql("_postgres", "version_6.sql"),
     7: read_sql("_postgres", "version_7.sql"),
+    8: read_sql("_postgres", "version_8.sql"),
 }
 """SQL that takes a schema from the version before to the version that is the key."""
-OLDEST = {1: 1, 2: 2, 3: 2, 4: 2, 5: 2, 6: 2, 7: 2}
+OLDEST = {1: 1, 2: 2, 3: 2, 4: 2, 5: 2, 6: 2, 7: 2, 8: 2}
 """The oldest version whose code can work with each: while machines are upgraded one by one, both kinds do.
 
 Code of version 1 would replay all chapters of a run as one."""

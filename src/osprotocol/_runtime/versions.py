@@ -9,6 +9,7 @@ from typing import Any, NamedTuple, TypeAlias
 from osprotocol import _limits
 from osprotocol._clock import US_PER_MS
 from osprotocol._definition.queues import DEFAULT_QUEUE
+from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.state import RunState
 from osprotocol._values.json import decode_or
 
@@ -35,7 +36,7 @@ class Definition(NamedTuple):
 
 
 class Peer(NamedTuple):
-    """A row of the query ``living_workers``. Workers of earlier releases leave the last three empty."""
+    """A row of the query ``living_workers``. Workers of earlier releases leave the optional fields empty."""
 
     key: int
     id: str
@@ -44,6 +45,7 @@ class Peer(NamedTuple):
     accepts: str | None
     abandoned_threads: int | None
     stopped_at: int | None
+    format: int = FIRST_FORMAT
 
     def takes_runs(self, now: int) -> bool:
         """Whether it claims runs: it is not stopping, its event loop turns, and it has threads."""
@@ -55,7 +57,7 @@ class Peer(NamedTuple):
     def definition_for(self, run: RunState, load: Load) -> Definition | None:
         """The workflow with which it would execute a run; None if it does not execute that run."""
         selected, definitions = definitions_in(self.workflows, self.accepts)
-        found = definitions.get(run.workflow)
+        found = definitions.get(run.workflow) if run.format <= self.format else None
         return found if found is not None and is_selected(run, selected, load) else None
 
 

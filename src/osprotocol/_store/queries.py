@@ -7,11 +7,14 @@ from collections.abc import Callable, Iterable, Sequence
 from importlib.resources import files
 from typing import Any, NamedTuple
 
+from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import MUTABLE_COLUMNS, REQUEST_COLUMNS, RUN_COLUMNS
 
 ALL_ROWS = 2**63 - 1
 """The LIMIT that means no limit."""
+DEATHS = "deaths & 1023"
+"""The count in the column ``deaths``. On PostgreSQL, its other bits hide a run from old workers: see version_8.sql."""
 _LONG = ("payload", "schema", "answer")
 """The large columns of a request, which not every query needs."""
 _IS_READY = "ready_at IS NOT NULL"
@@ -67,8 +70,8 @@ def runs_now(table: str, greatest: str) -> str:
     `greatest` is the store's SQL function for the higher of two numbers.
     """
     newest = f"(SELECT coalesce(max(number), 0) FROM journal WHERE run = {table}.key)"  # noqa: S608 - fixed names
-    last = f"{greatest}({table}.event, {newest})"
-    return ", ".join(last if column == "event" else f"{table}.{column}" for column in RUN_COLUMNS)
+    computed = {"event": f"{greatest}({table}.event, {newest})", "deaths": f"{table}.{DEATHS}"}
+    return ", ".join(computed.get(column, f"{table}.{column}") for column in RUN_COLUMNS)
 
 
 def load_queries(package: str, greatest: str) -> dict[str, str]:
@@ -79,6 +82,8 @@ def load_queries(package: str, greatest: str) -> dict[str, str]:
         "{runs_values}": ", ".join("?" * len(RUN_COLUMNS)),
         "{runs_assign}": ", ".join(f"{column} = ?" for column in MUTABLE_COLUMNS),
         "{in_past_chapter}": IN_PAST_CHAPTER,
+        "{deaths}": DEATHS,
+        "{newest_format}": str(NEWEST_FORMAT),
         "{audit}": AUDIT_COLUMNS,
         "{requests}": ", ".join(REQUEST_COLUMNS),
         "{requests_values}": ", ".join("?" * len(REQUEST_COLUMNS)),

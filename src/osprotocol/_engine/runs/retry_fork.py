@@ -91,6 +91,7 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> Change:
         limit_source=state.limit_source,
         head_start=state.head_start,
         trace_context=after(state.trace_context),
+        format=state.format,
     )
     started = transaction.apply(None, start)
     detail = {"as": new.id, "afterStep": new.after_step}
@@ -167,7 +168,8 @@ def retry_child(transaction: Transaction, start: c.Start, previous_id: str) -> R
     if judge is None:
         origin["keys"] = earlier.root_of_keys
     policy = continued(start.policy, earlier.policy)
-    transaction.apply(None, start._replace(origin=encode(origin), seed=earlier.seed, policy=policy))
+    start = start._replace(origin=encode(origin), seed=earlier.seed, policy=policy, format=earlier.format)
+    transaction.apply(None, start)
     chapters.continue_in_chapter(transaction, start.key, events)
     _copy_records(transaction, start.key, kept, earlier.id)
     messages.inherit_consumed(

@@ -9,6 +9,7 @@ from osprotocol._clock import to_datetime
 from osprotocol._engine.runs import admission, deadlocks
 from osprotocol._engine.views.events import shown_event, waiting_below
 from osprotocol._engine.views.workers import describe_unserved, has_worker, unserved_queue
+from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.snapshot import damaged_request, damaged_run, request_of, snapshot_of
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._store.interface import Reader
@@ -130,12 +131,17 @@ def _worker_name(reader: Reader, key: int | None) -> str | None:
 
 
 def _stuck(reader: Reader, state: RunState) -> str | None:
-    """Return why a run cannot continue by itself: it is in a deadlock, or no live worker has its workflow or queue."""
+    """Return why a run cannot continue by itself: it is in a deadlock, or no live worker can execute it."""
     if state.ready_at is None:
         cycle = deadlocks.blocking_cycle(reader, state)
         return deadlocks.describe_cycle(cycle) if cycle else None
     if has_worker(reader, state):
         return None
+    if state.format > FIRST_FORMAT and has_worker(reader, state.but(format=FIRST_FORMAT)):
+        return (
+            f"the running workers of workflow {state.workflow!r} are too old for this run, which has records of a "
+            f"newer osprotocol; upgrade one of them"
+        )
     name, queue = state.workflow, unserved_queue(reader, state)
     if queue is not None:
         return describe_unserved(queue, name)

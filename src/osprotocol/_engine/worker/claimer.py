@@ -7,12 +7,15 @@ from collections.abc import Callable
 from math import ceil, inf
 from typing import Any, NamedTuple
 
+from osprotocol import _limits
 from osprotocol._engine.runs import admission, overflow
 from osprotocol._engine.worker import deployed_limits
 from osprotocol._engine.worker.crash_recovery import PRIME_SUSPECTS, UNSUSPECTED, CrashSuspects
 from osprotocol._engine.worker.fair_share import FairShare
 from osprotocol._engine.worker.warm_runs import WarmRuns
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.decide import poison_request
+from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.host import Host
 from osprotocol._runtime.replay import read_journal
@@ -168,7 +171,7 @@ class Claimer:
         credit = len(ready) + (self._credit_in(transaction, is_drained=self._is_drained) if self._share.costs else 0)
         known = known_workflows()
         for run in ready:
-            if run.workflow not in known or host.left.get(run.key) == run.event:
+            if run.workflow not in known or run.format > NEWEST_FORMAT or host.left.get(run.key) == run.event:
                 continue
             if host.queues is not None and known[run.workflow].queue not in host.queues:
                 continue
@@ -289,6 +292,11 @@ class Claimer:
         assert self._host.key is not None
         try:
             state = transaction.state(key)
+            if state.deaths >= _limits.DEATHS_BEFORE_POISON and state.cancel == "none":
+                # A release up to 0.2.0 recovered it, and cannot read the count of a run in a later format.
+                transaction.apply(key, poison_request(transaction.next_request_key(), state.deaths))
+                transaction.keep()
+                return
             events = transaction.journal(key) if state.event - state.chapter < SHORT_JOURNAL_EVENTS else []
             if "run.retrying" in [event.type for event in events]:
                 read_journal(events)  # validates it: only a retry's list of forgotten steps can be inconsistent

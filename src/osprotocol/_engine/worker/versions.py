@@ -11,6 +11,7 @@ from typing import Any
 
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import tried_codes
 from osprotocol._runtime.core.mismatch import INPUT
 from osprotocol._runtime.versions import Definition, is_selected
 from osprotocol._store.transaction import FunctionOperation, Operation, Transaction
@@ -53,7 +54,7 @@ def reconsider(worker: Worker) -> None:
             with transaction.isolated(f"cannot continue the stopped run in row {key}"):
                 detail = decode(payload)
                 code = known[workflow].input_code if detail.get("key") == INPUT else known[workflow].code
-                if code not in detail.get("tried", (code,)) and is_ours(transaction, key):
+                if code not in (tried_codes(detail) or (code,)) and is_ours(transaction, key):
                     transaction.apply(key, c.Reconsider(code))
                     resumed += 1
             if resumed == _AT_ONCE:

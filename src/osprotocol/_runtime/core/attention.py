@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol import _limits
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import tried_field
 from osprotocol._runtime.core.mismatch import INPUT, Difference
 from osprotocol._runtime.replay import MISMATCHED, NEAR_LIMIT
 from osprotocol._runtime.signals import Unwind
@@ -27,7 +28,6 @@ def stop_for(attempt: Attempt, difference: Difference) -> None:
     worker, key, workflow, for_input = attempt.worker, attempt.key, attempt.workflow, difference.key == INPUT
     codes = {"code": workflow.code, "inputCode": workflow._input_code} if for_input else {"code": workflow.code}
     tried = {*attempt.replay.mismatched_codes, *codes.values()}
-    payload = encode({**difference.payload, "tried": sorted(tried)})
     note = encode({**codes, "key": difference.key, "recorded": difference.recorded, "asked": difference.asked})
 
     def record_mismatch(transaction: Transaction) -> Any:
@@ -36,6 +36,7 @@ def stop_for(attempt: Attempt, difference: Difference) -> None:
         found = definitions_elsewhere(workers, worker.key, state, transaction.state_if_any, transaction.now)
         others = {one.input_code if for_input else one.code for one in found} - tried
         if not others and not difference.may_replace:
+            payload = encode({**difference.payload, tried_field(state.format): sorted(tried)})
             return _open_attention_request(transaction, attempt, difference.prompt, payload)
         decision = transaction.apply(key, c.Yield(attempt.epoch, attempt.seen, release=True, runnable=True))
         if others:

@@ -93,6 +93,7 @@ class WriteBuffer:
         self._sent = self.durable = self.seen = 0
         self._waits: deque[tuple[int, Wait]] | None = None
         self._recorded: RecordsWrite | None = None
+        self._format = attempt.state.format
         self._round = -1
         self._critical = True
         self.is_broken = False
@@ -102,6 +103,15 @@ class WriteBuffer:
         if self._waits is None:
             self._waits = deque()
         self._waits.append((self.seen, wait))
+
+    def require_format(self, format: int) -> None:
+        """Keep workers that do not know a format from the run. Call it before writing what they would misread.
+
+        Survives a crash: it precedes the attempt's later writes, and is durable before the next effect begins.
+        """
+        if format > self._format and not self.attempt().unwinding:
+            self._format = format
+            self.send(c.RequireFormat(self.epoch, format))
 
     def record_delivery(self, entry: c.Entry) -> None:
         """Record the delivery of an external outcome. Effects wait for it only if its order could vary."""

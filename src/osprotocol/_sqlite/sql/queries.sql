@@ -49,7 +49,7 @@ WITH RECURSIVE heads (key) AS (
   SELECT workflow, deaths FROM heads JOIN runs USING (key) WHERE workflow IN (SELECT value FROM json_each(?1))
 ), oldest AS MATERIALIZED (
   SELECT r.ready_at, r.key FROM queues CROSS JOIN runs r WHERE queues.deaths BETWEEN ?2 AND ?3 AND r.key IN (
-    SELECT key FROM runs c WHERE {is_ready} AND workflow = queues.workflow AND deaths = queues.deaths
+    SELECT key FROM runs c WHERE {is_ready} AND workflow = queues.workflow AND deaths = queues.deaths AND format <= {newest_format}
     AND key NOT IN (SELECT value FROM json_each(?4)) {and_is_selected} ORDER BY ready_at LIMIT ?5 + 1
   ) ORDER BY r.ready_at, r.key LIMIT ?5 + 1
 ), chosen AS (

@@ -115,6 +115,8 @@ CREATE TABLE runs (
   limit_source TEXT,
   when_full TEXT,
   trace_context TEXT,
+  format INTEGER NOT NULL DEFAULT 1,
+  abandoned_step TEXT,
   CHECK ((ended_at IS NOT NULL) = (status = 'completed' OR status = 'failed' OR status = 'cancelled')),
   CHECK (ended_at IS NULL OR (owner IS NULL AND executing = 0 AND open_requests = 0)),
   CHECK (executing = 0 OR owner IS NOT NULL)
@@ -312,7 +314,8 @@ CREATE TABLE workers (
   accepts TEXT,
   abandoned_threads INTEGER,
   stopped_at INTEGER,
-  limits TEXT
+  limits TEXT,
+  format INTEGER NOT NULL DEFAULT 1
 ) STRICT;
 
 CREATE TABLE deleted_starts (

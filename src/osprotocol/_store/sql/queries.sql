@@ -32,7 +32,7 @@ SELECT {requests} FROM requests WHERE run = ? AND position = ? ORDER BY length(i
 
 -- name: stopped_runs
 SELECT r.key, r.workflow, q.payload FROM requests q JOIN runs r ON r.key = q.run
-WHERE q.status = 'open' AND q.kind = 'attention' AND q.position IS NULL ORDER BY q.key;
+WHERE q.status = 'open' AND q.kind = 'attention' AND q.position IS NULL AND r.format <= {newest_format} ORDER BY q.key;
 
 -- name: find_request
 SELECT id FROM requests WHERE id >= ?1 AND id < ?1 || '~' ORDER BY id LIMIT 6;
@@ -101,7 +101,7 @@ SELECT key FROM runs WHERE owner = ?;
 
 -- name: add_worker
 -- The row exists if the first try was committed but not acknowledged. It owns no run yet.
-INSERT INTO workers (id, name, status, started_at, seen_at, workflows) VALUES (?, ?, 'alive', ?, ?, ?)
+INSERT INTO workers (id, name, status, started_at, seen_at, workflows, format) VALUES (?, ?, 'alive', ?, ?, ?, {newest_format})
 ON CONFLICT (id) DO UPDATE SET status = 'alive' RETURNING key;
 
 -- name: touch_worker
@@ -120,7 +120,8 @@ SELECT key FROM workers WHERE key = ? AND stopped_at IS NOT NULL;
 UPDATE workers SET status = ?2 WHERE key = ?1 AND status = 'alive';
 
 -- name: living_workers
-SELECT key, id, seen_at, workflows, accepts, abandoned_threads, stopped_at FROM workers WHERE status = 'alive' ORDER BY key;
+SELECT key, id, seen_at, workflows, accepts, abandoned_threads, stopped_at, format FROM workers
+WHERE status = 'alive' ORDER BY key;
 
 -- name: orphans
 SELECT DISTINCT owner FROM runs

@@ -1,0 +1,26 @@
+"""The formats of journals. A worker executes only the runs whose format it knows.
+
+A run has the first format until it stores something that older workers would misread. The format says who may execute
+a run, and not how to read a record: one journal can have records of several releases.
+"""
+
+from typing import Any, Final
+
+FIRST_FORMAT: Final = 1
+"""What the releases up to 0.2.0 read and write."""
+STABLE_REPLAY: Final = 2
+"""Draws, digests and the cleanup of stopped branches, as 0.3.0 records them."""
+NEWEST_FORMAT: Final = STABLE_REPLAY
+
+
+def tried_field(format: int) -> str:
+    """Return the field in which an attention request lists the codes that do not fit its run.
+
+    A worker up to 0.2.0 that finds ``tried`` claims the run when it joins, in one commit with those that it can read.
+    """
+    return "tried" if format == FIRST_FORMAT else "triedCodes"
+
+
+def tried_codes(payload: dict[str, Any]) -> list[str] | None:
+    """Return those codes; None if the request is about something else."""
+    return payload.get("tried") if "tried" in payload else payload.get("triedCodes")
