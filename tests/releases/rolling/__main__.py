@@ -1,0 +1,31 @@
+"""``python -m rolling URL`` is a worker that answers each JSON line of its input with null, or an error's text."""
+
+import asyncio
+import json
+import sys
+
+from osprotocol import OSProtocolError, connect
+from osprotocol.workflow import known_workflows
+
+from . import flows  # noqa: F401 - defines the workflows
+
+
+async def main(url):
+    workflows = dict(known_workflows())
+    async with connect(url, durability="off") as client:
+        while line := await asyncio.to_thread(sys.stdin.readline):
+            error = None
+            match json.loads(line):
+                case ["forget"]:
+                    known_workflows().clear()
+                case ["define"]:
+                    known_workflows().update(workflows)
+                case [verb, run_id, *arguments]:
+                    try:
+                        await getattr(await client.get(run_id), verb)(*arguments)
+                    except OSProtocolError as raised:
+                        error = str(raised)
+            print(json.dumps(error), flush=True)
+
+
+asyncio.run(main(sys.argv[1]))

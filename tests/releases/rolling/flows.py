@@ -1,0 +1,59 @@
+"""Workflows whose runs have the newest format once today's worker has begun them."""
+
+from datetime import timedelta
+
+import osprotocol
+from osprotocol import ApprovalConfig, Context, Retry, step, workflow
+
+BROKEN = set()
+DAY = timedelta(days=1)
+
+
+def store_something_new(ctx):
+    from osprotocol._lifecycle.formats import NEWEST_FORMAT
+
+    ctx._attempt.out.require_format(NEWEST_FORMAT)
+
+
+@step
+async def release() -> str:
+    if "step" in BROKEN:
+        raise ConnectionError("down")
+    return osprotocol.__version__
+
+
+@workflow(name="rolling.plain")
+async def plain(ctx: Context, asks: bool) -> str:
+    if asks:
+        await ctx.wait_for_approval("Continue?")
+    return await ctx.step(release)
+
+
+@workflow(name="rolling.modern")
+async def modern(ctx: Context, wait: str) -> str:
+    store_something_new(ctx)
+    if wait == "approval":
+        await ctx.wait_for_approval("Continue?", config=ApprovalConfig(timeout_ms=DAY))
+    elif wait == "message":
+        await ctx.wait_for_message("go")
+    elif wait == "child":
+        await ctx.run(plain, True)
+    return await ctx.step(release)
+
+
+@workflow(name="rolling.parent", retry=Retry(attempts=1, delay_ms=1))
+async def parent(ctx: Context) -> list[str]:
+    try:
+        result = await ctx.run(modern, "nothing")
+    finally:
+        await ctx.wait_for_message("go")
+    return [result, await ctx.step(release)]
+
+
+@workflow(name="rolling.edited", version=osprotocol.__version__)
+async def edited(ctx: Context, is_modern: bool) -> str:
+    if is_modern:
+        store_something_new(ctx)
+    await (ctx.sleep(DAY) if "code" in BROKEN else ctx.step(release))
+    await ctx.wait_for_message("go")
+    return await ctx.step(release)

@@ -1,0 +1,200 @@
+"""A real worker of a release, running since before the upgrade, never executes a run in a later format."""
+
+import asyncio
+import json
+import subprocess
+import sys
+from contextlib import asynccontextmanager, closing
+from datetime import timedelta
+from pathlib import Path
+
+import apsw
+import psycopg
+import pytest
+
+from osprotocol import __version__, _limits, connect
+from osprotocol._lifecycle.formats import NEWEST_FORMAT
+from tests.patience import PATIENCE_S
+from tests.postgres.harness import new_schema
+from tests.releases import catalog, databases
+from tests.releases.programs.scenario import asked, until
+from tests.releases.rolling import flows
+from tests.releases.test_clients import checked_out
+
+pytestmark = pytest.mark.postgres
+
+
+class OldWorker:
+    def __init__(self, process, url):
+        self.process, self.url = process, url
+
+    def do(self, *words):
+        print(json.dumps(words), file=self.process.stdin, flush=True)
+        return json.loads(self.process.stdout.readline())
+
+
+def sql(url, text, *arguments):
+    address, _, schema = url.partition("?schema=")
+    with psycopg.connect(address, options=f"-c search_path={schema}") as connection:
+        cursor = connection.execute(text, arguments)
+        return cursor.fetchall() if cursor.description else None
+
+
+@pytest.fixture(scope="module", params=["62416b8", "762eaf45"])
+def old(request, server, tmp_path_factory):
+    environment = catalog.environment_of(checked_out(request.param, tmp_path_factory.mktemp("release")))
+    url, pipes = f"{server.url}?schema={new_schema()}", {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    command = [sys.executable, "-m", "rolling", url]
+    with subprocess.Popen(command, cwd=Path(__file__).parent, env=environment, text=True, **pipes) as process:
+        yield OldWorker(process, url)
+        process.kill()
+
+
+@asynccontextmanager
+async def only_new(old, *broken):
+    """Today's worker, while the old one has no workflows."""
+    old.do("forget")
+    flows.BROKEN.update(broken)
+    try:
+        async with asyncio.timeout(PATIENCE_S), connect(old.url, durability="off") as client:
+            yield client
+    finally:
+        flows.BROKEN.clear()
+
+
+@asynccontextmanager
+async def only_old(old):
+    old.do("define")
+    async with asyncio.timeout(PATIENCE_S), connect(old.url, worker=False, durability="off") as client:
+        yield client
+
+
+async def parked(old, flow, *arguments, broken=()):
+    async with only_new(old, *broken):
+        run = await until(await flow.start(*arguments), lambda run: run.waiting_on or run.status.is_final)
+        return run.snapshot
+
+
+async def assert_left(client, run_id):
+    """The run is ready, and the old worker passes it over for a younger one."""
+    run = await until(await client.get(run_id), lambda run: run.snapshot.stuck or run.status.is_final)
+    event = run.snapshot.event
+    assert await (await flows.plain.start(False)).result != __version__
+    assert ((await run.refresh()).status, run.snapshot.event, run.requests) == ("in-progress", event, [])
+
+
+async def result_of(old, run_id):
+    async with asyncio.timeout(PATIENCE_S), connect(old.url, durability="off") as client:
+        return await (await client.get(run_id)).result
+
+
+def crash(old, run_id, deaths):
+    """Leave the row as a worker does that dies while it executes the run."""
+    sql(old.url, "UPDATE runs SET owner = 999999, executing = 1, deaths = %s WHERE id = %s", deaths, run_id)
+
+
+async def test_it_continues_a_run_that_uses_nothing_new(old):
+    run = await parked(old, flows.plain, True)
+    async with only_old(old) as client:
+        assert old.do("approve", run.id) is None
+        assert await (await client.get(run.id)).result != __version__
+
+
+@pytest.mark.parametrize(("wait", "verb"), [("approval", "approve"), ("message", "send"), ("child", "approve")])
+async def test_it_stores_what_the_run_waits_for_and_leaves_the_run(old, wait, verb):
+    run = await parked(old, flows.modern, wait)
+    async with only_old(old) as client:
+        assert old.do(verb, run.waiting_on[0].run_id or run.id, *(["go"] if verb == "send" else [])) is None
+        await assert_left(client, run.id)
+    assert await result_of(old, run.id) == __version__
+
+
+async def test_a_run_with_only_this_worker_says_why_it_is_stuck(old):
+    run = await parked(old, flows.modern, "message")
+    async with only_old(old) as client:
+        assert old.do("send", run.id, "go") is None
+        await until(await client.get(run.id), lambda run: "too old for this run" in run.snapshot.stuck)
+
+
+async def test_it_fires_a_timer_and_leaves_the_run(old):
+    run = await parked(old, flows.modern, "approval")
+    sql(old.url, "UPDATE requests SET expires_at = 1 WHERE id = %s", run.waiting_on[0].request_id)
+    async with only_old(old) as client:
+        sql(old.url, "UPDATE runs SET due_at = 1 WHERE id = %s", run.id)
+        await flows.plain.with_options(start_at=timedelta(milliseconds=100)).start(False)  # it looks at its timers
+        await assert_left(client, run.id)
+    assert await result_of(old, run.id) == __version__
+
+
+async def test_it_recovers_the_run_from_a_crash_and_leaves_it(old):
+    run = await parked(old, flows.modern, "message")
+    async with only_old(old) as client:
+        crash(old, run.id, 0)
+        assert old.do("send", run.id, "go") is None
+        await assert_left(client, run.id)
+    assert await result_of(old, run.id) == __version__
+
+
+async def poisoned(old):
+    run = await parked(old, flows.modern, "message")
+    async with only_old(old) as client:
+        crash(old, run.id, _limits.DEATHS_BEFORE_POISON - 1)
+        await assert_left(client, run.id)
+    async with only_new(old) as client:
+        return (await asked(await client.get(run.id))).requests[0]
+
+
+async def test_the_crashes_that_it_recovers_count_toward_poison(old):
+    assert (await poisoned(old)).payload == {"reason": "poison"}
+
+
+async def test_its_answer_to_an_attention_request_is_rejected_with_its_claim(old):
+    request = await poisoned(old)
+    async with only_old(old) as client:
+        assert "answer it with that release" in old.do("respond", request.run_id, "retry")
+        assert (await client.get(request.run_id)).requests == [request]
+
+
+@pytest.mark.parametrize("verb", ["retry", "fork"])
+async def test_it_cannot_copy_the_journal(old, verb):
+    run = await parked(old, flows.modern, "nothing", broken=["step"])
+    async with only_old(old) as client:
+        assert "retry or fork it with that release" in old.do(verb, run.id)
+        assert (await client.get(run.id)).snapshot.successor is None
+
+
+async def test_it_continues_the_parent_of_a_child_that_has_completed(old):
+    run = await parked(old, flows.parent)
+    async with only_old(old) as client:
+        assert old.do("send", run.id, "go") is None
+        assert [one == __version__ for one in await (await client.get(run.id)).result] == [True, False]
+
+
+async def test_it_leaves_the_parent_that_would_retry_a_failed_child(old):
+    run = await parked(old, flows.parent, broken=["step"])
+    async with only_old(old) as client:
+        assert [old.do("send", run.id, "go") for _ in range(2)] == [None, None]
+        await assert_left(client, run.id)
+    assert await result_of(old, run.id) == [__version__] * 2
+
+
+async def test_of_two_stopped_runs_its_code_tries_only_the_one_that_it_can_read(old):
+    modern, plain = [await parked(old, flows.edited, is_modern) for is_modern in (True, False)]
+    async with only_new(old, "code") as client:
+        for run in (await client.get(modern.id), await client.get(plain.id)):
+            await run.send("go")
+            await asked(run)
+    async with only_old(old) as client:
+        assert await (await client.get(plain.id)).result != __version__
+        assert [one.kind for one in (await client.get(modern.id)).requests] == ["attention"]
+
+
+@pytest.mark.parametrize("old", ["762eaf45"], indirect=True)
+async def test_a_backup_and_a_move_keep_the_format(old, server, tmp_path):
+    run, path = await parked(old, flows.modern, "message"), str(tmp_path / "copy.db")
+    query, moved = f"SELECT format, deaths FROM runs WHERE id = '{run.id}'", f"{server.url}?schema={new_schema()}"
+    databases.osp(catalog.ROOT, "backup", path, "--db", old.url)
+    with closing(apsw.Connection(path)) as file:
+        assert file.execute(query).fetchall() == [(NEWEST_FORMAT, 0)]
+    databases.osp(catalog.ROOT, "move", path, moved)
+    assert sql(moved, query) == sql(old.url, query)
