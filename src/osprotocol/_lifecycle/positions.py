@@ -7,7 +7,7 @@ in the second branch of the gather that was the third. Odd places count operatio
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 
 is_position = re.compile(r"[1-9][0-9]*(\.[1-9][0-9]*\.[1-9][0-9]*)*").fullmatch
 """Whether a text is one."""
@@ -112,3 +112,20 @@ def is_past(reached: dict[str, int], position: str) -> bool:
         branch, _, number = branch.rpartition(".")[0].rpartition(".")
         least = int(number) + 1
     return True
+
+
+def after(position: str) -> str:
+    """The position of the next operation in the same branch."""
+    branch, dot, number = position.rpartition(".")
+    return f"{branch}{dot}{int(number) + 1}"
+
+
+def group_of(position: str) -> str:
+    """The position of the gather, map, race or host that an operation is directly in; ``""`` without."""
+    return position.rpartition(".")[0].rpartition(".")[0]
+
+
+def groups_around(position: str) -> Iterator[str]:
+    """The positions of all groups that an operation is in, from the innermost."""
+    while position := group_of(position):
+        yield position

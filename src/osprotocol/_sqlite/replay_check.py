@@ -21,9 +21,10 @@ from osprotocol import _limits
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._runtime.core.accounting import stop_if_unclaimed
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, causes_of
-from osprotocol._runtime.core.mismatch import Difference, uncalled_operation
+from osprotocol._runtime.core.mismatch import Difference
 from osprotocol._runtime.core.write_buffer import Write, WriteBuffer
 from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.operations.context import execute
@@ -119,8 +120,10 @@ class ReplayCheck(Attempt):
             async with asyncio.timeout(_limits.REHEARSAL_MS / 1_000):
                 await self._ended.wait()
         except TimeoutError:
-            self.leave(None)
-            return f"Its code awaited something that is not from its context for over {_limits.REHEARSAL_MS} ms"
+            how = f"awaited something that is not from its context for over {_limits.REHEARSAL_MS} ms"
+            if not stop_if_unclaimed(self, f"it {how}"):
+                self.leave(None)
+                return f"Its code {how}"
         return self._problem
 
     def _is_gated(self, branch: Branch) -> bool:
@@ -129,9 +132,9 @@ class ReplayCheck(Attempt):
 
     def pump(self) -> None:
         """Deliver the next outcome. When all are delivered and every branch is suspended, the run has passed."""
-        if self.runnable or self.unwinding:
+        if self.runnable or self.unwinding or self.spreading_cancels:
             return
-        if not self.replay.is_over:
+        if not self.replay.is_over or self.replay.unclaimed:
             self._replay_next()
         elif all(branch.wait is not None for branch in self.branches.values()):
             self.leave(None)
@@ -160,11 +163,9 @@ class ReplayCheck(Attempt):
         if isinstance(error, ChapterEnded):
             error = None  # it continues in the next chapter
         how = "it returned" if error is None else f"it raised {summary_of(error)}"
-        replay = self.replay
-        if not replay.is_over and replay.order[replay.cursor] in replay.recorded:
-            position = replay.order[replay.cursor]
-            self.stop_for_mismatch(uncalled_operation(position, replay.recorded[position], how))
-        elif not (error is None or self.cancel_delivered or causes_of(error)):
+        if self.cancel_delivered or stop_if_unclaimed(self, how):
+            return
+        if error is not None and not causes_of(error):
             # Not for a failure in the journal: such a run fails with the old code as well.
             self._problem = f"It would fail: {how}"
 

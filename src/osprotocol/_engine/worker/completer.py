@@ -15,10 +15,10 @@ from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.transition import timeout_at
+from osprotocol._runtime.core.accounting import stop_if_unclaimed
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import causes_of
 from osprotocol._runtime.core.host import Host
-from osprotocol._runtime.core.mismatch import uncalled_operation
 from osprotocol._runtime.failures import error_info, is_terminal, summary_of, text_of, traceback_of
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.replay import read_journal
@@ -57,7 +57,7 @@ class Completer:
         if attempt.cancel_delivered:
             self._finish(attempt, c.EndCancelled(attempt.epoch))
             return
-        if _ended_too_early(attempt, "it returned"):
+        if stop_if_unclaimed(attempt, "it returned"):
             return
         try:
             data = attempt.workflow.output.dump(result, partial(report_losses, attempt))[0]
@@ -77,7 +77,7 @@ class Completer:
             return  # the store failed, or the run is no longer ours
         if attempt.cancel_delivered:
             command = c.EndCancelled(attempt.epoch)
-        elif _ended_too_early(attempt, f"it raised {summary_of(error)}"):
+        elif stop_if_unclaimed(attempt, f"it raised {summary_of(error)}"):
             return
         elif isinstance(error, ChapterEnded):
             self._end_chapter(attempt, error)
@@ -222,16 +222,6 @@ class Completer:
             return decision
 
         attempt.out.transact(record_timeout, passed)
-
-
-def _ended_too_early(attempt: Attempt, how: str) -> bool:
-    """Report a mismatch if the journal has outcomes that the code never requested. Returns whether it has."""
-    replay = attempt.replay
-    if replay.is_over or replay.order[replay.cursor] not in replay.recorded:
-        return False
-    position = replay.order[replay.cursor]
-    attempt.stop_for_mismatch(uncalled_operation(position, replay.recorded[position], how))
-    return True
 
 
 def _with_journal(transaction: Transaction, key: int, command: c.Fail, causes: Sequence[str]) -> c.Fail:

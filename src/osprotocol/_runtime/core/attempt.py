@@ -19,13 +19,14 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.call_sites import Call, location_of
+from osprotocol._runtime.core.accounting import check_suspended, open_records
 from osprotocol._runtime.core.agenda import Agenda
 from osprotocol._runtime.core.attention import stop_for, stop_for_damage
 from osprotocol._runtime.core.awaitables import hosting, not_awaited
 from osprotocol._runtime.core.branches import Branch, is_run_held
 from osprotocol._runtime.core.driver import Drive, Wait
 from osprotocol._runtime.core.map_progress import MapProgress
-from osprotocol._runtime.core.mismatch import Difference, uncalled_operation
+from osprotocol._runtime.core.mismatch import Difference
 from osprotocol._runtime.core.pacing import FEW, SLICE_S, Pacer
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay import ANSWERS, CANCEL, PAUSES, Replay
@@ -154,6 +155,8 @@ class Attempt:
 
     def start(self, code: Coroutine[Any, Any, Any]) -> None:
         """Start the workflow's code."""
+        if self.replay.recorded:
+            self.replay.unclaimed = open_records(self.replay, self.workflow.code)
         self.root = self.spawn(code, "", None, None)
 
     def spawn(self, coroutine: Coroutine[Any, Any, Any], prefix: str, parent: Branch | None, group: Any) -> Branch:
@@ -348,6 +351,7 @@ class Attempt:
             or (self.state.cancel != "none" and self._must_cancel())
             or (branch.group is not None and branch.may_be_stopped)
             or self.replay.cursor < len(self.replay.order)
+            or bool(self.replay.unclaimed)
         )
 
     def _needs_sync(self) -> bool:
@@ -451,7 +455,7 @@ class Attempt:
         """Deliver what is next, if all branches are suspended."""
         if self.runnable or self.unwinding or self.spreading_cancels or self.is_parked:
             return
-        if not self.replay.is_over:
+        if not self.replay.is_over or self.replay.unclaimed:
             self._replay_next()
         elif self.busy and not (self._deliveries or self._gated_waits or self._agenda) and self.state.cancel == "none":
             return  # it only waits for a step or a commit
@@ -482,19 +486,15 @@ class Attempt:
 
     def _replay_next(self) -> None:
         replay = self.replay
-        position = replay.order[replay.cursor]
+        position = "" if replay.is_over else replay.order[replay.cursor]
         if position == CANCEL:
             replay.cursor += 1
             self._deliver_cancel(live=False)
-            return
-        wait = self.waits.get(position)
-        recorded = replay.recorded[position]
-        if wait is None:
-            if self.busy == 0 and not any(branch.wait is None for branch in self.branches.values()):
-                self.stop_for_mismatch(uncalled_operation(position, recorded, "it is waiting for something else"))
-            return
-        replay.cursor += 1
-        self.resolve(wait, recorded.completed)
+        elif position in self.waits:
+            replay.cursor += 1
+            self.resolve(self.waits[position], replay.recorded[position].completed)
+        else:
+            check_suspended(self)
 
     def _must_cancel(self) -> bool:
         return self.state.cancel == "cancelling" and not self.cancel_delivered

@@ -14,6 +14,7 @@ from osprotocol._runtime.signals import ChapterEnded
 if TYPE_CHECKING:
     from osprotocol._runtime.core.groups import BranchGroup
     from osprotocol._runtime.core.host import StepRef
+    from osprotocol._runtime.core.hosting import Hosted
 
 
 class Withdrawn(Exception):
@@ -27,6 +28,7 @@ class Branch:
     """One thread of execution in a run's code: the workflow itself, or a coroutine in a gather.
 
     Attributes:
+        hosted: the `ctx.host` that it waits for.
         last_wait: in a `ctx.first`, the number of its last operation that was a wait, and when that wait ended.
         marks: return the marks that the records of its steps carry; see `marks.py`.
     """
@@ -34,6 +36,7 @@ class Branch:
     __slots__ = (
         "count",
         "group",
+        "hosted",
         "is_foreign",
         "is_joining",
         "is_withdrawn",
@@ -51,6 +54,7 @@ class Branch:
         self.parent = parent
         self.group = group
         self.count = 0
+        self.hosted: Hosted | None = None
         self.marks: tuple[Callable[[], str], ...] = () if parent is None else parent.marks
         self.step: StepRef | None = None
         self.task: asyncio.Task[Any] | None = None
@@ -62,6 +66,11 @@ class Branch:
 
     def next_position(self) -> str:
         self.count += 1
+        return f"{self.prefix}{self.count}"
+
+    @property
+    def position(self) -> str:
+        """The position of its newest operation."""
         return f"{self.prefix}{self.count}"
 
     @property

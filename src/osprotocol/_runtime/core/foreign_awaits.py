@@ -49,6 +49,16 @@ def await_location(coroutine: Any) -> str:
     return places[-1] if places else "unknown"
 
 
+def awaits_other_tasks(task: asyncio.Task[Any]) -> bool:
+    """Return whether a task only waits for other tasks. False if that cannot be told, which just delays a report."""
+    awaited = getattr(task, "_fut_waiter", None)
+    if awaited is None or awaited.done():
+        return False
+    if all(isinstance(one, asyncio.Task) for one in getattr(awaited, "_children", (awaited,))):
+        return True
+    return any(one.f_code is asyncio.TaskGroup.__aexit__.__code__ for one in _frames(task.get_coro()))
+
+
 def _is_starting_a_run(coroutine: Any) -> bool:
     return any(one.f_code.co_qualname in _STARTS and not is_users(one.f_code.co_filename) for one in _frames(coroutine))
 

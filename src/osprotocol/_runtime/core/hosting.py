@@ -18,9 +18,9 @@ from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.core.awaitables import discard, hosting
 from osprotocol._runtime.core.branches import Branch, Withdrawn
 from osprotocol._runtime.core.driver import Wait
+from osprotocol._runtime.core.foreign_awaits import awaits_other_tasks
 from osprotocol._runtime.core.groups import BranchGroup, stop
 from osprotocol._runtime.core.lineage import lineage, tracing_tasks
-from osprotocol._runtime.core.mismatch import uncalled_operation
 from osprotocol._runtime.core.numbering import Numbering, subject_of_next
 from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
@@ -48,7 +48,8 @@ class Hosted:
     Attributes:
         attempt: whose code called `ctx.host`.
         numbering: assigns positions to its operations.
-        tasks: those that were created in its code, outside of steps.
+        tasks: those of its code, outside of steps.
+        may_continue: during a replay, its code may call another operation without getting an outcome first.
     """
 
     def __init__(self, attempt: Attempt, branch: Branch) -> None:
@@ -58,9 +59,11 @@ class Hosted:
         self._task: asyncio.Task[Any] | None = None
         self._wait: Wait | None = None
         self.numbering = Numbering(attempt, self._position)
-        self.tasks: WeakSet[asyncio.Task[Any]] = WeakSet()
         self._open: dict[Branch, BranchGroup] = {}
         self._unclaimed: set[asyncio.Future[Any]] = set()
+        self.tasks: WeakSet[asyncio.Task[Any]] = WeakSet()
+        self._callers: set[asyncio.Task[Any] | None] = set()
+        self.may_continue = True
         self.is_over = False
         self._activity_count, self._active_at, self._is_active = 0, 0.0, False
         self._timer: asyncio.Handle | None = None
@@ -81,12 +84,14 @@ class Hosted:
         context.run(subject_of_next.set, None)
         self._task = task = self.attempt.loop.create_task(coroutine, context=context)
         task.add_done_callback(self._wake)
+        self.tasks.add(task)
+        self._branch.hosted = self
         self._note_activity()
         try:
             with tracing_tasks(self.attempt.loop):
                 signal = await self._ended(task)
         finally:
-            self.is_over = True
+            self.is_over, self._branch.hosted = True, None
             for outcome in self._unclaimed:
                 outcome.cancel()
             self._mark_idle()
@@ -175,8 +180,8 @@ class Hosted:
         carried = tuple(caller.unstored)
         branch.marks += carried if mark is None else (*carried, mark)
         self._open[branch] = group
-        if attempt.replay.unfinished:
-            attempt.replay.unfinished.discard(f"{prefix}1")
+        attempt.replay.unclaimed.pop(f"{prefix}1", None)
+        self._callers.add(task := asyncio.current_task())
         self._note_activity()
         try:
             value = await outcome
@@ -185,11 +190,12 @@ class Hosted:
                     caller.unstored.remove(one)
             return value
         except asyncio.CancelledError:
-            if attempt.unwinding and (task := asyncio.current_task()) is not None and not task.cancelling():
+            if attempt.unwinding and task is not None and not task.cancelling():
                 task.cancel()  # otherwise a framework mistakes it for an error of the code that it called
                 await asyncio.sleep(0)
             raise
         finally:
+            self._callers.discard(task)
             self._unclaimed.discard(outcome)
             if branch in self._open:
                 self._withdraw(branch, group)
@@ -290,7 +296,7 @@ class Hosted:
         if self.is_over:
             return
         self._activity_count += 1
-        self._active_at = monotonic_s()
+        self._active_at, self.may_continue = monotonic_s(), True
         if not self._is_active:
             self._is_active = True
             self.attempt.busy += 1
@@ -318,28 +324,30 @@ class Hosted:
             self._schedule_check(_QUIET_S, self._activity_count, 0)
         elif rounds < _QUIET_ROUNDS:
             self._schedule_check(0, activity_count, rounds + 1)
-        elif attempt.replay.is_over:
+        elif attempt.replay.is_over and not attempt.replay.unclaimed:
             self._mark_idle()
-            if attempt.runnable == 0:
-                attempt.pump()
-        elif monotonic_s() - self._active_at < _REPLAY_TIMEOUT_S:
-            self._awaits_replay = True
-            self._schedule_check(_REPLAY_TIMEOUT_S / _QUIET_ROUNDS, activity_count, rounds)
+            attempt.pump()
         else:
-            self._report_mismatch()
+            self.may_continue = monotonic_s() - self._active_at < _REPLAY_TIMEOUT_S and not self._is_blocked()
+            self._awaits_replay = True
+            self._schedule_check(_PAUSE_S, activity_count, rounds)
+            attempt.pump()
 
     def _mark_idle(self) -> None:
         if self._is_active:
             self._is_active = False
             self.attempt.busy -= 1
 
-    def _report_mismatch(self) -> None:
-        """Report that the code waits for a new operation and never called one that the journal has."""
+    def _is_blocked(self) -> bool:
+        """Return whether nothing but the outcome of an operation can move the code."""
         replay = self.attempt.replay
-        position = replay.order[replay.cursor]
-        if position.startswith(f"{self._position}."):
-            how = f"in {_REPLAY_TIMEOUT_S:g} seconds, it did not ask for it, or it asked with other arguments"
-            self.attempt.stop_for_mismatch(uncalled_operation(position, replay.recorded[position], how))
+        records = [replay.recorded.get(branch.position) for branch in self._open if branch.hosted is None]
+        for one in records:  # an asyncio timer may have ended such a wait in an earlier pass, and will do so again
+            if one is not None and one.completed is None:
+                is_withdrawn = replay.closed_as(one) == "cancelled"
+                if is_withdrawn or (one.kind != "request" and None not in records):
+                    return False
+        return all(task.done() or task in self._callers or awaits_other_tasks(task) for task in self.tasks)
 
 
 async def host(attempt: Attempt, branch: Branch, coroutine: Coroutine[Any, Any, Any], key: str | None) -> Any:

@@ -1,7 +1,7 @@
 """Detects and describes mismatches between the code and its journal, and how they can be resolved.
 
-Only calls at positions that have a record are compared. Changed code may replace an operation that has no outcome yet,
-because nothing depends on it.
+Only calls at positions that have a record are compared; `accounting.py` finds the records that no call claims. Changed
+code may replace a step that has only failed, and ask an open question in other words.
 """
 
 from __future__ import annotations
@@ -99,6 +99,10 @@ class OperationCall:
         """Return whether a reusable record is the outcome of this call."""
         return self.differing(offered) is None
 
+    def may_replace(self, tentative: Recorded) -> bool:
+        """Return whether changed code may make this call in place of an operation that nothing depends on."""
+        return tentative.kind != "request"
+
     def is_accepted(self, recorded: Recorded) -> bool:
         """Return whether a person has accepted a record for this call."""
         return (self.name, self.digest) in recorded.accepted
@@ -125,6 +129,7 @@ def check_recorded(attempt: Attempt, position: str, asked: OperationCall) -> Rec
     recorded = attempt.replay.recorded.get(position)
     if recorded is None:
         return None
+    attempt.replay.unclaimed.pop(position, None)
     parts: dict[str, Any] | None = None
     if recorded.kind == asked.kind and recorded.name == asked.name:
         parts = asked.differing(recorded)
@@ -132,11 +137,10 @@ def check_recorded(attempt: Attempt, position: str, asked: OperationCall) -> Rec
             return recorded
     if recorded.kind == asked.kind and asked.is_accepted(recorded):
         return recorded
-    may_replace = recorded.is_tentative and (recorded.kind != "request" or asked.kind == "request")
-    may_replace = may_replace and recorded.code != attempt.workflow.code
+    may_replace = recorded.is_tentative and asked.may_replace(recorded) and recorded.code != attempt.workflow.code
     if may_replace and recorded.code not in attempt.codes_elsewhere():
         attempt.replaced |= {position}
-        attempt.replay.displace(position)
+        attempt.replay.replace(position)
         return None
     is_same_code = recorded.code == attempt.workflow.code
     difference = _difference(attempt, position, recorded, asked, parts)
@@ -179,12 +183,6 @@ def _can_substitute(attempt: Attempt, recorded: Recorded, asked: OperationCall) 
 
 def _shown(values: dict[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in values.items() if value and len(encode(value)) <= SHOWN_CHARACTERS}
-
-
-def uncalled_operation(position: str, recorded: Recorded, how: str) -> Difference:
-    """Return the mismatch for a record whose operation the code never called; `how` says what it did instead."""
-    text = f"At position {position}, the journal has {recorded.description}, but the code does not: {how}"
-    return Difference(position, recorded.description, f"nothing: {how}", text, {})
 
 
 def load(attempt: Attempt, key: str, what: str, codec: Callable[[D], T], data: D) -> T:

@@ -91,7 +91,7 @@ class Numbering:
     def is_replaying(self) -> bool:
         """Whether the journal has undelivered outcomes, or unfinished operations here not yet called again."""
         replay = self._attempt.replay
-        return not replay.is_over or any(position.startswith(f"{self._position}.") for position in replay.unfinished)
+        return not replay.is_over or any(position.startswith(f"{self._position}.") for position in replay.unclaimed)
 
     @property
     def has_old_steps(self) -> bool:

@@ -21,6 +21,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.schedules import tick_of
 from osprotocol._runtime.call_sites import called
+from osprotocol._runtime.core.accounting import check_before_value
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation, discard, hosting
 from osprotocol._runtime.core.branches import Branch
@@ -469,6 +470,7 @@ def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[]
     recorded = check_recorded(attempt, position, OperationCall("value", name))
     if recorded is not None and recorded.completed is not None:
         return recorded.completed.value or "0"
+    check_before_value(attempt, position)
     reusable = attempt.replay.reusable.take(position, "value", name, None)
     value = make() if reusable is None else reusable.last.value or "0"
     attempt.out.record(c.Entry("value.recorded", position, name, None, None, value))

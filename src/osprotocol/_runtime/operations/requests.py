@@ -125,6 +125,18 @@ class _RequestCall(OperationCall):
         rules = (offered.digest or "").partition(".")[2]  # empty in version 0.1, whose one digest covers the rules too
         return rules in ("", arguments_digest(self.rules, {})) and super().can_reuse(offered)
 
+    def may_replace(self, tentative: Recorded) -> bool:
+        """An answered request is replaced only by one that asks again, so that its answer is not simply dropped."""
+        outcome = self.attempt.replay.closed_as(tentative)
+        if outcome in (None, "cancelled", "expired"):
+            return True
+        if "message" in (tentative.name, self.name):
+            return tentative.name == self.name and self._has_text_of(tentative)
+        return tentative.name == self.name or outcome != "rejected"
+
+    def _has_text_of(self, recorded: Recorded) -> bool:
+        return self.arguments.differing((recorded.digest or "").partition(".")[0]) is None
+
     def as_in_0_1(self) -> tuple[Any, ...]:
         return (*self.text, *self.rules)
 
@@ -173,8 +185,8 @@ class _RequestCall(OperationCall):
 
     def is_settled_by(self, recorded: Recorded, request: RequestState) -> bool:
         """Return whether a request with other rules was decided before the code saw it, and the decision stands."""
-        has_same_text = self.arguments.differing((recorded.digest or "").partition(".")[0]) is None
-        return recorded.name == self.name and has_same_text and request.status not in ("open", "cancelled")
+        is_same = recorded.name == self.name and self._has_text_of(recorded)
+        return is_same and request.status not in ("open", "cancelled")
 
 
 def _named(parts: dict[str, Any]) -> dict[str, Any]:

@@ -1,0 +1,81 @@
+"""Accounts for every record: nothing new starts, and the run does not end, until the code has claimed them all.
+
+The code claims a record by making the same call at its position. Unchanged code has done so for every record by the
+time that it has received all recorded outcomes. Workers and `osp check` both get their verdict here.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from osprotocol._lifecycle.positions import after, behind, furthest, groups_around, is_past
+from osprotocol._runtime.core.mismatch import Difference
+from osprotocol._runtime.replay import Recorded, Replay
+from osprotocol._runtime.signals import Unwind
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+
+_WAITS = "it is waiting for something else"
+
+
+def open_records(replay: Replay, code: str) -> dict[str, Recorded]:
+    """Return the operations that have begun and whose outcome the code has not received, by position.
+
+    Those that the journal itself has left behind do not count: the losers of races, and what a release passed over.
+    Nor do those that a failure interrupted, if the `code` is the same: its next attempt may take another path.
+    """
+    found = {
+        at: one
+        for at, one in replay.recorded.items()
+        if one.completed is None and (one.last.number > replay.retry_event or one.code != code)
+    }
+    if not found or next(iter(found)) == next(reversed(replay.recorded)):
+        return found
+    operations = {at for at, one in replay.recorded.items() if one.kind != "value"}
+    reached, groups = furthest(operations), {group for at in operations for group in groups_around(at)}
+    return {
+        at: one
+        for at, one in found.items()
+        if not is_past(reached, after(at)) and at not in groups and operations.isdisjoint(groups_around(at))
+    }
+
+
+def check_suspended(attempt: Attempt) -> None:
+    """Stop the run if a record is unclaimed, and its code, which is suspended, can no longer claim it."""
+    missing = attempt.replay.expected
+    if missing is None or missing.position in attempt.waits or attempt.pending_lookups:
+        return
+    branches = attempt.branches.values()
+    may_continue = any(one.is_foreign or (one.hosted is not None and one.hosted.may_continue) for one in branches)
+    if not may_continue or _is_passed(attempt, missing.position):
+        stop_if_unclaimed(attempt, _WAITS)
+
+
+def _is_passed(attempt: Attempt, position: str) -> bool:
+    """Return whether the innermost live branch around a position has reached or passed it."""
+    around = (one for one in attempt.branches.values() if position.startswith(one.prefix))
+    branch = max(around, key=lambda one: len(one.prefix))
+    number, is_in_group, _ = position.removeprefix(branch.prefix).partition(".")
+    return branch.count > int(number) or (branch.count == int(number) and not (is_in_group and branch.hosted))
+
+
+def check_before_value(attempt: Attempt, position: str) -> None:
+    """Stop the run before it records a value past an unclaimed record, which repaired code would then trip over.
+
+    Raises:
+        Unwind: the run was stopped.
+    """
+    missing = attempt.replay.expected
+    if missing is not None and behind([position], [missing.position]):
+        stop_if_unclaimed(attempt, "it has passed that position")
+        raise Unwind
+
+
+def stop_if_unclaimed(attempt: Attempt, how: str) -> bool:
+    """Stop the run if a record is unclaimed, and return whether one is. `how` says what the code did instead."""
+    missing = attempt.replay.expected
+    if missing is not None:
+        text = f"At position {missing.position}, the journal has {missing.description}, but the code does not: {how}"
+        attempt.stop_for_mismatch(Difference(missing.position, missing.description, f"nothing: {how}", text, {}))
+    return missing is not None
