@@ -96,7 +96,7 @@ class EmbeddedContext(Context):
         return ContextOperation(self._attempt, "ctx.sleep", self._sleep, duration)
 
     async def _sleep(self, attempt: Attempt, branch: Branch, duration: float | timedelta) -> None:
-        length = duration_ms(given_span(duration, "ctx.sleep"), "ctx.sleep") or 0
+        length = duration_ms(max(given_span(duration, "ctx.sleep"), timedelta()), "ctx.sleep") or 0
         position = branch.next_position()
         call = OperationCall("sleep", "sleep")
         recorded = check_recorded(attempt, position, call)  # a sleep that has started keeps its end time
@@ -377,13 +377,14 @@ class EmbeddedContext(Context):
             remind=remind,
             escalate=escalate,
             escalate_to=escalate_to,
-            timeout=timeout,
+            timeout=timeout and _time_left(timeout, "wait_for_approval"),
         )
         return ContextOperation(self._attempt, "ctx.wait_for_approval", ask_approval, message, config, payload, edit)
 
     def wait_for_message(
         self, name: str, type: Any = Any, *, key: str | None = None, timeout: float | timedelta | None = None
     ) -> ContextOperation:
+        timeout = _time_left(timeout, "wait_for_message")
         return ContextOperation(self._attempt, "ctx.wait_for_message", ask_message, name, type, key, timeout)
 
     def wait_for_input(
@@ -411,7 +412,7 @@ class EmbeddedContext(Context):
             remind=remind,
             escalate=escalate,
             escalate_to=escalate_to,
-            timeout=timeout,
+            timeout=_time_left(timeout, "wait_for_input"),
         )
         return ContextOperation(self._attempt, "ctx.wait_for_input", ask_input, prompt, type, config)
 
@@ -475,6 +476,12 @@ def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[]
     value = make() if reusable is None else reusable.last.value or "0"
     attempt.out.record(c.Entry("value.recorded", position, name, None, None, value))
     return value
+
+
+def _time_left(timeout: float | timedelta | None, call: str) -> float | timedelta | None:
+    """Return the timeout of a wait. One that was computed from a deadline in the past is as short as possible."""
+    shortest = timedelta(milliseconds=1)
+    return shortest if timeout is not None and given_span(timeout, f"{call}.timeout") < shortest else timeout
 
 
 def _check_size(size: int) -> None:
