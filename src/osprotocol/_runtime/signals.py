@@ -8,7 +8,7 @@ class Unwind(BaseException):
 
 
 class BranchStopped(BaseException):
-    """Ends a branch of a gather in which another branch failed."""
+    """Ends an operation whose branch was stopped. Code gets a `CancelledError` instead; see `core/groups.py`."""
 
 
 class ChapterEnded(BaseException):

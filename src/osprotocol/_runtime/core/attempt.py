@@ -25,6 +25,7 @@ from osprotocol._runtime.core.attention import stop_for, stop_for_damage
 from osprotocol._runtime.core.awaitables import hosting, not_awaited
 from osprotocol._runtime.core.branches import Branch, is_run_held
 from osprotocol._runtime.core.driver import Drive, Wait
+from osprotocol._runtime.core.groups import cancel_foreign_await
 from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.mismatch import Difference
 from osprotocol._runtime.core.pacing import FEW, SLICE_S, Pacer
@@ -80,13 +81,14 @@ class Attempt:
         intercept: for `testing.verify`: returns the definition to execute for a step.
         moved: the branches that were suspended since it was last parked, each with its coroutine.
         last: the newest event that it has received.
+        has_new_outcome: it has recorded an outcome itself.
         is_parked: its run is released, and it stays in memory as a suspended warm copy.
         unread: while its worker loads the journal, the events that came after the claim.
     """
 
     intercept: Callable[[StepDefinition], StepDefinition] | None = None
     last: Event | None = None
-    is_parked = False
+    is_parked = has_new_outcome = False
     unread: list[Event] | None = None
     pacer: Pacer | None = None
     child_outcomes: ChildOutcomes | None = None
@@ -260,7 +262,7 @@ class Attempt:
         """Record a misuse for an operation that was garbage-collected without having started."""
         call = self.unawaited.pop(operation, None)
         branch = self.branch_here()
-        if call is not None and not self.unwinding and not (branch is not None and branch.is_stopped):
+        if call is not None and not self.unwinding and not (branch and (branch.is_stopped or branch.is_cleaning_up)):
             self.misused(not_awaited(call))
 
     def is_new(self, branch: Branch | None) -> bool:
@@ -284,6 +286,8 @@ class Attempt:
         self._foreign += awaits - branch.is_foreign
         branch.is_foreign = awaits
         self.runnable += -1 if awaits else 1
+        if awaits and branch.is_stopped and not self.unwinding:
+            cancel_foreign_await(self, branch)
         if self.runnable == 0:
             self.loop.call_soon(self.pump)
 
@@ -393,6 +397,8 @@ class Attempt:
         replay = self.replay
         if self.runnable != 1 or self._deliveries or replay.is_over or replay.order[replay.cursor] != position:
             return False
+        if self.spreading_cancels:
+            return False
         if replay.cursor:
             now_s = loop_s(self.loop)
             if self._slice_ends_s is None:
@@ -427,14 +433,14 @@ class Attempt:
     @property
     def _is_alone(self) -> bool:
         """Whether the branch that runs now may see an outcome at once."""
-        is_cancelled = self.state.cancel != "none" and self._must_cancel()
+        is_cancelled = self.spreading_cancels or (self.state.cancel != "none" and self._must_cancel())
         return self.runnable == 1 and not (self._deliveries or self.stopping or self._is_run_held or is_cancelled)
 
     async def conclude(self, branch: Branch, entry: c.Entry) -> None:
         """Record the outcome of an operation, and return when it is the next to be delivered."""
         if self._agenda is not None and entry.started_at is not None and (race := branch.race) is not None:
             await self._agenda.await_turn(branch, race, entry)
-        number = self.out.record(entry, is_seen=False)
+        number, self.has_new_outcome = self.out.record(entry, is_seen=False), True
         if not self._is_alone:
             wait = Wait(loop=self.loop)
             self.queue(wait, None)
@@ -450,6 +456,7 @@ class Attempt:
         if self._deliveries is None:
             self._deliveries = deque()
         self._deliveries.append((wait, value))
+        wait.is_queued = self.has_new_outcome = True
 
     def pump(self) -> None:
         """Deliver what is next, if all branches are suspended."""

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.core.driver import Abandoned
+from osprotocol._runtime.core.groups import cancellable
 from osprotocol.errors import NotAwaitedError
 
 if TYPE_CHECKING:
@@ -62,6 +63,8 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         except BaseException:
             discard(self._arguments)
             raise
+        if branch.has_code and not branch.is_cleaning_up:
+            return cancellable(attempt, branch, self._call[0], body(attempt, branch, *self._arguments)).__await__()
         return body(attempt, branch, *self._arguments).__await__()
 
     @property

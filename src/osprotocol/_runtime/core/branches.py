@@ -16,6 +16,9 @@ if TYPE_CHECKING:
     from osprotocol._runtime.core.host import StepRef
     from osprotocol._runtime.core.hosting import Hosted
 
+BESIDE = "__osp_beside__"
+"""An attribute of the error of a gather: the positions of the failures after which its other branches cleaned up."""
+
 
 class Withdrawn(Exception):
     """A step was cancelled because the code that called it no longer waits for it."""
@@ -28,6 +31,10 @@ class Branch:
     """One thread of execution in a run's code: the workflow itself, or a coroutine in a gather.
 
     Attributes:
+        has_code: it runs a coroutine of the user's in a group, and not just one operation.
+        handlers: how many cleanup blocks of that code surround its newest operation.
+        is_cleaning_up: it was stopped and has received its cancel. The groups around it no longer affect it.
+        is_shielded: its step may be cleanup, and starts even if the branch is stopped meanwhile.
         hosted: the `ctx.host` that it waits for.
         last_wait: in a `ctx.first`, the number of its last operation that was a wait, and when that wait ended.
         marks: return the marks that the records of its steps carry; see `marks.py`.
@@ -36,9 +43,13 @@ class Branch:
     __slots__ = (
         "count",
         "group",
+        "handlers",
+        "has_code",
         "hosted",
+        "is_cleaning_up",
         "is_foreign",
         "is_joining",
+        "is_shielded",
         "is_withdrawn",
         "last_wait",
         "marks",
@@ -53,7 +64,8 @@ class Branch:
         self.prefix = prefix
         self.parent = parent
         self.group = group
-        self.count = 0
+        self.count = self.handlers = 0
+        self.has_code = self.is_cleaning_up = self.is_shielded = False
         self.hosted: Hosted | None = None
         self.marks: tuple[Callable[[], str], ...] = () if parent is None else parent.marks
         self.step: StepRef | None = None
@@ -100,7 +112,13 @@ class Branch:
     @property
     def is_stopped(self) -> bool:
         """Whether a group around it was stopped, so that it may start nothing new."""
-        return self.group is not None and any(group.is_stopped for group in self._groups())
+        is_stopped = self.group is not None and any(group.is_stopped for group in self._groups())
+        return is_stopped and not (self.is_shielded and self.may_clean_up)
+
+    @property
+    def may_clean_up(self) -> bool:
+        """Whether the groups that have stopped it let it run its cleanup."""
+        return all(group.cleans_up for group in self._groups() if group.is_stopped)
 
     @property
     def has_lost(self) -> bool:
@@ -132,7 +150,7 @@ class Branch:
 
     def _groups(self) -> Iterator[Any]:
         branch: Branch | None = self
-        while branch is not None and branch.group is not None:
+        while branch is not None and branch.group is not None and not branch.is_cleaning_up:
             yield branch.group
             branch = branch.parent
 
@@ -141,21 +159,24 @@ def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:
     """Return the positions of the failed steps, child runs or inputs that led to an error.
 
     That is the latest one in the chain of causes, and for an exception group those of all members. A member that was
-    raised again leads back to its group, so errors in `seen` are skipped.
+    raised again leads back to its group, so errors in `seen` are skipped. The failure of a gather also stands for
+    those of its other branches.
     """
     seen = set() if seen is None else seen
     current: BaseException | None = error
+    beside: list[str] = []
     while current is not None and id(current) not in seen:
         seen.add(id(current))
         position: str | None = getattr(current, "__osp_position__", None)
+        beside += vars(current).get(BESIDE, ())
         if position is not None:
-            return [position]
+            return list(dict.fromkeys((position, *beside)))
         if isinstance(current, BaseExceptionGroup):
             found = [position for member in current.exceptions for position in causes_of(member, seen)]
             if found:
-                return list(dict.fromkeys(found))
+                return list(dict.fromkeys((*found, *beside)))
         current = current.__cause__ or (None if current.__suppress_context__ else current.__context__)
-    return []
+    return beside
 
 
 def is_run_held(state: RunState) -> bool:

@@ -6,16 +6,18 @@ import contextlib
 import dis
 import gc
 import os
+import sys
 from collections.abc import Iterator
 from functools import lru_cache
 from itertools import takewhile
 from types import AsyncGeneratorType, CellType, CodeType, CoroutineType, FrameType, GeneratorType, MethodType
 from typing import Any, NamedTuple
 
-from osprotocol._runtime.core import hosting
+from osprotocol._runtime.core.driver import Drive
 from osprotocol.context import Context
 
 _RUNTIME = os.path.dirname(os.path.dirname(__file__)) + os.sep
+_HOSTING = os.path.join(os.path.dirname(__file__), "hosting.py")
 _PREFIXES = {CoroutineType: ("cr", "await"), GeneratorType: ("gi", "yieldfrom"), AsyncGeneratorType: ("ag", "await")}
 _WRAPPERS, _ZIPPED = 4, 16
 """How deep iterators are searched for generators, and how many they may combine."""
@@ -32,11 +34,13 @@ class _Cleanup(NamedTuple):
         managers: how many context managers are exited.
         contexts: variables on which a `finally` block begins with an operation.
         has_other: any other block is executed.
+        handlers: the blocks that a cancel enters and that can await: ``finally``, ``async with`` and ``except``.
     """
 
     managers: int
     contexts: tuple[str, ...]
     has_other: bool
+    handlers: int
 
 
 def has_cleanup(awaitable: Any) -> bool:
@@ -49,18 +53,32 @@ def has_cleanup(awaitable: Any) -> bool:
     while pending:
         for holder, frame in _frames(pending.pop()):
             file = frame.f_code.co_filename
-            if file == hosting.__file__:
+            if file == _HOSTING:
                 return True
             if file.startswith(_RUNTIME) or frame in seen:
                 continue
             seen.add(frame)
-            managers, contexts, has_other = _cleanup_at(frame.f_code, frame.f_lasti)
+            managers, contexts, has_other, _ = _cleanup_at(frame.f_code, frame.f_lasti)
             if has_other or (managers and managers > _idle_managers(holder)):
                 return True
             if not all(isinstance(frame.f_locals.get(name), Context) for name in contexts):
                 return True
             pending += _generators_of(holder, _WRAPPERS)
     return False
+
+
+def frames_of_branch() -> Iterator[FrameType]:
+    """Yield the frames of the code that the current branch runs, from the innermost."""
+    frame: FrameType | None = sys._getframe(1)
+    while frame is not None and frame.f_code is not Drive.__await__.__code__:
+        if not frame.f_code.co_filename.startswith(_RUNTIME):
+            yield frame
+        frame = frame.f_back
+
+
+def count_handlers() -> int:
+    """Count the cleanup blocks that a cancel would enter if it were raised in the current branch now."""
+    return sum(_cleanup_at(frame.f_code, frame.f_lasti).handlers for frame in frames_of_branch())
 
 
 def _generators_of(holder: Any, depth: int) -> Iterator[Any]:
@@ -104,6 +122,7 @@ def _cleanup_at(code: CodeType, offset: int) -> _Cleanup:
     instructions = [one for one in bytecode if one.opname not in _SKIPPED_OPCODES]
     table: list[Any] = bytecode.exception_entries  # type: ignore[attr-defined]
     managers, contexts, visited = 0, list[str](), set[int]()
+    has_other, handlers = False, 0
     while (entry := next((one for one in table if one.start <= offset < one.end), None)) and offset not in visited:
         visited.add(offset)
         first, *handler = (one for one in instructions if one.offset >= entry.target)
@@ -113,21 +132,24 @@ def _cleanup_at(code: CodeType, offset: int) -> _Cleanup:
         offset = handler[0].offset
         if handler[0].opname == "WITH_EXCEPT_START":
             managers += 1
-        elif handler[0].opname.startswith(("LOAD_FAST", "LOAD_DEREF")) and handler[1].argval in _OPERATIONS:
+            handlers += handler[1].opname == "GET_AWAITABLE"
+            continue
+        handlers += _may_catch(handler, "BaseException", "CancelledError")
+        if handler[0].opname.startswith(("LOAD_FAST", "LOAD_DEREF")) and handler[1].argval in _OPERATIONS:
             contexts.append(handler[0].argval)
-        elif not _names_its_errors(handler):
-            return _Cleanup(managers, (), True)
-    return _Cleanup(managers, tuple(contexts), False)
+        elif _may_catch(handler, "BaseException"):
+            has_other = True
+    return _Cleanup(managers, tuple(contexts), has_other, handlers)
 
 
-def _names_its_errors(handler: list[dis.Instruction]) -> bool:
-    """Return whether a handler consists of `except` clauses, none of which catches every exception."""
+def _may_catch(handler: list[dis.Instruction], *names: str) -> bool:
+    """Return False if a handler consists of `except` clauses, none of which is bare or has one of these names."""
     while True:
         test = list(takewhile(lambda one: one.opname.startswith(("LOAD_", "BUILD_TUPLE")), handler))
         rest = handler[len(test) :]
-        if rest[0].opname != "CHECK_EXC_MATCH" or any(one.argval == "BaseException" for one in test):
-            return False
+        if rest[0].opname != "CHECK_EXC_MATCH" or any(one.argval in names for one in test):
+            return True
         otherwise = next(one.argval for one in rest if one.opname.startswith("POP_JUMP"))
         handler = [one for one in handler if one.offset >= otherwise]
         if handler[0].opname == "RERAISE":
-            return True
+            return False

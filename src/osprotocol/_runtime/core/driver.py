@@ -24,9 +24,11 @@ class Wait(asyncio.Future[Any]):
 
     Attributes:
         position: of the operation whose outcome it is, if it is one.
+        is_queued: that outcome is in the journal, and waits for its turn.
     """
 
     position: str | None = None
+    is_queued = False
 
 
 class Abandoned:

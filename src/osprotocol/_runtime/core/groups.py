@@ -2,22 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import asyncio
+from collections.abc import Coroutine, Iterable
 from typing import TYPE_CHECKING, Any
 
+from osprotocol._lifecycle.formats import STABLE_REPLAY
+from osprotocol._lifecycle.positions import after, group_of, host_of
 from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.cleanup import count_handlers
 from osprotocol._runtime.core.driver import Wait
+from osprotocol._runtime.core.patches import take_own_patch
+from osprotocol._runtime.replay import CLEANUP
 from osprotocol._runtime.signals import BranchStopped
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.map_progress import MapProgress
 
+_STOPPED = "another branch has finished first or failed"
+
 
 class BranchGroup:
     """The branches of one gather, map or first.
 
     Attributes:
+        position: of the group; for an operation of hosted code, of that operation.
+        cleans_up: it was stopped, and its branches run their cleanup.
+        is_interrupted: one of its branches was stopped before its end.
         stops: after the first failure, the other branches start nothing new.
         is_race: after the first outcome of any kind, what the other branches wait for is withdrawn.
         winner: the number of the branch with that outcome.
@@ -35,7 +46,8 @@ class BranchGroup:
         self.winner: int | None = None
         self.lag = self.event = 0
         self.map_progress = map_progress
-        self.is_stopped = False
+        self.position = ""
+        self.is_stopped = self.cleans_up = self.is_interrupted = False
         self.is_closed = False
         self.failing = 0
         self.failure: BaseException | None = None
@@ -51,16 +63,78 @@ def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> No
         group: the group.
         only: the group's only branch, if that branch has spawned no others.
     """
-    group.is_stopped = True
+    group.is_stopped, group.cleans_up = True, _cleans_up(attempt, group)
+    branches: Iterable[Branch] = list(attempt.branches.values()) if only is None else (only,)
+    for branch in branches:
+        if not branch.is_stopped or branch.step is not None or branch.is_joining:
+            continue
+        wait, position = branch.wait, branch.position
+        if branch.hosted is not None:
+            branch.hosted.stop()
+        elif branch.is_foreign:
+            cancel_foreign_await(attempt, branch)
+        elif wait is not None and position in attempt.draining:
+            if branch.has_lost:
+                attempt.draining[position].withdraw()
+                attempt.agenda.withdraw(branch, wait)
+        elif wait is not None and not (wait.is_queued or attempt.has_outcome(position)):
+            attempt.throw(wait, BranchStopped())
     if group.is_race:
         attempt.worker.processes.kill_losers()
-    branches: Iterable[Branch] = attempt.branches.values() if only is None else (only,)
-    for branch in branches:
-        if branch.is_stopped and branch.wait is not None and branch.step is None and not branch.is_joining:
-            position = branch.wait.position
-            if position is not None and (position in attempt.draining or attempt.has_outcome(position)):
-                if group.is_race and position in attempt.draining:
-                    attempt.draining[position].withdraw()
-                    attempt.agenda.withdraw(branch, branch.wait)
-                continue
-            attempt.throw(branch.wait, BranchStopped())
+
+
+def _cleans_up(attempt: Attempt, group: BranchGroup) -> bool:
+    """Return False if the group was first stopped without cleanup, as up to 0.2.0: it must not run late."""
+    replay = attempt.replay
+    if not replay.recorded or group.position in replay.cleaned_groups:
+        return True
+    cause = replay.recorded.get(replay.order[replay.cursor - 1]) if replay.cursor else None
+    is_own = cause is not None and cause.position.startswith(f"{host_of(group.position) or group.position}.")
+    is_from_release = cause is not None and is_own and cause.format < STABLE_REPLAY and not attempt.has_new_outcome
+    return not (is_from_release or replay.has_passed(after(group.position)))
+
+
+def begin_cleanup(attempt: Attempt, branch: Branch) -> None:
+    """Note that a stopped branch gets its cancel now, and let it call operations again."""
+    branch.is_cleaning_up = True
+    is_first = group_of(branch.position) not in attempt.replay.cleaned_groups
+    if is_first or branch.handlers or branch.hosted is not None or branch.is_foreign:
+        take_own_patch(attempt, branch.position, CLEANUP)
+
+
+def cancel_foreign_await(attempt: Attempt, branch: Branch) -> None:
+    """Cancel a stopped branch that awaits something like a queue, which may never be filled now."""
+    if branch.may_clean_up:
+        begin_cleanup(attempt, branch)
+    elif attempt.replay.has_passed(after(branch.position)):
+        return  # the await has ended by itself before
+    assert branch.task is not None
+    branch.task.cancel(_STOPPED)
+
+
+async def cancellable(attempt: Attempt, branch: Branch, name: str, operation: Coroutine[Any, Any, Any]) -> Any:
+    """Perform an operation for the code of a branch, and raise one `CancelledError` in it if the branch is stopped.
+
+    A running step finishes first. Without a cleanup block around it, the code still gets the outcome, which it may need
+    to compensate, and is cancelled at its next operation. Inside one it cannot: that operation may be the cleanup.
+    """
+    before, branch.handlers = branch.handlers, count_handlers()
+    branch.is_shielded = name == "ctx.step" and branch.handlers < before and not branch.is_stopped
+    try:
+        try:
+            value = await operation
+        finally:
+            branch.is_shielded = False
+    except BranchStopped:
+        if not branch.may_clean_up:
+            raise
+    except (Exception, asyncio.CancelledError) as error:
+        if not (branch.handlers and branch.is_stopped and branch.may_clean_up):
+            raise
+        begin_cleanup(attempt, branch)
+        raise asyncio.CancelledError(_STOPPED) from error
+    else:
+        if not (branch.handlers and branch.is_stopped and branch.may_clean_up):
+            return value
+    begin_cleanup(attempt, branch)
+    raise asyncio.CancelledError(_STOPPED)

@@ -19,10 +19,11 @@ from osprotocol._runtime.core.awaitables import discard, hosting
 from osprotocol._runtime.core.branches import Branch, Withdrawn
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.foreign_awaits import awaits_other_tasks
-from osprotocol._runtime.core.groups import BranchGroup, stop
+from osprotocol._runtime.core.groups import BranchGroup, begin_cleanup, stop
 from osprotocol._runtime.core.lineage import lineage, tracing_tasks
 from osprotocol._runtime.core.numbering import Numbering, subject_of_next
 from osprotocol._runtime.core.running_steps import RunningStep
+from osprotocol._runtime.replay import CANCEL
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol._runtime.watchers import load_watchers
 from osprotocol.errors import ChildFailedError, StepFailedError, WrongTaskError
@@ -69,6 +70,7 @@ class Hosted:
         self._timer: asyncio.Handle | None = None
         self._awaits_replay = False
         self._chapter_end: ChapterEnded | None = None
+        self._stop: tuple[bool, ChapterEnded | None] | None = None  # by a race? by the end of a chapter?
         self._rejections = 0
         self._outer = hosting.get()
         self._exposed: set[asyncio.Future[None]] = set()
@@ -89,6 +91,8 @@ class Hosted:
         self._note_activity()
         try:
             with tracing_tasks(self.attempt.loop):
+                if self._branch.is_stopped:
+                    self.stop()
                 signal = await self._ended(task)
         finally:
             self.is_over, self._branch.hosted = True, None
@@ -96,8 +100,8 @@ class Hosted:
                 outcome.cancel()
             self._mark_idle()
             self._disarm()
-        if isinstance(signal, BranchStopped):
-            raise signal
+        if self._stop is not None or isinstance(signal, BranchStopped):
+            raise BranchStopped from (None if task.cancelled() else task.exception())
         if self._chapter_end is not None and not task.cancelled() and isinstance(task.exception(), BaseExceptionGroup):
             raise self._chapter_end  # a task group has wrapped it
         return task.result()
@@ -106,7 +110,7 @@ class Hosted:
         """Wait until the code and its operations have ended. Return the signal that ended them, if any."""
         attempt, signal = self.attempt, None
         while not task.done() or self._open:
-            if task.done() and (signal is not None or not self._exposed):
+            if task.done() and (signal is not None or self._stop is not None or not self._exposed):
                 for branch, group in list(self._open.items()):
                     self._withdraw(branch, group)
             self._wait = Wait(loop=attempt.loop)
@@ -119,19 +123,39 @@ class Hosted:
                 raise
             except (asyncio.CancelledError, BranchStopped) as raised:
                 signal = raised
-                task.cancel(str(raised))
-                attempt.spreading_cancels += 1
-                self._spread_cancel(_QUIET_ROUNDS)
+                self._cancel(str(raised))
         return signal
 
-    def _spread_cancel(self, rounds: int) -> None:
-        """Let the cancellation reach all tasks of the code before one of them starts something new."""
+    def stop(self) -> None:
+        """Cancel the code, because a group has stopped its branch."""
+        branch = self._branch
+        if branch.may_clean_up:
+            self._stop = branch.has_lost, branch.ended_chapter
+            begin_cleanup(self.attempt, branch)
+            self._cancel("its branch was stopped")
+        elif self._wait is not None:
+            self.attempt.throw(self._wait, BranchStopped())
+
+    def _cancel(self, reason: str) -> None:
+        """Cancel the code once it has reacted to the outcomes so far, so that a replay cancels it at the same await.
+
+        Nothing starts or is delivered until the cancellation has reached all of its tasks.
+        """
         attempt = self.attempt
-        if rounds:
-            attempt.loop.call_soon(self._spread_cancel, rounds - 1)
-            return
-        attempt.spreading_cancels -= 1
-        attempt.pump()
+
+        def spread(rounds: int) -> None:
+            if rounds == _QUIET_ROUNDS and self._task is not None:
+                self._task.cancel(reason)
+                self._note_activity()
+            if rounds:
+                attempt.loop.call_soon(spread, rounds - 1)
+            else:
+                attempt.spreading_cancels -= 1
+                attempt.pump()
+
+        attempt.spreading_cancels += 1
+        is_urgent = attempt.cancel_delivered and CANCEL not in attempt.replay.order  # its steps may be running
+        spread(_QUIET_ROUNDS if is_urgent else 2 * _QUIET_ROUNDS)
 
     async def _leave(self, task: asyncio.Task[Any]) -> None:
         """Cancel the code and wait for it. Code that swallows every cancellation is left running."""
@@ -174,6 +198,7 @@ class Hosted:
             raise
         outcome: asyncio.Future[Any] = attempt.loop.create_future()
         group = BranchGroup(1, stops=True, is_race=True)
+        group.position = f"{prefix}1"
         # The task is created here, so that a step sees the context variables of its caller.
         branch = attempt.spawn(self._execute_operation(call, body, arguments, outcome), prefix, self._branch, group)
         caller = self.numbering.caller
@@ -260,9 +285,9 @@ class Hosted:
         group.is_closed = True
         if attempt.cancel_delivered:
             attempt.cancel_branch(branch)
-        elif self._chapter_end is not None:
-            # Running steps finish first, and open requests carry over to the next chapter.
-            group.failure, group.is_race = self._chapter_end, False
+        elif self._chapter_end is not None or self._stop is not None:
+            # Running steps finish first. At the end of a chapter, open requests carry over to the next one.
+            group.is_race, group.failure = self._stop or (False, self._chapter_end)
             stop(attempt, group)
         elif branch.step is not None and not branch.is_stopped and branch.task is not None:
             branch.is_withdrawn = True

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol import _limits
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.positions import after
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.arguments import MARK, WHOLE, arguments_digest
 from osprotocol._runtime.core.agenda import Moment
@@ -220,7 +221,7 @@ async def run_child(
         child.id = decode(recorded.begun.value)["runId"]
         if branch.has_lost:
             child.withdraw()
-        if not attempt.replay.is_over:
+        if attempt.replay.has_passed(after(position)):
             raise  # the code continued without it
     child.branch, child.wait = branch, Wait(loop=attempt.loop)
     begun = recorded or reusable

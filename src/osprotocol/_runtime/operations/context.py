@@ -24,7 +24,7 @@ from osprotocol._runtime.call_sites import called
 from osprotocol._runtime.core.accounting import check_before_value
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation, discard, hosting
-from osprotocol._runtime.core.branches import Branch
+from osprotocol._runtime.core.branches import BESIDE, Branch, causes_of
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.groups import BranchGroup, stop
 from osprotocol._runtime.core.hosting import host
@@ -33,6 +33,7 @@ from osprotocol._runtime.core.mismatch import OperationCall, check_recorded
 from osprotocol._runtime.core.pacing import FEW
 from osprotocol._runtime.core.running_steps import executing_attempt
 from osprotocol._runtime.core.spans import enter_run
+from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.operations.chapters import end_chapter
 from osprotocol._runtime.operations.children import run_child
 from osprotocol._runtime.operations.large import fetched
@@ -227,7 +228,9 @@ class EmbeddedContext(Context):
         """Start a branch for each operation of a group, and wait until all have ended."""
         attempt, size = self._attempt, group.left
         _check_size(size)
-        position = branch.next_position()
+        position = group.position = branch.next_position()
+        if branch.is_stopped and branch.may_clean_up and branch.has_code:
+            raise BranchStopped
         waiting: deque[int] = deque()
         slots = max_concurrency or size
 
@@ -267,6 +270,8 @@ class EmbeddedContext(Context):
             group.branches.clear()
             waiting.clear()
             begin = None  # type: ignore[assignment]
+        if group.is_interrupted and not group.is_stopped and branch.is_stopped and branch.may_clean_up:
+            raise BranchStopped
 
     async def _run_branch(
         self,
@@ -276,17 +281,21 @@ class EmbeddedContext(Context):
         begin_next: Callable[[], None],
     ) -> None:
         attempt = self._attempt
+        branch = attempt.branch_here()
+        assert branch is not None
         try:
             if attempt.unwinding:
                 raise Unwind
             operation = make(number)
             if hosting.get() is not None and not isinstance(operation, ContextOperation):
                 operation = self.host(operation)  # it may create its own tasks, like the hosted code around it
+            branch.has_code = type(operation) is not ContextOperation
             group.outcomes[number] = await operation
             if group.is_race and not group.is_stopped:
                 group.winner = number
                 stop(attempt, group)
         except (BranchStopped, Unwind) as signal:
+            group.is_interrupted = True
             # Release the operations that the code called and never awaited now, while that is not a misuse.
             traceback.clear_frames(signal.__traceback__)
             signal.__traceback__ = None  # breaks a cycle: its frames refer to the wait that refers to it
@@ -296,6 +305,8 @@ class EmbeddedContext(Context):
             if stops and not group.is_stopped:
                 group.failure = error
                 stop(attempt, group)
+            elif branch.is_cleaning_up or (branch.has_code and group.is_stopped):
+                _note_stopped_by(attempt, branch, error)
         finally:
             group.left -= 1
             if group.map_progress is not None:
@@ -476,6 +487,17 @@ def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[]
     value = make() if reusable is None else reusable.last.value or "0"
     attempt.out.record(c.Entry("value.recorded", position, name, None, None, value))
     return value
+
+
+def _note_stopped_by(attempt: Attempt, branch: Branch, error: BaseException) -> None:
+    """Handle the error with which the code of a stopped branch ends. Its group does not raise it."""
+    group = branch.group
+    group.is_interrupted = True
+    traceback.clear_frames(error.__traceback__)  # as for `BranchStopped`
+    if group.failure is not None and not group.is_race:
+        vars(group.failure).setdefault(BESIDE, []).extend(causes_of(error, {id(group.failure)}))
+    if branch.is_cleaning_up and isinstance(error, Exception):
+        attempt.worker.warn_once(attempt, f"the cleanup of a stopped branch failed: {summary_of(error)}")
 
 
 def _time_left(timeout: float | timedelta | None, call: str) -> float | timedelta | None:

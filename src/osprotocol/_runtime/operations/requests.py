@@ -466,14 +466,20 @@ async def _ask_value(branch: Branch, call: _InputCall) -> Any:
 
 async def _ask(branch: Branch, call: _RequestCall) -> str:
     """Open a request or replay it, wait until it closes, and return its outcome as the journal stores it."""
+    outcome = await _outcome_of(branch, call)
+    if branch.is_stopped:  # another branch finished or failed while the outcome waited for its turn
+        call.on_branch_stopped(branch)
+        raise BranchStopped
+    return outcome
+
+
+async def _outcome_of(branch: Branch, call: _RequestCall) -> str:
     attempt, position, kind = call.attempt, call.position, call.name
     recorded = check_recorded(attempt, position, call)
     if recorded is not None and recorded.completed is not None:
         outcome = await fetched(attempt, branch, recorded.completed.value or "null")
         if not attempt.replayed(branch, position):
             await attempt.outcome(branch, position)
-        if branch.is_stopped:
-            call.on_branch_stopped(branch)  # another branch finished first
         return outcome
     mark = (recorded and recorded.digest) or call.mark()
     reusable = await take_reusable(attempt, branch, position, call) if recorded is None else None

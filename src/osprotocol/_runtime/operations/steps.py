@@ -12,6 +12,7 @@ from typing import Any, NoReturn
 from osprotocol._clock import Timer
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import step_backoff_us
+from osprotocol._lifecycle.positions import after
 from osprotocol._lifecycle.spending import is_limited
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.arguments import MARK, titled, unpacked
@@ -50,7 +51,7 @@ from osprotocol._runtime.operations.step_failures import failure_of, record_of_f
 from osprotocol._runtime.operations.transactional import has_receipt_key, with_receipt
 from osprotocol._runtime.redacted_errors import redacted_copy
 from osprotocol._runtime.replay import KEY, Recorded
-from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._tasks import within
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES, placeholder_for
@@ -94,6 +95,8 @@ async def execute_step(
         if not attempt.replayed(branch, call.position):
             await attempt.outcome(branch, call.position)
         return _replayed(call, event, may_have_read=arguments.has_iterator or had_iterators(recorded))
+    if branch.is_shielded and (recorded is not None or replay.has_passed(after(call.position))):
+        branch.is_shielded = False  # it has had its first try
     if arguments.content is None and definition.origin and not own_variables(attempt):
         parts = arguments.parts() if len(arguments.args) > 1 else ""  # as `Identity` would, with fewer calls
         call.digest = f"{arguments.digest}{parts}{MARK}{definition.origin}"
@@ -225,6 +228,7 @@ async def _execute(call: StepCall, failures: int) -> Any:
                 continue
         if definition.options.at_most_once:
             await _record_start(call, slots)
+        branch.is_shielded = False
         started_at, is_cleanup = attempt.worker.clock.now(), attempt.cancel_delivered
         try:
             try:
@@ -484,6 +488,8 @@ async def _on_retry(call: StepCall, retry: Retry, error: Exception, failures: in
 
 async def _delay(call: StepCall, until: int, paused_us: int, event: int) -> None:
     attempt = call.attempt
+    if call.branch.is_stopped:
+        raise BranchStopped
     if call.branch.race is None and until + attempt.state.paused_us - paused_us <= attempt.worker.clock.now():
         return
     wait = Wait(loop=attempt.loop)
