@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 from base64 import b64decode, b64encode
 from typing import Any, Final
+from zoneinfo import ZoneInfo
 
 import pyarrow as pa
 
@@ -94,6 +95,8 @@ def _write_column(what: str, column: Any) -> tuple[Any, dict[str, Any]]:
             return pa.array(column), {"arrow": True}
         if isinstance(dtype, pd.StringDtype):
             return pa.array(column), {"storage": dtype.storage, "nan": dtype.na_value is not pd.NA}
+        if isinstance(getattr(dtype, "tz", None), ZoneInfo) and pd.api.types.pandas_dtype(str(dtype)) != dtype:
+            return pa.array(column), {"zone": dtype.tz.key}  # pandas 2 would read the name as an unequal zone of pytz
         return pa.array(column), {"dtype": str(dtype)}
     except (pa.ArrowException, TypeError, ValueError, OverflowError) as error:
         why = str(error.args[0] if error.args else error).splitlines()[0]
@@ -158,7 +161,8 @@ def _read_column(pd: Any, array: Any, how: dict[str, Any]) -> Any:
     elif "storage" in how:
         dtype = pd.StringDtype(how["storage"], float("nan")) if how["nan"] else pd.StringDtype(how["storage"])
     elif pa.types.is_timestamp(array.type):
-        return array.to_pandas().rename(None)
+        column = array.to_pandas().rename(None)
+        return column.dt.tz_convert(ZoneInfo(how["zone"])) if "zone" in how else column
     else:
         dtype = pd.api.types.pandas_dtype(how["dtype"])
     if hasattr(dtype, "__from_arrow__"):
