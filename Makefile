@@ -27,7 +27,7 @@ PORT ?= 8321
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help setup check check-macos test test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses bench bench-server bench-growth bench-many bench-processes bench-agents docs site pictures format lock clean
+.PHONY: help setup check check-macos test test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses bench bench-server bench-growth bench-many bench-processes bench-agents docs site pictures format lock clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' Makefile
@@ -96,6 +96,9 @@ test-agents-newest: setup ## Test with the newest releases of the agent framewor
 
 test-django-newest: ## Test with the newest Django and Python, in an environment of its own (needs Python 3.12 or micromamba)
 	@bash .ci/newest-django $(PYTEST_ARGS)
+
+test-environments: setup ## Record runs with the lowest dependencies, and finish them installed, on the newest Python and dependencies
+	@bash .ci/environments
 
 test-sign-in: setup ## Test single sign-on in a browser, with an identity provider from npm
 	$(BIN)/python -m tests.npm oidc-provider@9.16.1

@@ -101,6 +101,7 @@ INSTALL_FILES = (
     "Makefile",
     ".ci/run",
     ".ci/lock",
+    ".ci/environments",
     ".ci/check_wheel.py",
 )
 NAMES_AN_INDEX = re.compile(r"--?(extra-)?index(-url)?\b|find-links|trusted-host|\w+://|PIP_\w*INDEX\w*")
