@@ -47,7 +47,7 @@ _NAME_CHARACTERS = 64
 
 
 class Arguments:
-    """The arguments of a call, read once.
+    """The arguments of a call, read once. For `is_portable`, see `Content`.
 
     Attributes:
         digest: of their content. What is not data has no part in it.
@@ -57,15 +57,16 @@ class Arguments:
         InvalidValueError: one is a coroutine that somebody forgot to await.
     """
 
-    __slots__ = ("_old", "_plain", "args", "content", "digest", "kwargs")
+    __slots__ = ("_old", "_plain", "_released", "args", "content", "digest", "kwargs")
 
-    def __init__(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+    def __init__(self, args: tuple[Any, ...], kwargs: dict[str, Any], *, is_portable: bool = True) -> None:
         self.args, self.kwargs = args, kwargs
         self.content: WholeContent | None = None
         self._old: tuple[str, str] | None = None
+        self._released: Arguments | None = None
         self._plain: dict[Any, Any] | None = None
         if kwargs or not SCALARS.issuperset(map(type, args)):
-            data = self._read()
+            data = self._read(is_portable)
         elif len(args) == 1:
             data = as_json(args[0])
         else:
@@ -73,8 +74,8 @@ class Arguments:
             data = b"*" + (as_json(args) if odd else to_json(args))
         self.digest = sha256(data).hexdigest()[:WHOLE]
 
-    def _read(self) -> bytes:
-        content = self.content = WholeContent()
+    def _read(self, is_portable: bool) -> bytes:
+        content = self.content = WholeContent(is_portable=is_portable)
         args = [content.read(value, (None, index)) for index, value in enumerate(self.args)]
         kwargs = {name: content.read(value, (None, name)) for name, value in self.kwargs.items()}
         for _, live in content.live:
@@ -91,6 +92,25 @@ class Arguments:
         if parts.keys() <= {"0", _COUNT} or len(parts) > _PARTS:
             return ""
         return "".join(name + value for name, value in sorted(parts.values()))
+
+    @property
+    def is_restated(self) -> bool:
+        """Whether release 0.2.0 gave them another digest, which depended on the versions of libraries."""
+        return self.content is not None and self.content.is_restated
+
+    @property
+    def released(self) -> Arguments:
+        """The same arguments as release 0.2.0 read them."""
+        if self.is_restated and self._released is None:
+            self._released = Arguments(self.args, self.kwargs, is_portable=False)
+        return self._released or self
+
+    def may_have_had(self, recorded: str) -> bool:
+        """Whether release 0.2.0 may have given them this digest, with other versions of libraries."""
+        if not self.is_restated:
+            return False
+        known, now, old = (_known_parts(one) for one in (recorded[WHOLE:], self.parts(), self.released.parts()))
+        return all(known.get(name, value) == value for name, value in now.items() & old.items())
 
     @property
     def old_digests(self) -> tuple[str, str]:
@@ -122,6 +142,8 @@ class Arguments:
         """
         if recorded is None or recorded[:WHOLE] == self.digest:
             return None
+        if self.is_restated and self.released.differing(recorded) is None:
+            return None
         recorded, mark, _ = recorded.partition(MARK)
         given = _by_name(self.args, self.kwargs)
         found = self._differing_parts(recorded, self._plain or given)
@@ -136,8 +158,7 @@ class Arguments:
         return self._differing_parts(recorded, {name: old_digests.plain(one) for name, one in given.items()})
 
     def _differing_parts(self, recorded: str, content: dict[Any, Any]) -> dict[str, Any] | None:
-        chunks = [recorded[at : at + _PART] for at in range(WHOLE, len(recorded), _PART)]
-        known = {chunk[:_NAME]: chunk[_NAME:] for chunk in chunks}
+        known = _known_parts(recorded[WHOLE:])
         now = _digests(content) if known else {}
         if not known or len(now) > _PARTS:
             return shown(self.args, self.kwargs)
@@ -151,6 +172,11 @@ class Arguments:
             return None
         values = {**shown(self.args, self.kwargs), _COUNT: len(content)}
         return {path: _at(path, values) for path in found}
+
+
+def _known_parts(text: str) -> dict[str, str]:
+    text = text.partition(MARK)[0]
+    return {text[at : at + _NAME]: text[at + _NAME : at + _PART] for at in range(0, len(text), _PART)}
 
 
 def arguments_digest(args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:

@@ -10,7 +10,7 @@ import re
 from hashlib import sha256
 from typing import Any, NamedTuple, TypeAlias
 
-from osprotocol._values.content import canonical
+from osprotocol._values.content import Content, as_json
 
 SEPARATOR = "@"
 _CHARACTERS = 10
@@ -44,11 +44,11 @@ class Subject(NamedTuple):
     has_clock: bool = False
 
 
-def subject_of(content: Any) -> Subject:
+def subject_of(content: Any, reader: Content | None = None) -> Subject:
     """The digests of data; of nothing for None."""
     if content is None:
         return Subject()
-    text = canonical(content)
+    text = as_json((reader or Content()).read(content))
     timeless, clocks = _CLOCK.subn(b"\1", text)
     for name in _NAMES:
         timeless = timeless.replace(name, b"\0")

@@ -13,7 +13,7 @@ from pydantic import BaseModel
 from osprotocol._packages import is_infrastructure, is_installed, package_of
 from osprotocol._runtime.failures import is_users
 from osprotocol._values.columns import address
-from osprotocol._values.kinds import SCALARS, attributes_of, kind_of
+from osprotocol._values.kinds import SCALARS, attributes_of, is_native, kind_of, parts_of
 from osprotocol.workflow import Workflow
 
 _DEPTH = 16
@@ -55,27 +55,35 @@ class Scope:
         """Whether a variable of a closure is one of these."""
         return id(cell) in self._cells
 
-    def name_of(self, value: Any) -> str | None:
-        """The name under which this very object is known: that of a variable, or of one's attribute or item."""
-        return self._names.get(address(value))
+    def name_of(self, value: Any, is_library: Callable[[str], bool] | None = None) -> str | None:
+        """The name under which this very object is known: that of a variable, or of one's attribute or item.
+
+        The attributes of an object do not count if its module `is_library`.
+        """
+        for name, module in self._names.get(address(value), ()):
+            if not (module and is_library and is_library(module)):
+                return name
+        return None
 
     @cached_property
-    def _names(self) -> dict[int, str]:
+    def _names(self) -> dict[int, list[tuple[str, str]]]:
         variables = [(name, cell.cell_contents) for name, cell in self._cells.values() if _is_set(cell)]
         variables += [one for known in self._globals for one in tuple(known.items()) if one[0][:2] != "__"]
-        holders = [one for one in variables if type(one[1]) not in _WITHOUT_MEMBERS]
-        variables += [(f"{name}.{key}", one) for name, value in holders for key, one in self._members(value)]
-        self._named = variables  # keeps their addresses from being used again
-        found: dict[int, str] = {}
-        for name, value in reversed(variables):  # the first name counts
+        self._named = [(name, "", value) for name, value in variables]  # keeps their addresses from being used again
+        for name, holder in variables:
+            if type(holder) not in _WITHOUT_MEMBERS:
+                module = type(holder).__module__ if kind_of(holder) == "object" else ""
+                self._named += [(f"{name}.{key}", module, one) for key, one in self._members(holder)]
+        found: dict[int, list[tuple[str, str]]] = {}
+        for name, module, value in self._named:
             if type(value) is FunctionType and (inner := value.__dict__.get("__wrapped__")) is not None:
-                found[address(inner)] = name
-            found[address(value)] = name
+                found.setdefault(address(inner), []).append((name, module))
+            found.setdefault(address(value), []).append((name, module))
         return found
 
     def _members(self, value: Any) -> list[tuple[Any, Any]]:
         kind = kind_of(value)
-        if kind == "record" or (kind == "object" and not self.is_library(type(value).__module__)):
+        if kind == "record" or (kind == "object" and not self.is_infrastructure(type(value).__module__)):
             value = attributes_of(value)
         elif type(value) in (list, tuple) and len(value) <= _MEMBERS:
             value = dict(enumerate(value))
@@ -95,7 +103,8 @@ class Scope:
             fresh = {id(one): one for one in level if id(one) not in found}
             found |= fresh
             level = [part for one in fresh.values() for part in self._inside(one)]
-        return found
+        modules = [one for one in found.values() if type(one) is ModuleType]  # an installed one may be the user's
+        return found | {id(one): one for module in modules for one in tuple(vars(module).values())}
 
     def _inside(self, value: Any) -> Any:
         cls, kind = type(value), kind_of(value)  # `isinstance` would evaluate a lazy object
@@ -106,6 +115,29 @@ class Scope:
             return () if self.is_library(module) else vars(value).values()
         is_ours = str(cls.__module__).startswith(("osprotocol.", "asyncio", "_asyncio"))
         return () if kind in ("atom", "iterator") or is_ours else gc.get_referents(value)
+
+    def holds_only_data(self, instance: Any, known: dict[int, bool]) -> bool:
+        """Whether an object has no client, lock, function or iterator in it, nor in the objects that it holds.
+
+        `known` collects the answers by id, so that objects that refer to each other are read once.
+        """
+        pending, seen = [instance], {id(instance)}
+        for holder in pending:
+            if known.get(id(holder)):
+                continue
+            cls, kind = type(holder), kind_of(holder)
+            is_service = kind == "object" and (is_native(cls) or self.is_infrastructure(cls.__module__))
+            if is_service or kind in ("callable", "iterator") or id(holder) in known:
+                return known.setdefault(id(instance), False)
+            try:
+                parts = attributes_of(holder).items() if kind == "object" else list(parts_of(holder))
+            except RuntimeError:  # a thread is changing it
+                continue
+            fresh = {id(one): one for _, one in parts if type(one) not in SCALARS and id(one) not in seen}
+            seen.update(fresh)
+            pending += fresh.values()
+        known |= dict.fromkeys(seen, True)
+        return True
 
     def is_library(self, module: str) -> bool:
         """Whether a module belongs to Python or to an installed package other than the workflow's. Only a hint."""

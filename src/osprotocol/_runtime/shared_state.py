@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 from osprotocol._runtime.scope import Scope
 from osprotocol._values.kinds import LIVE, attributes_of, is_native, kind_of
 from osprotocol._values.patches import PatchReader, PatchWriter, path_of
-from osprotocol._values.snapshots import ABSENT, Difference, Snapshot
+from osprotocol._values.snapshots import ABSENT, Difference, Extent, Node, Snapshot
 from osprotocol._values.type_tags import UnstorableError
 from osprotocol._values.undoing import action_of, undo_of
 from osprotocol.errors import UsageError, WorkflowDefinitionError
@@ -46,6 +46,9 @@ class SharedState:
         is_strict: the workflow is strict, so every change that cannot be stored is an error.
         warn: adds a warning to the run's log, once.
         fail: makes an error the reason why the attempt fails, and returns it.
+
+    Attributes:
+        has_new_changes: it has recorded a change that release 0.2.0 ignored.
     """
 
     def __init__(
@@ -61,7 +64,7 @@ class SharedState:
         self._name, self._root, self._scope = name, root, scope
         self._is_strict, self._warn, self._fail = is_strict, warn, fail
         self._running: set[str] = set()
-        self._stored = self._last = Snapshot(name, None, self._is_data)
+        self._stored = self._last = Snapshot(name, None, partial(self._extent_of, {}))
         self._observations: list[_Observation] = []
         self._has_overlap = False
         self._undo: dict[str, list[Callable[[], None]]] = {}
@@ -70,6 +73,7 @@ class SharedState:
         self.waiting: deque[Callable[[], None]] = deque()
         self.undelivered: dict[asyncio.Event, None] = {}
         self.users = 0
+        self.has_new_changes = False
 
     @property
     def is_needed(self) -> bool:
@@ -81,18 +85,26 @@ class SharedState:
         """Whether steps run concurrently, and the next record will have changes."""
         return self._has_overlap and bool(self._observations)
 
-    def _is_data(self, instance: Any) -> bool:
-        """Return whether an object is data: a library's collection, or a user's object that is not a global service.
+    def _extent_of(self, known: dict[int, bool], instance: Any) -> Extent:
+        """Return which attributes of an object are data. A global service has none, nor has a well-known client.
 
-        A library's record is data too, unless it holds a function or a client, as a model or an agent does.
+        An installed class may be the user's or that of another client, so next to a connection only public ones count.
         """
-        cls = type(instance)
-        is_library = cls is not SimpleNamespace and self._scope.is_library(cls.__module__)
-        if kind_of(instance) == "record":
-            return not is_library or LIVE.isdisjoint(map(kind_of, attributes_of(instance).values()))
-        if is_native(cls) or self._scope.name_of(instance) is not None:
-            return False
-        return not is_library or issubclass(cls, Collection)
+        cls, scope, is_record = type(instance), self._scope, kind_of(instance) == "record"
+        if not is_record and (is_native(cls) or scope.name_of(instance) is not None):
+            return "none"
+        is_infrastructure = cls is not SimpleNamespace and scope.is_infrastructure(cls.__module__)
+        if not (is_infrastructure or self._is_installed(instance)) or _is_container(instance):
+            return "all"
+        return "none" if is_infrastructure else "all" if scope.holds_only_data(instance, known) else "public"
+
+    def _is_installed(self, instance: Any) -> bool:
+        module = type(instance).__module__
+        return self._scope.is_library(module) and not self._scope.is_infrastructure(module)
+
+    def _is_newly_tracked(self, node: Node) -> bool:
+        """Return whether release 0.2.0 ignored the changes of a node, because it is in an installed class's object."""
+        return any(self._is_installed(one.holder) and not _is_container(one.holder) for one in node.lineage[1:])
 
     # ------------------------------------------------------------ the first pass
 
@@ -130,7 +142,7 @@ class SharedState:
         if self._running:
             self._observe(None)
         else:  # a replay repeats the changes that the workflow has made meanwhile
-            self._stored = self._last = Snapshot(self._name, self._root, self._is_data)
+            self._stored = self._last = Snapshot(self._name, self._root, partial(self._extent_of, {}))
             self._observations, self._has_overlap = [], False
         self._running.add(step)
         self._has_overlap |= len(self._running) > 1
@@ -142,7 +154,7 @@ class SharedState:
             self._repeated.setdefault(step, self._last)
 
     def _observe(self, owner: str | None) -> None:
-        snapshot = Snapshot(self._name, self._root, self._is_data)
+        snapshot = Snapshot(self._name, self._root, partial(self._extent_of, {}))
         if differences := self._last.differences(snapshot):
             self._observations.append(_Observation(differences, owner, frozenset(self._running)))
             self._last = snapshot
@@ -171,6 +183,7 @@ class SharedState:
 
     def _changes(self, stored: Snapshot, name: str) -> list[dict[str, Any]]:
         differences, report_loss = stored.differences(self._last), partial(self._report_loss, name)
+        self.has_new_changes |= any(self._is_newly_tracked(one.node) for one in differences)
         for _ in range(_READ_TRIES - 1):
             with suppress(RuntimeError):  # the thread of another step has changed a dict that was being read
                 return PatchWriter(stored).changes(differences, report_loss)
@@ -223,7 +236,8 @@ class SharedState:
             )
             or any(kind_of(one.holder) == "object" for one in node.lineage[1:])
         )
-        if self._is_strict or not (is_first_use or is_cache or self._scope.reaches(node.holder)):
+        is_error = self._is_strict or not (is_first_use or is_cache or self._scope.reaches(node.holder))
+        if is_error and not self._is_newly_tracked(node):
             advice = "keep only data there, or make the object before the agent runs"
             raise self._fail(WorkflowDefinitionError(name, f"{problem}; {advice}"))
         self._warn(f"step {name!r} {problem}")
@@ -255,6 +269,13 @@ class SharedState:
         """Run the `waiting` actions: all of them, or up to and including `until`."""
         while self.waiting and (until is None or until in self.waiting):
             self.waiting.popleft()()
+
+
+def _is_container(instance: Any) -> bool:
+    """Return whether a value is a collection, or a record that holds no function or client, as an agent does."""
+    if kind_of(instance) == "record":
+        return LIVE.isdisjoint(map(kind_of, attributes_of(instance).values()))
+    return kind_of(instance) != "object" or issubclass(type(instance), Collection)
 
 
 def _keys(difference: Difference) -> list[str]:

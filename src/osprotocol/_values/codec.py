@@ -32,6 +32,7 @@ from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem, pa
 from osprotocol._values.replacing import DICTS, replace_parts, with_dict_classes, with_plain_times
 from osprotocol._values.roundtrip import Loss, RoundTrip, is_equal
 from osprotocol._values.schemas import json_schema
+from osprotocol._values.streams import is_single_use
 from osprotocol._values.survey import PLAIN, classes_in, is_too_deep
 from osprotocol.errors import InvalidValueError, LimitExceededError, WorkflowDefinitionError
 
@@ -78,6 +79,13 @@ class _Stored(NamedTuple):
     back: Any
     losses: list[Loss]
     changes: list[Loss]
+
+
+class _Drained(NamedTuple):
+    """A value whose iterators were read and that is ready to be written, and the classes that were in it."""
+
+    value: Any
+    classes: set[type]
 
 
 class Codec(Generic[T]):
@@ -208,15 +216,7 @@ class Codec(Generic[T]):
         if self._is_exact or (self.annotation is Any and type(value) in EXACT):
             back = value if self.annotation is Any else self.validate(value)
             return self._write(back), back
-        classes = {type(value)} if type(value) in SCALARS else classes_in(value)
-        if self.annotation is Any:
-            if not classes <= PLAIN:
-                self._check_undeclared(value, "$", 0)
-        else:
-            is_plain = classes <= PLAIN
-            has_lazy = (self._forms or self.prepare()).has_iterables or (not is_plain and any(map(is_lazy, classes)))
-            valid = self._validate_lazy(value) if has_lazy else self.validate(value)
-            value = valid if is_plain or classes.isdisjoint(DICTS) else with_dict_classes(valid, value)
+        value, classes = value if type(value) is _Drained else self._validated(value, None)
         data, back, losses, changes = self._round_trip(value, classes)
         if len(data) > _limits.VALUE_BYTES:
             raise LimitExceededError(self.what, len(data), "VALUE_BYTES", _limits.VALUE_BYTES)
@@ -224,18 +224,37 @@ class Codec(Generic[T]):
             report(self.what, losses + changes)
         return data, back
 
-    def drain(self, iterator: Any) -> Any:
-        """The items of an iterator if the type asks for a collection of them, else the iterator itself.
+    def _validated(self, value: Any, within: Allowance | None) -> tuple[Any, set[type]]:
+        classes = {type(value)} if type(value) in SCALARS else classes_in(value)
+        is_plain = classes <= PLAIN
+        if self.annotation is Any:
+            if not is_plain:
+                self._check_undeclared(value, "$", 0)
+            return value, classes
+        has_lazy = (self._forms or self.prepare()).has_iterables or (not is_plain and any(map(is_lazy, classes)))
+        valid = self._validate_lazy(value, within) if has_lazy else self.validate(value)
+        return valid if is_plain or classes.isdisjoint(DICTS) else with_dict_classes(valid, value), classes
+
+    def drain(self, value: Any) -> Any:
+        """Read the iterators in a step's result wherever the type asks for their items. Pass the outcome to `dump`.
 
         Raises:
-            LimitExceededError: they are too many.
+            Exception: whatever an iterator raises, or `dump` would.
         """
-        is_collection = (get_origin(self.annotation) or self.annotation) in (list, tuple, set, frozenset)
-        return (
-            Allowance(self.what, "VALUE_BYTES").drain(iterator)
-            if is_collection and isinstance(iterator, Iterable)
-            else iterator
-        )
+        if self._is_exact or self.annotation is Any:
+            return value
+        within = Allowance(self.what, "VALUE_BYTES")
+        is_iterator = is_single_use(value) and isinstance(value, Iterable)
+        if is_iterator and (get_origin(self.annotation) or self.annotation) in (list, tuple, set, frozenset):
+            return self.drain(within.drain(value))
+        try:
+            value = _Drained(*self._validated(value, within))
+        except InvalidValueError:
+            if within.error is None:
+                raise
+        if within.error is not None:  # even if another member of a union has accepted the rest
+            raise within.error
+        return value
 
     def write(self, value: T) -> bytes:
         """JSON of a value that was loaded, without its annex and without any check."""
@@ -315,9 +334,9 @@ class Codec(Generic[T]):
             why += "; NaT is stored as null, so declare it as 'datetime | None'"
         return find_problem(value) or (path, f"cannot be read back from JSON: {why}")
 
-    def _validate_lazy(self, value: Any) -> Any:
+    def _validate_lazy(self, value: Any, within: Allowance | None) -> Any:
         """A value that has iterators, as the type. They are read only where it asks for a collection."""
-        within = Allowance(self.what, "VALUE_BYTES")
+        within = within or Allowance(self.what, "VALUE_BYTES")
         token = allowance.set(within)
         try:
             value = self.prepare().lazy.validate_python(value)
@@ -373,8 +392,11 @@ class OwnCodec(Codec[T]):
     def load(self, data: bytes | str) -> T:
         return self._own.load(super().load(data))
 
+    def drain(self, value: Any) -> Any:
+        return _Drained(self._own.dump(value), set()) if is_single_use(value) else value
+
     def dump(self, value: Any, report: Report | None = None) -> tuple[bytes, T]:
-        data, back = super().dump(self._own.dump(value))
+        data, back = super().dump(value.value if type(value) is _Drained else self._own.dump(value))
         return data, self._own.load(back)
 
 

@@ -14,6 +14,7 @@ from pydantic_core import PydanticSerializationError, from_json, to_json
 
 from osprotocol import _limits
 from osprotocol._values import array_content
+from osprotocol._values.array_cells import cells_in, without_unit, zone_of
 from osprotocol._values.columns import MANY, address
 from osprotocol._values.json import digest
 from osprotocol._values.kinds import LIVE, SCALARS, fields_of, kind_of, kind_of_class
@@ -23,6 +24,7 @@ Path: TypeAlias = "tuple[Path, str | int] | None"
 """Where a part is: the path of its container, and its key there."""
 
 _LIVE = "<live>"
+_MAPPED_ADDRESS = re.compile(r"(?<=^::ffff:)(\d+)\.(\d+)\.(\d+)\.(\d+)")
 _ENCODER = json.JSONEncoder(sort_keys=True, separators=(",", ":"), ensure_ascii=False, check_circular=False)
 _SCALARS_PER_PART = 50
 """A list of numbers or texts is read in compiled code, so its items count less toward a limit."""
@@ -38,6 +40,7 @@ class Content:
     Args:
         limit: how many parts to read at most.
         for_people: name what is not data, and describe arrays instead of digesting them.
+        is_portable: leave out what depends on the version of Python or of a library, such as how a frame is stored.
 
     Attributes:
         types: what tells values with the same JSON apart, such as classes and time zones.
@@ -47,18 +50,22 @@ class Content:
         left: how many more parts it may read.
         has_secret: the content of a secret is never read.
         is_cut: the value is too deep to be read to its end.
+        is_restated: `is_portable` has made a difference. Release 0.2.0 read every value without it.
     """
 
-    __slots__ = ("_for_people", "_open", "_records", "has_secret", "is_cut", "keys", "left", "live", "private", "types")
+    __slots__ = (
+        "_for_people", "_open", "_records", "has_secret", "is_cut", "is_portable", "is_restated", "keys", "left",
+        "live", "private", "types",
+    )  # fmt: skip
 
-    def __init__(self, limit: float = float("inf"), *, for_people: bool = False) -> None:
+    def __init__(self, limit: float = float("inf"), *, for_people: bool = False, is_portable: bool = False) -> None:
         self.types: list[tuple[Path, str]] = []
         self.keys: list[tuple[Path, str]] = []
         self.live: list[tuple[Path, Any]] = []
         self.private: list[tuple[Path, dict[str, Any]]] = []
-        self.has_secret = self.is_cut = False
+        self.has_secret = self.is_cut = self.is_restated = False
         self.left = limit
-        self._for_people = for_people
+        self._for_people, self.is_portable = for_people, is_portable
         self._open: set[int] = set()
         self._records = 0
 
@@ -132,6 +139,8 @@ class Content:
     def _key(self, key: Any, path: Path) -> str:
         self.types.append((path, f"key {type(key).__name__}"))
         content = self.read(key, (path, ""))
+        if self.is_portable and type(key).__module__ == "ipaddress":
+            return str(content)
         return str(key) if kind_of(key) == "atom" else as_json(content).decode("utf-8", "surrogatepass")
 
     def _record(self, record: Any, path: Path) -> dict[str, Any]:
@@ -153,8 +162,12 @@ class Content:
     def _array(self, array: Any, path: Path) -> Any:
         if self._for_people:
             return f"<{type(array).__name__} of shape {array.shape if hasattr(array, 'shape') else (len(array),)}>"
-        types, parts = array_content.parts_of(array)
-        self.types.append((path, types))
+        if self.is_portable and (parts := cells_in(array)) is not None:
+            self.is_restated = True
+            self.types[-1] = (path, "cells")  # in place of its class
+        else:
+            types, parts = array_content.parts_of(array)
+            self.types.append((path, types))
         return f"<array {digest(as_json(self._sequence(parts, path)))}>"
 
     def _atom(self, atom: Any, path: Path) -> Any:
@@ -166,6 +179,10 @@ class Content:
             return _bytes(atom)
         if isinstance(atom, Document):
             return repr(atom)  # with the digest of a file
+        if self.is_portable and (portable := _portable(atom, library)) is not None:
+            self.is_restated = True
+            self.types[-1] = (path, type(atom).__name__)
+            return portable
         if library == "pandas":
             return str(atom)  # with its nanoseconds
         if library == "numpy":
@@ -187,6 +204,18 @@ _READERS = {
     "buffer": Content._buffer,
     "array": Content._array,
 }
+
+
+def _portable(atom: Any, library: str) -> str | None:
+    """One text for an atom whose usual text or type depends on a version; None for any other."""
+    if library == "ipaddress" and (found := _MAPPED_ADDRESS.search(str(atom))):  # older Pythons write it in hex
+        number = int.from_bytes(map(int, found.groups()))
+        return _MAPPED_ADDRESS.sub(f"{number >> 16:x}:{number & 0xFFFF:x}", str(atom))
+    if library == "pandas" and (zone := zone_of(getattr(atom, "tzinfo", None))):
+        return f"{atom} {zone}"
+    if library == "numpy" and type(atom).__name__ in ("datetime64", "timedelta64"):
+        return " ".join(without_unit(atom))
+    return None
 
 
 def _type_of(value: Any) -> str:

@@ -48,13 +48,17 @@ class Allowance:
     Args:
         what: how errors name the value.
         limit_name: the limit for its JSON.
+
+    Attributes:
+        error: what one of them has raised during validation, which keeps only its text.
     """
 
-    __slots__ = ("_json_bytes", "_limit_name", "_memory_bytes", "_what")
+    __slots__ = ("_json_bytes", "_limit_name", "_memory_bytes", "_what", "error")
 
     def __init__(self, what: str, limit_name: str) -> None:
         self._what, self._limit_name = what, limit_name
         self._json_bytes = self._memory_bytes = 0
+        self.error: Exception | None = None
 
     def drain(self, lazy: Iterable[Any]) -> list[Any]:
         """All items. Until their end is reached, those that JSON keeps exactly are held as JSON, which is smaller.

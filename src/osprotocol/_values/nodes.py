@@ -127,6 +127,7 @@ def drained(value: Any) -> Any:
     except LimitExceededError:
         raise
     except Exception as error:  # noqa: BLE001 - a generator of the user's may raise anything
+        allowance.get().error = error
         raise ValueError(f"reading it raised {type(error).__name__}: {error}") from None
 
 

@@ -6,7 +6,7 @@ from collections import ChainMap, UserDict, UserList, deque
 from collections.abc import Callable, Iterator
 from io import BytesIO, StringIO
 from operator import is_
-from typing import Any, Final, Literal, NamedTuple
+from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
 from osprotocol._values.content import canonical
 from osprotocol._values.kinds import SCALARS, attributes_of, kind_of_class
@@ -14,6 +14,8 @@ from osprotocol._values.type_tags import base_of
 
 ABSENT: Final = object()
 """In place of a key or an attribute that is not there."""
+Extent: TypeAlias = Literal["all", "public", "none"]
+"""Which attributes of an object are data."""
 
 
 class Node(NamedTuple):
@@ -25,6 +27,7 @@ class Node(NamedTuple):
         step: from there to it: ``.name`` for an attribute, ``[key]`` for an item. The name of a root.
         items: a dict, a list or a set; the content of a buffer or an array as bytes; None if it has no items.
         attributes: by name.
+        is_public: its private attributes were left out.
     """
 
     holder: Any
@@ -32,6 +35,7 @@ class Node(NamedTuple):
     step: Any
     items: Any
     attributes: dict[str, Any]
+    is_public: bool = False
 
     @property
     def lineage(self) -> list[Node]:
@@ -87,14 +91,14 @@ class Snapshot:
     Args:
         name: of the value.
         root: the value.
-        is_data: whether the attributes of a record or another object count. Those of the root always do.
+        extent_of: which attributes of a record or another object count. Of the root, all do.
 
     Attributes:
         nodes: by the id of their holder.
         size: about how many parts were read.
     """
 
-    def __init__(self, name: str, root: Any, is_data: Callable[[Any], bool]) -> None:
+    def __init__(self, name: str, root: Any, extent_of: Callable[[Any], Extent]) -> None:
         self.nodes: dict[int, Node] = {}
         self.size = 0
         pending: deque[tuple[Any, Node | None, Any]] = deque([(root, None, name)])
@@ -105,12 +109,15 @@ class Snapshot:
                 continue
             if kind == "iterator" and not isinstance(value, StringIO | BytesIO):
                 continue
-            if kind in ("object", "record") and parent is not None and not is_data(value):
+            extent = extent_of(value) if kind in ("object", "record") and parent is not None else "all"
+            if extent == "none":
                 continue
             items = items_of(value)
             has_attributes = kind in ("record", "object") or (kind != "array" and hasattr(type(value), "__weakref__"))
             is_wrapper = isinstance(value, UserDict | UserList | ChainMap)
             node = Node(value, parent, step, items, attributes_of(value) if has_attributes or is_wrapper else {})
+            if extent == "public":
+                node = node._replace(attributes=_public(node.attributes), is_public=True)
             self.nodes[id(value)] = node
             self.size += 1 + len(node.attributes) + len(items or ()) // 20
             pending += [(part, node, step) for step, part in _parts(node)]
@@ -124,9 +131,16 @@ class Snapshot:
                 continue
             if not _is_equal(node.items, now.items):
                 found.append(Difference(node, "items", node.items, now.items))
-            if not _is_equal(node.attributes, now.attributes):
-                found.append(Difference(node, "attributes", node.attributes, now.attributes))
+            before, after = node.attributes, now.attributes
+            if node.is_public != now.is_public:
+                before, after = _public(before), _public(after)
+            if not _is_equal(before, after):
+                found.append(Difference(node, "attributes", before, after))
         return found
+
+
+def _public(attributes: dict[str, Any]) -> dict[str, Any]:
+    return {name: one for name, one in attributes.items() if name[:1] != "_"}
 
 
 def items_of(value: Any) -> Any:

@@ -77,7 +77,7 @@ def class_named(name: str) -> Any:
     Raises:
         LookupError: there is none.
     """
-    module, _, last = name.rpartition(".")
+    module, _, last = name.replace("pathlib._local.", "pathlib.").rpartition(".")  # as Python 3.13 names it
     named = getattr(sys.modules.get(module), last, None)
     if isinstance(named, type):
         return named

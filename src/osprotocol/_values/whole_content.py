@@ -29,8 +29,8 @@ class WholeContent(Content):
 
     __slots__ = ("_is_regular", "_read_keys", "_read_types")
 
-    def __init__(self) -> None:
-        super().__init__()
+    def __init__(self, *, is_portable: bool = False) -> None:
+        super().__init__(is_portable=is_portable)
         self._read_types: list[str] = []
         self._read_keys: list[str] = []
         self._is_regular = True  # or each list in one that is not would be tried again
@@ -155,8 +155,10 @@ class _Columns:
 
     def _distinct(self, values: list[Any], paths: list[str]) -> list[Any]:
         """Each object is read once: the members of an enum are few."""
-        content, ids = Content(), list(map(address, values))
+        content, ids = Content(is_portable=True), list(map(address, values))
         contents = {key: content.read(one) for key, one in dict(zip(ids, values, strict=True)).items()}
+        if content.is_restated:
+            raise IrregularError
         if len(content.types) != len(contents) or content.keys or content.live:  # in the value of an enum
             raise IrregularError
         texts = {key: repr(text) for key, (_, text) in zip(contents, content.types, strict=True)}

@@ -9,6 +9,7 @@ from functools import partial
 from types import CellType, CodeType, FunctionType, MethodType
 from typing import Any, TypeVar
 
+from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._runtime.core.running_steps import executing_attempt
 from osprotocol._runtime.scope import Scope, cells_of
 from osprotocol._values.kinds import attributes_of, kind_of
@@ -28,6 +29,7 @@ class ClosedOver:
     def __init__(self, *holders: object) -> None:
         attempt = executing_attempt.get()
         assert attempt is not None
+        self._attempt, self._has_installed = attempt, False
         self._scope = Scope(attempt.workflow.function)
         self._seen: dict[int, object] = {}
         self._cells: dict[str, CellType] = {}
@@ -56,12 +58,19 @@ class ClosedOver:
                 self._search(one)
         elif type(value).__module__.partition(".")[0] in _HOLDERS:
             self._search(attributes_of(value))
-        elif callable(value) and not isinstance(value, type) and not self._scope.is_library(type(value).__module__):
+        elif callable(value) and not isinstance(value, type) and self._is_own(value, type(value).__module__):
             self._variable("self", value)
 
+    def _is_own(self, callback: Any, module: str) -> bool:
+        """Whether a callback is the user's: not a framework's, and not the wrapper of an installed decorator."""
+        is_installed = self._scope.is_library(module)
+        if self._scope.is_infrastructure(module) or (is_installed and "__wrapped__" in attributes_of(callback)):
+            return False
+        self._has_installed |= is_installed
+        return True
+
     def _function(self, function: FunctionType) -> None:
-        module = function.__globals__.get("__name__", "")
-        is_own = module.partition(".")[0] not in _HOLDERS and not self._scope.is_library(module)
+        is_own = self._is_own(function, function.__globals__.get("__name__", ""))
         for name, cell in cells_of(function):
             if not is_own or self._scope.reaches(cell):
                 self._search(cell.cell_contents)
@@ -83,6 +92,8 @@ class ClosedOver:
 
     async def watch(self, body: Callable[[], Awaitable[T]]) -> T:
         """Run the body of a step, so that `shared` shows also the variables that it gives another value."""
+        if self.shared and self._has_installed:  # release 0.2.0 ignored the callbacks of installed packages
+            self._attempt.out.require_format(STABLE_REPLAY)
         try:
             return await body()
         finally:

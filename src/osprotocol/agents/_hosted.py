@@ -9,9 +9,10 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager, nullcontext
 from contextvars import ContextVar
 from datetime import timedelta
-from typing import Any, TypedDict
+from typing import Any, NamedTuple, TypedDict
 
 from osprotocol import _limits
+from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.schema import problems_of
 from osprotocol._runtime.call_sites import called
 from osprotocol._runtime.core.awaitables import hosting
@@ -23,6 +24,7 @@ from osprotocol._runtime.operations.context import recorded_value
 from osprotocol._runtime.operations.sharing_codec import SharingCodec
 from osprotocol._runtime.operations.steps import NOT_BEFORE
 from osprotocol._runtime.operations.surroundings import BLURRED, TOPIC
+from osprotocol._values.content import Content
 from osprotocol._values.json import decode, encode
 from osprotocol._values.kinds import attributes_of, kind_of
 from osprotocol.agents._retry_after import retry_after_us
@@ -37,7 +39,17 @@ from osprotocol.workflow import OwnCode, running, step
 
 _NOT_IN_A_NAME = re.compile(r"^[.:-]|[^A-Za-z0-9_.:-]+")
 _DIGEST = 8
-_topic: ContextVar[str] = ContextVar("osprotocol_topic", default="")
+
+
+class Topic(NamedTuple):
+    """A digest of data, and the one that release 0.2.0 made of it, which depends on how its frames are stored."""
+
+    portable: str = ""
+    released: str = ""
+
+
+_NO_TOPIC = Topic()
+_topic: ContextVar[Topic] = ContextVar("osprotocol_topic", default=_NO_TOPIC)
 """What the agent that runs here is about. A retry reuses the outcome of a step only for the same topic."""
 
 
@@ -107,8 +119,8 @@ def warn(text: str) -> None:
 @contextmanager
 def about(content: Any) -> Iterator[None]:
     """Say what the operation that is awaited in this block is about; see `as_step`."""
-    subject = subject_of(content)
-    tokens = subject_of_next.set(subject), _topic.set(_with(subject))
+    subject, topic = _subject_and_topic(content)
+    tokens = subject_of_next.set(subject), _topic.set(topic)
     try:
         yield
     finally:
@@ -149,13 +161,31 @@ def as_first_seen(shared: Any) -> Any:
         return shared
     seen = attempt.replay.first_seen
     if id(shared) not in seen:
-        seen[id(shared)] = shared, subject_of(attributes_of(shared) if kind_of(shared) == "object" else shared).timeless
+        portable, released = _subjects(attributes_of(shared) if kind_of(shared) == "object" else shared)
+        topic = Topic(portable.timeless, released.timeless)
+        seen[id(shared)] = shared, topic.portable if portable == released else topic
     return seen[id(shared)][1]
 
 
-def _with(subject: Subject) -> str:
-    has_times = subject.exact != subject.timeless or _topic.get().startswith(BLURRED)
-    return BLURRED * has_times + short_digest(f"{_topic.get()} {subject.timeless}".encode())
+def _subjects(content: Any) -> tuple[Subject, Subject]:
+    """The two subjects of a `Topic`. What `as_first_seen` returns must be an item of the content itself."""
+    reader, released = Content(is_portable=True), content
+    if type(content) is list and Topic in map(type, content):
+        content, released = ([one[at] if type(one) is Topic else one for one in content] for at in (0, 1))
+    subject = subject_of(content, reader)
+    return subject, subject_of(released) if reader.is_restated or released is not content else subject
+
+
+def _subject_and_topic(content: Any) -> tuple[Subject, Topic]:
+    (portable, released), attempt = _subjects(content), executing_attempt.get()
+    kinds = attempt.replay.marks.values() if attempt is not None and portable != released else ()
+    is_released = any(mark.timeless == released.timeless for marks in kinds for mark in marks.values())
+    return released if is_released else portable, Topic(*map(_with, _topic.get(), (portable, released)))
+
+
+def _with(topic: str, subject: Subject) -> str:
+    has_times = subject.exact != subject.timeless or topic.startswith(BLURRED)
+    return BLURRED * has_times + short_digest(f"{topic} {subject.timeless}".encode())
 
 
 def label_of(kind: str, content: Any, proposed: str) -> str:
@@ -166,8 +196,8 @@ def label_of(kind: str, content: Any, proposed: str) -> str:
     hosted = _hosted()
     if hosted is None:
         return proposed
-    subject = subject_of(content)
-    _topic.set(_with(subject))
+    subject, topic = _subject_and_topic(content)
+    _topic.set(topic)
     return hosted.numbering.label(kind, subject, proposed)
 
 
@@ -195,6 +225,30 @@ def is_recorded(name: str, call: object, content: Any = None) -> bool:
     """Whether the journal has the step that `as_step` would make now."""
     hosted, named = _hosted(), step(name=step_name(name))(_unused)
     return hosted is not None and hosted.numbering.knows("ctx.step", (named, (call,), {}), content)
+
+
+def name_without_suffix(name: str, suffix: str, call: object, others: tuple[str, ...]) -> str:
+    """The name for a step to which releases up to 0.2.0 added a suffix: that of its next record, or else `name`.
+
+    Args:
+        name: without a suffix.
+        suffix: what those releases would add today. The journal may have another one.
+        call: see `as_step`.
+        others: the beginnings of suffixes that make it the name of another step.
+    """
+    hosted, prefix = _hosted(), _NOT_IN_A_NAME.sub("_", f"{name}.")
+    if hosted is None:
+        return name
+    known = hosted.numbering.recorded_names
+    old = [one for one in known if one.startswith(prefix) and not one.removeprefix(prefix).startswith(others)]
+    name_by_event = {
+        event: one
+        for one in ((*old, step_name(name)) if old else ())
+        if (event := hosted.numbering.event_of("ctx.step", (step(name=one)(_unused), (call,), {})))
+    }
+    if suffix and not name_by_event:
+        hosted.attempt.out.require_format(STABLE_REPLAY)
+    return name_by_event[min(name_by_event)] if name_by_event else name
 
 
 def is_hosted_recorded(key: str | None, content: Any = None) -> bool:

@@ -28,7 +28,7 @@ from pydantic_ai.tools import RunContext
 from pydantic_ai.toolsets import ToolsetTool, WrapperToolset
 
 from osprotocol._values.tagged import UnstorableError, dump_tagged, load_tagged
-from osprotocol.agents._hosted import StepSettings, as_step, settings_of, warn
+from osprotocol.agents._hosted import StepSettings, as_step, name_without_suffix, settings_of, warn
 from osprotocol.agents._pydantic_ai_context import ContextChanges
 from osprotocol.agents._pydantic_ai_run import AgentRun, current_run, run_of
 from osprotocol.agents._pydantic_ai_values import AsJson
@@ -37,6 +37,8 @@ from osprotocol.errors import InputExpiredError, NoClientError, WrongTaskError
 
 _FORMAT = "osprotocol_format"
 """In the answers of a model. Releases up to 62416b8 did not write it, and made fewer steps after an answer."""
+_NOT_REQUESTS = ("cancel_suspended_response", "compact_messages", "count_tokens")
+"""What follows ``AGENT.model.`` in the names of the other operations of a model."""
 _SIGNALS: dict[str, type[Exception]] = {
     signal.__name__: signal for signal in (ApprovalRequired, CallDeferred, ModelRetry, ToolFailed)
 }
@@ -77,6 +79,9 @@ class Steps(CallableOperationBackend[StepSettings]):
             for part in cache_key
             if isinstance(part, RunContext | WorkspaceCall)
         ]
+        if hasattr(operation_id, "model_id"):  # a deploy may change the model
+            plain = name.removesuffix(f".{operation_id.model_id}")
+            name = name_without_suffix(plain, name[len(plain) :], call, _NOT_REQUESTS)
         if isinstance(operation_id, ModelRequestId):
 
             async def ask() -> object:

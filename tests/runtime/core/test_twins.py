@@ -496,3 +496,29 @@ def test_the_time_is_no_part_of_a_subject(form):
 
 def test_other_numbers_are_part_of_a_subject():
     assert subject_of("Order 17 at 12:00").timeless != subject_of("Order 18 at 12:00").timeless
+
+
+WRAPPERS = """
+async def traced(coroutine):
+    return await coroutine
+
+def create_task(coroutine):
+    return asyncio.create_task(traced(coroutine))
+"""
+
+
+@pytest.mark.parametrize("package", ["opentelemetry", "pytest"], ids=["known", "any installed"])
+@pytest.mark.parametrize("first", [0, 1])
+async def test_tasks_get_their_own_answers_when_instrumentation_is_switched(package, first):
+    passes, wrappers = Passes(), {"__name__": package, "asyncio": asyncio}
+    exec(WRAPPERS, wrappers)
+
+    async def handle(item):
+        await passes.late(item)
+        return await passes.model(item)
+
+    async def code():
+        create = wrappers["create_task"] if passes.number % 2 == first else asyncio.create_task
+        return await asyncio.gather(*(create(handle(item)) for item in ITEMS))
+
+    assert all(found == ITEMS for found in await passes.results(code))

@@ -2,6 +2,8 @@
 
 import asyncio
 import copy
+import logging
+import sys
 import threading
 from collections import Counter, OrderedDict, defaultdict, deque
 from dataclasses import dataclass, field
@@ -9,12 +11,15 @@ from datetime import date
 from decimal import Decimal
 from functools import cached_property
 from io import StringIO
+from types import ModuleType
 from typing import Any
 
 import fastapi
+import httpx
 import numpy
 import pandas
 import pytest
+import sqlalchemy
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from pydantic import BaseModel, PrivateAttr
@@ -84,7 +89,7 @@ async def replayed(code, make=Deps, **options):
     async with testing.connect(always_park=True):
         execution = await flow.start()
         await execution.result
-        logs = [line.message for line in await execution.read_logs()]
+        logs = [line.message for line in await execution.read_logs() if line.level != "info"]
     assert len(found) > 1
     return found[-1], logs
 
@@ -458,7 +463,7 @@ EDITS = st.lists(st.tuples(st.sampled_from(["put", "drop", "front"]), *[st.integ
 def test_any_edits_of_nested_data_are_made_again(steps):
     live, replica = {"a": [1, {}], "b": []}, {"a": [1, {}], "b": []}
     for edits in steps:
-        before = Snapshot("root", live, bool)
+        before = Snapshot("root", live, lambda _: "all")
         for verb, where, key, what in edits:
             known = containers(live)
             holder, value = known[where % len(known)], [what, [], {}, known[what % len(known)]][what % 4]
@@ -468,6 +473,46 @@ def test_any_edits_of_nested_data_are_made_again(steps):
                 holder["abc"[key % 3]] = value
             else:
                 holder.insert(0 if verb == "front" else key, value)
-        changes = PatchWriter(before).changes(before.differences(Snapshot("root", live, bool)), pytest.fail)
+        changes = PatchWriter(before).changes(before.differences(Snapshot("root", live, lambda _: "all")), pytest.fail)
         PatchReader(replica).apply(changes, lambda holder: False)
         assert shape(replica) == shape(live)
+
+
+@pytest.fixture
+def shop(monkeypatch):
+    """A package of the user's that is installed."""
+    module = ModuleType("installed_shop")
+    module.__file__ = "/venv/site-packages/installed_shop.py"
+    monkeypatch.setitem(sys.modules, module.__name__, module)
+    code = "class Cart:\n def __init__(self, client): self.prices, self._count, self.client = [], 0, client"
+    exec(code, vars(module))
+    return module
+
+
+@pytest.mark.parametrize(("client", "count"), [(None, 1), (threading.Lock(), 0)], ids=["data", "with a client"])
+async def test_the_data_in_an_object_of_an_installed_class_is_replayed(shop, client, count):
+    change = does("deps[0].prices.append(40); deps[0]._count += 1")
+    (cart,), logs = await replayed(lambda deps: tool(deps, change), lambda: [shop.Cart(client)], strict=True)
+    assert (cart.prices, cart._count, logs) == ([40], count, [])
+
+
+async def test_an_installed_client_that_connects_on_first_use_connects_again(shop):
+    change = does("deps[0].client = threading.Lock(); deps[0]._count += 1")
+    (cart,), _ = await replayed(lambda deps: tool(deps, change), lambda: [shop.Cart(None)], strict=True)
+    assert (cart.client, cart._count) == (None, 0)
+
+
+async def test_real_clients_in_an_object_of_an_installed_class_are_left_alone(shop):
+    def make():
+        answer = httpx.MockTransport(lambda _: httpx.Response(200, headers={"set-cookie": "a=b"}))
+        clients = httpx.Client(transport=answer), sqlalchemy.create_engine("sqlite://"), logging.getLogger("shop")
+        return [shop.Cart(clients)]
+
+    def use(deps):
+        http, engine, log = deps[0].client
+        log.debug(http.get("http://shop.test"))
+        engine.connect().close()
+        engine.dispose()
+
+    (cart,), logs = await replayed(lambda deps: tool(deps, use), make, strict=True)
+    assert (dict(cart.client[0].cookies), logs) == ({}, [])

@@ -121,6 +121,11 @@ class Branch:
         return all(group.cleans_up for group in self._groups() if group.is_stopped)
 
     @property
+    def has_code_beside(self) -> bool:
+        """Whether the workflow's code may run in another branch while this one executes a step."""
+        return any(group.has_code for group in self._groups())
+
+    @property
     def has_lost(self) -> bool:
         """Whether another branch won a race, so that what this one waits for is withdrawn."""
         return any(group.is_stopped and group.is_race for group in self._groups())

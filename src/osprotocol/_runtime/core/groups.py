@@ -34,6 +34,7 @@ class BranchGroup:
         winner: the number of the branch with that outcome.
         lag: in a race, how late the last outcome was delivered, in microseconds.
         event: the number of the event that recorded that outcome.
+        has_code: one of several branches is more than a single operation.
     """
 
     def __init__(
@@ -48,6 +49,7 @@ class BranchGroup:
         self.map_progress = map_progress
         self.position = ""
         self.is_stopped = self.cleans_up = self.is_interrupted = False
+        self.has_code = False
         self.is_closed = False
         self.failing = 0
         self.failure: BaseException | None = None

@@ -103,6 +103,10 @@ class OperationCall:
         """Return whether changed code may make this call in place of an operation that nothing depends on."""
         return tentative.kind != "request"
 
+    def has_unstable_digest(self) -> bool:
+        """Return whether the same call may have had another digest before an upgrade, at any position."""
+        return False
+
     def is_accepted(self, recorded: Recorded) -> bool:
         """Return whether a person has accepted a record for this call."""
         return (self.name, self.digest) in recorded.accepted

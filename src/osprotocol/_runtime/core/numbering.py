@@ -6,9 +6,10 @@ import asyncio
 import contextvars
 import hashlib
 from collections.abc import Callable, Coroutine
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
+from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.positions import HOSTED, host_of
 from osprotocol._runtime.arguments import Arguments
 from osprotocol._runtime.core.awaitables import ContextOperation
@@ -21,6 +22,7 @@ from osprotocol.workflow import Workflow, step_definition
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._runtime.replay import Recorded
 
 _NUMBER_BYTES = 5
 _IDENTIFYING = {
@@ -76,16 +78,44 @@ class Numbering:
 
     def knows(self, name: str, arguments: Any, content: Any = None) -> bool:
         """Return whether the journal has a record of the operation that this task would get if it called now."""
+        prefix = self._known_prefix(name, arguments, content)
+        return prefix is not None and not self._attempt.replay.undone.at(f"{prefix}1")
+
+    def event_of(self, name: str, arguments: Any) -> int | None:
+        """Return the number of that record's newest event, even if a retry has undone it; None if there is none."""
+        found = self._records.get(f"{self._known_prefix(name, arguments, None)}1")
+        return None if found is None else found.last.number
+
+    @cached_property
+    def recorded_names(self) -> set[str]:
+        """The names of the operations that earlier passes and attempts have called here."""
+        return {one.name or "" for one in self._records.values()}
+
+    @cached_property
+    def _records(self) -> dict[str, Recorded]:
+        replay, prefix = self._attempt.replay, f"{self._position}."
+        records = {one.position: one for one in (*replay.undone, *replay.reusable)} | replay.recorded
+        return {position: one for position, one in records.items() if position.startswith(prefix)}
+
+    def _known_prefix(self, name: str, arguments: Any, content: Any) -> str | None:
         caller, replay = self.caller, self._attempt.replay
         if not (replay.recorded or replay.reusable or replay.undone):
-            return False
-        identity, subject = Arguments(_identifying(name, arguments), {}), subject_of(content)
-        for call in {f"{name} {digest}" for digest in (identity.digest, identity.old_digests[0])}:
+            return None
+        identity, subject = self._arguments(name, arguments), subject_of(content)
+        for call in dict.fromkeys(f"{name} {digest}" for digest in (identity.digest, identity.old_digests[0])):
             label = self._twins_of(call).peek(caller, caller.count_by_call.get(call, 0) + 1, subject)
-            prefix = self._numbered(call, label)
-            if replay.knows_branch(prefix) and not replay.undone.at(f"{prefix}1"):
-                return True
-        return False
+            if replay.knows_branch(prefix := self._numbered(call, label)):
+                return prefix
+        return None
+
+    def _arguments(self, name: str, arguments: Any) -> Arguments:
+        """Return what identifies an operation: as release 0.2.0 read it, if that has numbered such operations here."""
+        found, replay = Arguments(_identifying(name, arguments), {}), self._attempt.replay
+        if found.is_restated and (replay.recorded or replay.reusable or replay.undone):
+            call = f"{name} {found.released.digest}"
+            if self._kind_of(call) in replay.marks or replay.knows_branch(self._numbered(call, "1")):
+                return found.released
+        return found
 
     @property
     def is_replaying(self) -> bool:
@@ -105,10 +135,12 @@ class Numbering:
         return replay.has_passed(f"{branch}{dot}{int(number) + 1}") if is_old is None else is_old
 
     def _prefix(self, name: str, arguments: Any, subject: Subject) -> tuple[str, Callable[[], str] | None]:
-        identity, replay = Arguments(_identifying(name, arguments), {}), self._attempt.replay
+        identity, replay = self._arguments(name, arguments), self._attempt.replay
         call = f"{name} {identity.digest}"
         label, mark = self._claim(call, subject)
         prefix = self._numbered(call, label)
+        if identity.is_restated and name not in _TRACELESS and not replay.knows_branch(prefix):
+            self._attempt.out.require_format(STABLE_REPLAY)
         is_settled = not (replay.recorded or replay.reusable or replay.undone) or replay.knows_branch(prefix)
         if not is_settled and identity.old_digests[0] != identity.digest:  # 62416b8 may have assigned it another number
             call = f"{name} {identity.old_digests[0]}"
@@ -144,7 +176,12 @@ class Numbering:
             subject.exact,
             subject.timeless,
         )
-        return label, partial(self._twins_of(call).text_of, mark)
+        return label, partial(self._stored if self.root.scope.has_new_marks else Twins.text_of, self._twins[call], mark)
+
+    def _stored(self, twins: Twins, mark: Mark) -> str:
+        """Return the text of a mark that release 0.2.0 would misread, for a record that is being written."""
+        self._attempt.out.require_format(STABLE_REPLAY)
+        return twins.text_of(mark)
 
     def _twins_of(self, call: str) -> Twins:
         twins, replay = self._twins.get(call), self._attempt.replay

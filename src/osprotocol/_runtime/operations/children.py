@@ -11,7 +11,7 @@ from osprotocol import _limits
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.positions import after
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.arguments import MARK, WHOLE, arguments_digest
+from osprotocol._runtime.arguments import MARK, WHOLE, Arguments, arguments_digest
 from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Withdrawn
@@ -30,7 +30,7 @@ from osprotocol._store.interface import Store
 from osprotocol._store.reader import last_successor, read_input
 from osprotocol._store.transaction import Operation
 from osprotocol._values.annex import without_annex
-from osprotocol._values.content import Content
+from osprotocol._values.content import Content, as_json
 from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.large import needs_loading, value_in
 from osprotocol.errors import (
@@ -83,6 +83,9 @@ class _ChildCall(OperationCall):
         return self.attempt.state.is_from_first_release and recorded.digest == first_release.child_digest(
             without_annex(self.data)
         )
+
+    def has_unstable_digest(self) -> bool:
+        return Arguments(*self.workflow.parameters.load(self.data)).is_restated
 
     def show(self) -> dict[str, Any]:
         return {"input": decode(self.data)}
@@ -171,9 +174,19 @@ def has_input(attempt: Attempt, recorded: Recorded, workflow: Workflow[..., Any]
     run_id = recorded.run_id
     stored = None if run_id is None else attempt.read(_input_of, attempt.worker.store, run_id)
     with suppress(InvalidValueError):
+        cells = _by_cells(workflow.parameters.load(data))
+        if stored and cells and cells == _by_cells(workflow.parameters.load(*stored)):
+            return True
         exactly = MARK in (recorded.digest or "")
         return bool(stored and workflow.parameters.is_same(*stored, data, as_written=True, exactly=exactly))
     return False
+
+
+def _by_cells(arguments: Any) -> tuple[bytes, list[str]] | None:
+    """Return the content and the types of an input whose stored form depends on versions; None for any other."""
+    content = Content(is_portable=True)
+    text = as_json(content.read(arguments))
+    return (text, sorted(map(repr, content.types))) if content.is_restated else None
 
 
 def _input_of(store: Store, run_id: str) -> tuple[str, str] | None:

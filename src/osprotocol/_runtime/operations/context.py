@@ -55,6 +55,7 @@ from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.workflow import OwnCode, Workflow, running
 
 _US_PER_MS = 1_000
+_WITH_CODE = ("ctx.first", "ctx.gather", "ctx.host")
 
 
 class EmbeddedContext(Context):
@@ -287,6 +288,8 @@ class EmbeddedContext(Context):
             if attempt.unwinding:
                 raise Unwind
             operation = make(number)
+            if not isinstance(operation, ContextOperation) or operation.name_and_arguments[0] in _WITH_CODE:
+                group.has_code = len(group.outcomes) > 1
             if hosting.get() is not None and not isinstance(operation, ContextOperation):
                 operation = self.host(operation)  # it may create its own tasks, like the hosted code around it
             branch.has_code = type(operation) is not ContextOperation

@@ -9,12 +9,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextvars import copy_context
 from enum import IntEnum
+from functools import cached_property
 from hashlib import sha256
+from operator import eq
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from osprotocol._definition.lambdas import lambdas_in
 from osprotocol._runtime.arguments import MARK, WHOLE, Arguments
 from osprotocol._runtime.core.awaitables import hosting
-from osprotocol._runtime.operations.surroundings import Surroundings
+from osprotocol._runtime.operations.surroundings import Surroundings, bytecode_words
 from osprotocol._runtime.scope import Scope
 from osprotocol._values.kinds import kind_of
 
@@ -25,6 +28,10 @@ if TYPE_CHECKING:
 
 _DIGEST_CHARACTERS = 12
 _OPAQUE, _UNKNOWN, _CUT, _ITERATORS = "o", "u", "x", "i"
+_PORTABLE = "p"
+"""The flag of a digest that release 0.2.0 made of bytecode or of a library's storage, and that has neither."""
+_LAYOUTS = 16
+"""In how many ways at most a call's packages are assumed to have moved."""
 
 
 class Likeness(IntEnum):
@@ -66,21 +73,36 @@ class Identity:
     Args:
         scope: of the workflow.
         code: the digest of the workflow's source; None if it has a version instead, which may outlive a code change.
-        origin: see `StepDefinition.origin`.
+        definition: of the step.
         arguments: of the call.
-        surroundings: everything else that the step receives.
+        variables: the context variables that the workflow has set, and the id of its run.
+        moved: see `Surroundings`.
+        is_portable: likewise.
 
     Attributes:
         digest: for the call's records: that of its arguments, of their parts, and of the rest.
+        surroundings: everything that the step receives besides the data in its arguments.
+        is_restated: release 0.2.0 gave the call another digest.
     """
 
-    __slots__ = ("_code", "_digests", "_has_surroundings", "_scope", "arguments", "digest", "surroundings")
-
     def __init__(
-        self, scope: Scope, code: str | None, origin: str, arguments: Arguments, surroundings: Surroundings
+        self,
+        scope: Scope,
+        code: str | None,
+        definition: StepDefinition,
+        arguments: Arguments,
+        variables: tuple[list[tuple[str, Any]], str],
+        moved: frozenset[str] = frozenset(),
+        *,
+        is_portable: bool = True,
     ) -> None:
-        content = arguments.content
-        self.arguments, self._code, self._scope, self.surroundings = arguments, code, scope, surroundings
+        content, origin = arguments.content, definition.origin
+        self.arguments, self._code, self.scope = arguments, code, scope
+        self._definition, self._variables, self._parts_read = definition, variables, scope.parts_read
+        self.surroundings = surroundings = Surroundings(scope, moved, is_portable=is_portable)
+        surroundings.add(None if origin else definition.function, content)
+        surroundings.add_variables(*variables)
+        self.is_restated = bool(surroundings.restated) or arguments.is_restated
         flags = _OPAQUE * surroundings.is_opaque + _UNKNOWN * surroundings.is_unknown + _CUT * surroundings.is_cut
         flags += _ITERATORS * bool(surroundings.iterators)
         self._has_surroundings = bool(
@@ -91,6 +113,7 @@ class Identity:
             or surroundings.attributes
             or surroundings.kinds
         )
+        flags += _PORTABLE * (self.is_restated and is_portable and not surroundings.has_bytecode)
         name, _, module = origin.partition("/")
         self._digests = _Digests(
             name + _digest(surroundings.kinds, content.type_lines if content else ()),
@@ -107,7 +130,7 @@ class Identity:
     @property
     def is_visible(self) -> bool:
         """Whether everything about the call can be compared."""
-        return not self._digests.flags.rstrip(_ITERATORS)
+        return not self._digests.flags.rstrip(_ITERATORS + _PORTABLE)
 
     @property
     def has_objects(self) -> bool:
@@ -126,26 +149,80 @@ class Identity:
 
     def is_shared(self, part: Any) -> bool:
         """Return whether an object that the call receives exists outside the run."""
-        return kind_of(part) != "atom" and self._scope.reaches(part)
+        return kind_of(part) != "atom" and self.scope.reaches(part)
+
+    @cached_property
+    def variants(self) -> list[Identity]:
+        """The call as release 0.2.0 identified it, and as it looks where its packages are installed otherwise."""
+        found, layouts = [], [frozenset[str]()]
+        for moved in layouts:
+            variant = self._variant(moved, is_portable=True) if moved else self
+            found += [variant] if moved else []
+            found += [self._variant(moved, is_portable=False)] if variant.is_restated else []
+            further = [moved | {package} for package in sorted(variant.surroundings.packages)]
+            layouts += [one for one in further if one not in layouts][: _LAYOUTS - len(layouts)]
+        return found
+
+    def _variant(self, moved: frozenset[str], *, is_portable: bool) -> Identity:
+        scope, arguments = self.scope, self.arguments if is_portable else self.arguments.released
+        parts_read, scope.parts_read = scope.parts_read, self._parts_read  # it has the same limit, and uses none of it
+        found = Identity(
+            scope, self._code, self._definition, arguments, self._variables, moved, is_portable=is_portable
+        )
+        scope.parts_read = parts_read
+        return found
 
     def likeness(self, record: Recorded, *, in_place: bool) -> Likeness:
         """Compare the call with a record, which was made at the same position (`in_place`) or at another."""
-        arguments, own, recorded = self.arguments, self._digests, record.digest or ""
+        arguments, recorded = self.arguments, record.digest or ""
+        stored = _Digests(*recorded.partition(MARK)[2].split("/")[: len(self._digests)])
         if arguments.differing(recorded) is not None:
-            return Likeness.OTHER
+            is_in_doubt = _PORTABLE not in stored.flags and arguments.may_have_had(recorded)
+            return Likeness.CHANGED if is_in_doubt else Likeness.OTHER
         if MARK not in recorded:
             return self._likeness_to_old(recorded, in_place)
-        stored = _Digests(*recorded.partition(MARK)[2].split("/")[: len(own)])
+        equal = [one for one in (self, *self.variants) if recorded.startswith(one.arguments.digest)]
+        closest = max(equal or (self, *self.variants), key=lambda one: sum(map(eq, one._digests, stored)))
+        own = closest._digests
+        excused = {name: getattr(own, name) for name in self._unproven(closest, stored, record)}
+        is_seen = not closest.surroundings.is_private_cut and any(one.is_visible for one in (self, *self.variants))
+        likeness = closest._compare(record, stored._replace(**excused), in_place, is_seen and stored == own)
+        return likeness if stored._replace(**excused) == stored else min(likeness, Likeness.CHANGED)
+
+    def _unproven(self, closest: Identity, stored: _Digests, record: Recorded) -> set[str]:
+        """Return the digests that may differ only because Python or a library has another version."""
+        own, found = closest._digests, set(closest.surroundings.foreign)
+        if _PORTABLE not in stored.flags or _PORTABLE not in own.flags:
+            found |= self.surroundings.restated | closest.surroundings.restated
+            found -= {"text"} if stored.text in self._texts_of_lambdas else set()
+        name = self._definition.origin.partition("/")[0]
+        has_moved = not stored.kinds.startswith(name) and self.scope.is_library(self._definition.function.__module__)
+        if has_moved or self.arguments.is_restated:
+            found.add("kinds")
+        return found if self._has_code_of(record) else found - {"kinds"}  # then they prove nothing anyway
+
+    @cached_property
+    def _texts_of_lambdas(self) -> set[str]:
+        """For a lambda, the `text` that release 0.2.0 gives to each lambda of its file on this Python."""
+        code, content = self.surroundings.lambda_code, self.arguments.content
+        lambdas = () if code is None else lambdas_in(code.co_filename)
+        return {_digest([(None, bytecode_words(one))], content.key_lines if content else ()) for one in lambdas}
+
+    def _has_code_of(self, record: Recorded) -> bool:
+        return self._code is not None and record.code == self._code
+
+    def _compare(self, record: Recorded, stored: _Digests, in_place: bool, is_seen: bool) -> Likeness:
+        """Compare digests. `is_seen`: they cover all of its objects, even those of installed packages."""
+        arguments, own, recorded = self.arguments, self._digests, record.digest or ""
         if stored.text != own.text:
             return Likeness.OTHER
-        flags = (stored.flags + own.flags).replace(_ITERATORS, "")
+        flags = set(stored.flags + own.flags) - {_ITERATORS, _PORTABLE, _OPAQUE * is_seen}
         if _CUT in flags:
             return Likeness.ALIKE if stored == own else Likeness.CHANGED
         if stored.names != own.names:
             return Likeness.CHANGED
         if stored.kinds != own.kinds:  # a deploy may also have renamed something
-            is_same_code = self._code is not None and record.code == self._code
-            return Likeness.OTHER if is_same_code and not self._is_shared else Likeness.CHANGED
+            return Likeness.OTHER if self._has_code_of(record) and not self._is_shared else Likeness.CHANGED
         if stored.held != own.held:
             return Likeness.CHANGED if self._is_shared else Likeness.OTHER
         if stored.attributes != own.attributes:
@@ -173,10 +250,8 @@ def identify(attempt: Attempt, definition: StepDefinition, arguments: Arguments)
     scope = replay.scope or Scope(workflow.function)
     if attempt.out.seen or replay.recorded or replay.reusable:  # a run with one step does not need it again
         replay.scope = scope
-    surroundings = Surroundings(scope)
-    surroundings.add(None if definition.origin else definition.function, arguments.content)
-    surroundings.add_variables(own_variables(attempt), attempt.id)
-    return Identity(scope, None if workflow.version else workflow.code, definition.origin, arguments, surroundings)
+    code = None if workflow.version else workflow.code
+    return Identity(scope, code, definition, arguments, (own_variables(attempt), attempt.id))
 
 
 def own_variables(attempt: Attempt) -> list[tuple[str, Any]]:

@@ -11,6 +11,7 @@ from osprotocol._ids import check_name
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable, payload_of, shown_digest
 from osprotocol._lifecycle.eligibility import involves, is_from, required_approvals_of, verdict_of
+from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.open_request import check_open_request_limit
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.request_checks import (
@@ -108,6 +109,8 @@ class _RequestCall(OperationCall):
 
     def mark(self) -> str:
         """Return the digest for the journal: of the text, of its parts, and of the rules."""
+        if self.arguments.is_restated:
+            self.attempt.out.require_format(STABLE_REPLAY)
         return f"{self.digest}{self.arguments.parts()}.{arguments_digest(self.rules, {})}"
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:

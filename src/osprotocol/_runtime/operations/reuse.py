@@ -57,6 +57,7 @@ def find_reusable(replay: Replay, position: str, name: str, identity: Identity) 
         others = (
             reusable.with_arguments(name, identity.arguments.digest),
             reusable.with_other_parts(name, identity.digest),
+            reusable if identity.arguments.is_restated else (),  # an old digest of them may be any
         )
         found = _best_match(chain(reusable.at(position), *others), position, name, identity)
     if found is None or (has_failed and found.likeness is Likeness.CHANGED):
@@ -66,7 +67,8 @@ def find_reusable(replay: Replay, position: str, name: str, identity: Identity) 
 
 
 def _equal_records(reusable: ReusableRecords, name: str, identity: Identity) -> Iterable[Recorded]:
-    yield from reusable.with_digest(name, identity.digest)
+    for variant in (identity, *identity.variants):
+        yield from reusable.with_digest(name, variant.digest)
     if reusable.has_old_steps:
         for whole in dict.fromkeys(identity.arguments.old_digests):
             yield from reusable.with_arguments(name, whole)
@@ -113,6 +115,10 @@ async def take_reusable(attempt: Attempt, branch: Branch, position: str, call: O
     if call.kind == "request" and host_of(position) in attempt.replay.diverged:
         return None  # the step that it approved would be executed a second time
     found = attempt.replay.reusable.take(position, call.kind, call.name, call.digest, call.can_reuse)
+    if found is None and call.has_unstable_digest():
+        named = (one for one in attempt.replay.reusable if (one.kind, one.name) == (call.kind, call.name))
+        if (found := next(filter(call.can_reuse, named), None)) is not None:
+            attempt.replay.reusable.remove(found)
     if found is not None:
         await record_reused(attempt, branch, position, found)
     return found

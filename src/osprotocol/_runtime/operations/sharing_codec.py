@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._runtime.core.awaitables import hosting
 from osprotocol._runtime.core.mismatch import load
 from osprotocol._runtime.core.running_steps import RunningStep
@@ -123,6 +124,8 @@ class SharingCodec(StepCodec[Any]):
         for name, state in self._states.items() if self._position is not None else ():
             if (record := state.record(self._position or "", self._name)) is not None:
                 self._changes_by_name[name] = record
+                if state.has_new_changes:
+                    self._attempt.out.require_format(STABLE_REPLAY)
         return {"step": self._position, "objects": self._changes_by_name} if self._changes_by_name else None
 
     def replay(self, record: dict[str, Any]) -> None:

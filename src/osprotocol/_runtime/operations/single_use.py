@@ -1,20 +1,26 @@
-"""Tracks what a step consumes or changes outside its own copies: iterators, streams and the data in its closure."""
+"""Tracks what a step consumes or changes outside its own copies: iterators, streams, objects and closures."""
 
 from __future__ import annotations
 
 import weakref
 from collections.abc import Callable
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
+from osprotocol._runtime.core.awaitables import hosting
 from osprotocol._runtime.core.mismatch import Difference
 from osprotocol._runtime.operations.surroundings import has_changed
 from osprotocol._runtime.replay import IteratorUse
 from osprotocol._runtime.signals import Unwind
+from osprotocol._values.kinds import is_native, kind_of
+from osprotocol._values.snapshots import Difference as Change
+from osprotocol._values.snapshots import Extent, Snapshot
 from osprotocol._values.streams import bookmark, is_single_use, sources_of
 from osprotocol.errors import InvalidValueError
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._runtime.core.branches import Branch
     from osprotocol._runtime.operations.identity import Identity
 
 _ADVICE = "pass a list or bytes instead, or open it in the step"
@@ -76,13 +82,45 @@ class Bookmarks:
         return None
 
 
-def warn_of_changes(attempt: Attempt, name: str, identity: Identity) -> None:
-    """Warn if a step has changed data of its run that was not copied for it."""
-    for value, before in identity.surroundings.watched:
-        if has_changed(value, before) and not identity.is_shared(value):
-            kind = type(value).__name__
-            text = f"step {name!r} has changed a {kind} of its workflow, which a replay will not do; return it instead"
-            attempt.worker.warn_once(attempt, text)
+class Originals:
+    """The data and the objects of its run that a step receives without a copy, as they are before it executes."""
+
+    def __init__(self, identity: Identity) -> None:
+        self._scope, self._watched = identity.scope, identity.surroundings.watched
+        self._objects = [] if identity.surroundings.is_cut else identity.surroundings.objects
+        self._before = self._snapshot()
+
+    def _snapshot(self) -> Snapshot:
+        return Snapshot("", self._objects, partial(self._extent_of, {}))
+
+    def _extent_of(self, known: dict[int, bool], instance: Any) -> Extent:
+        cls, scope = type(instance), self._scope
+        is_service = kind_of(instance) == "object" and (is_native(cls) or scope.is_infrastructure(cls.__module__))
+        if is_service or scope.name_of(instance) is not None:
+            return "none"
+        return "all" if scope.holds_only_data(instance, known) else "public"
+
+    def warn_of_changes(self, attempt: Attempt, branch: Branch, name: str) -> None:
+        """Warn if the step has changed one, unless other code of the workflow may have done that meanwhile."""
+        if branch.has_code_beside or ((hosted := hosting.get()) is not None and hosted.numbering.root.born):
+            return
+        changed = [[value] for value, before in self._watched if has_changed(value, before)]
+        differences = self._before.differences(self._snapshot())
+        changed += [[node.holder for node in one.node.lineage[1:]] for one in differences if self._matters(one)]
+        for holders in changed:
+            if not any(map(self._scope.reaches, holders)):
+                what = f"a {type(holders[0]).__name__} of its workflow"
+                text = f"step {name!r} has changed {what}, which a replay will not do; return it instead"
+                attempt.worker.warn_once(attempt, text)
+
+    def _matters(self, difference: Change) -> bool:
+        """Return whether a change is more than a filled `cached_property` or a new connection, which come back."""
+        cls = type(difference.node.holder)
+        return difference.part == "items" or any(
+            not isinstance(getattr(cls, name, None), cached_property)
+            and self._scope.holds_only_data(difference.after.get(name), {})
+            for name in difference.keys
+        )
 
 
 def has_iterators(identity: Identity) -> bool:

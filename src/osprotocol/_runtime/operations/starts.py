@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import START_STEP
+from osprotocol._runtime.arguments import Arguments
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.driver import Wait
@@ -53,6 +54,9 @@ class _StartCall(OperationCall):
         if (recorded.digest or "").rpartition(_KEY_MARK)[2] != self.key_digest:
             return {"key": self.workflow.run_options.idempotency_key}
         return None if has_input(self.attempt, recorded, self.workflow, self.data) else self.show()
+
+    def has_unstable_digest(self) -> bool:
+        return Arguments(*self.workflow.parameters.load(self.data)).is_restated
 
     def show(self) -> dict[str, Any]:
         return {"input": decode(self.data)}

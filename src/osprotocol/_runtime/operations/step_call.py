@@ -93,6 +93,8 @@ class StepCall(OperationCall):
         ):
             recorded = undone.recorded
             replay.undone.remove(recorded)
+            if any(recorded.digest == one.digest for one in self.identify().variants):
+                self.digest = recorded.digest  # by which a replay sees that this call has taken the key
         if recorded is not None:
             self.key = recorded.key or f"{root}:{recorded.position}"
         elif self.position in replay.displaced:
@@ -119,7 +121,9 @@ class StepCall(OperationCall):
         return None if parts is None else named(self.definition.function, parts)
 
     def is_accepted(self, recorded: Recorded) -> bool:
-        digests = (self.digest, *self.arguments.old_digests) if recorded.accepted else ()
+        digests = (
+            (self.digest, self.arguments.released.digest, *self.arguments.old_digests) if recorded.accepted else ()
+        )
         return any((self.name, digest) in recorded.accepted for digest in digests)
 
     def show(self) -> dict[str, Any]:

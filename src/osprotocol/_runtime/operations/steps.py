@@ -11,6 +11,7 @@ from typing import Any, NoReturn
 
 from osprotocol._clock import Timer
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.policy import step_backoff_us
 from osprotocol._lifecycle.positions import after
 from osprotocol._lifecycle.spending import is_limited
@@ -41,10 +42,10 @@ from osprotocol._runtime.operations.reuse import (
 )
 from osprotocol._runtime.operations.single_use import (
     Bookmarks,
+    Originals,
     has_iterators,
     note_replayed,
     register_iterators,
-    warn_of_changes,
 )
 from osprotocol._runtime.operations.step_call import StepCall, copied
 from osprotocol._runtime.operations.step_failures import failure_of, record_of_failure
@@ -54,8 +55,8 @@ from osprotocol._runtime.replay import KEY, Recorded
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._tasks import within
 from osprotocol._values.json import decode, encode
+from osprotocol._values.kinds import SCALARS
 from osprotocol._values.large import LARGE_BYTES, placeholder_for
-from osprotocol._values.streams import is_single_use
 from osprotocol.errors import (
     InvalidValueError,
     NotAwaitedError,
@@ -102,6 +103,8 @@ async def execute_step(
         call.digest = f"{arguments.digest}{parts}{MARK}{definition.origin}"
     else:
         call.digest = call.identify().digest
+        if recorded is None and call.identify().is_restated:
+            attempt.out.require_format(STABLE_REPLAY)
     if arguments.content is not None:
         call.copies = copied(*call.original_arguments)
     uncertain = None
@@ -132,14 +135,14 @@ async def execute_step(
     if identity is not None and has_iterators(identity):
         register_iterators(attempt, call.name, call.position, identity)
         call.bookmarks = None if definition.options.retry is None else Bookmarks(identity)
-    if (
-        identity is None or not identity.surroundings.watched or branch.group is not None
-    ):  # in a group, a sibling may change it
-        del identity
+    is_watched = identity is not None and (identity.surroundings.watched or identity.surroundings.objects)
+    originals = Originals(identity) if identity and is_watched and not branch.has_code_beside else None
+    del identity
+    try:
         return await _execute(call, failures)
-    result = await _execute(call, failures)
-    warn_of_changes(attempt, call.name, identity)
-    return result
+    finally:
+        if originals is not None and not attempt.unwinding:
+            originals.warn_of_changes(attempt, branch, call.name)
 
 
 def _text_of(attempt: Attempt, data: bytes) -> str:
@@ -349,6 +352,7 @@ async def _try(
         if definition.is_async:
             awaited = released_async if DJANGO in sys.modules else within
             value = await awaited(variables, variables.run(definition.function, *args, **kwargs))
+            value = value if type(value) in SCALARS else variables.run(definition.result.drain, value)
         else:
             value = await _in_thread(call, variables, args, kwargs, started_at)
         if branch.is_withdrawn and not attempt.cancel_delivered:
@@ -404,7 +408,8 @@ async def _in_thread(
         try:
             value = variables.run(call.definition.function, *args, **kwargs)
             # A cursor belongs to its thread, and a generator may block.
-            return variables.run(call.definition.result.drain, value) if is_single_use(value) else value
+            is_read = type(value) in SCALARS or isinstance(value, Coroutine)
+            return value if is_read else variables.run(call.definition.result.drain, value)
         except StopIteration as stop:
             # A future cannot carry it: it would silently end the awaiting coroutine.
             raise RuntimeError(f"the step raised StopIteration({stop.value!r})") from stop

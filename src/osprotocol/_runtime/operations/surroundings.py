@@ -9,7 +9,11 @@ from operator import attrgetter, itemgetter, methodcaller
 from types import BuiltinFunctionType, CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 
+from pydantic import BaseModel
+
 from osprotocol._definition.callables import StepMethod, is_unique, origin_of
+from osprotocol._definition.lambdas import lambdas_in
+from osprotocol._packages import package_of
 from osprotocol._runtime.failures import is_users
 from osprotocol._runtime.scope import Scope, cells_of
 from osprotocol._values.content import Content, Path, TooLargeError, as_json
@@ -21,7 +25,7 @@ _PARTS, _FEW_PARTS, _PARTS_PER_PASS = 50_000, 2_000, 200_000
 """Limits on the parts of objects and closures read for one call; lower once a pass has read many, as in a loop."""
 _MAX_DEPTH = 16
 TOPIC = "__osp_topic__"
-"""An attribute of the function of an adapter's step: its topic, which its arguments do not show."""
+"""An attribute of the function of an adapter's step: its topic, which its arguments do not show; see `Topic`."""
 BLURRED = "?"
 """The prefix of a topic that omits dates and times, so that the same topic at another position may be another step."""
 _SERVICE_LIBRARIES = (
@@ -40,6 +44,11 @@ _SERVICE_LIBRARIES = (
 class Surroundings:
     """The visible facts about a step's function and its live objects, grouped by what a difference would prove.
 
+    Args:
+        scope: of the workflow.
+        moved: packages to read as if they were installed although they are not, or the reverse.
+        is_portable: leave out what depends on the version of Python or of a library. Release 0.2.0 did not.
+
     Attributes:
         text: the code of a lambda, or the topic of an adapter's step. A different text is a different step.
         kinds: the names of functions, and the types of data. A deploy may have renamed them.
@@ -52,12 +61,19 @@ class Surroundings:
         iterators: those without a name that can be read only once.
         watched: the data and in-memory streams that are not copied for the step, each with its content.
         mutable: the objects without a name whose content was read.
+        objects: the live objects without a name.
+        packages: those for which it has mattered whether they are installed.
+        restated: the groups of facts in which `is_portable` makes a difference.
+        foreign: the groups with facts that an upgrade of a library may change.
+        lambda_code: of the step itself, if that is a lambda.
+        has_bytecode: the source of a lambda was not read.
+        is_private_cut: `private` omits a part of the objects that it describes.
         is_opaque: a part cannot be seen, such as a lock or the inside of a library's client.
         is_unknown: a part that decides the result cannot be seen, such as the items of an iterator.
         is_cut: reading stopped early, so the facts depend on where it stopped.
     """
 
-    def __init__(self, scope: Scope) -> None:
+    def __init__(self, scope: Scope, moved: frozenset[str] = frozenset(), *, is_portable: bool = True) -> None:
         self.text: list[Any] = []
         self.kinds: list[Any] = []
         self.names: list[Any] = []
@@ -69,8 +85,13 @@ class Surroundings:
         self.iterators: list[Any] = []
         self.watched: list[tuple[Any, bytes]] = []
         self.mutable: list[Any] = []
-        self.is_opaque = self.is_unknown = self.is_cut = False
-        self._scope = scope
+        self.objects: list[Any] = []
+        self.packages: set[str] = set()
+        self.restated: set[str] = set()
+        self.foreign: set[str] = set()
+        self.lambda_code: CodeType | None = None
+        self.is_opaque = self.is_unknown = self.is_cut = self.has_bytecode = self.is_private_cut = False
+        self._scope, self._moved, self._is_portable = scope, moved, is_portable
         self._seen: set[int] = set()
         self._parts_left: float = _PARTS if scope.parts_read < _PARTS_PER_PASS else _FEW_PARTS
 
@@ -90,15 +111,26 @@ class Surroundings:
         """Inspect the context variables that the workflow has set, except those that name its run or trace it."""
         for name, value in variables:
             cls = type(value)
-            if cls.__module__ == "builtins" or kind_of(value) == "atom" or not self._scope.is_library(cls.__module__):
-                inner = Surroundings(self._scope)
+            if cls.__module__ == "builtins" or kind_of(value) == "atom" or not self._is_library(cls.__module__):
+                inner = Surroundings(self._scope, self._moved, is_portable=self._is_portable)
                 inner.add(value, None)
+                self.packages |= inner.packages
+                self.restated |= {"state"} if inner.restated else set()
                 facts = repr([inner.names, inner.held, inner.attributes])
                 self.state += [] if run_id in facts else [(name, facts)]
 
+    def _is_library(self, module: str) -> bool:
+        package = package_of(module)
+        if package != self._scope.package and not self._scope.is_infrastructure(module):
+            self.packages.add(package)
+        return self._scope.is_library(module) != (package in self._moved)
+
+    def _group_of(self, facts: list[Any]) -> str:
+        return next(name for name in ("text", "kinds", "held", "attributes") if getattr(self, name) is facts)
+
     def _value(self, value: Any, path: Path, into: list[Any], depth: int) -> None:
         kind = kind_of(value)
-        name = None if kind == "atom" or type(value) is tuple else self._scope.name_of(value)
+        name = None if kind == "atom" or type(value) is tuple else self._scope.name_of(value, self._is_library)
         if name is not None and kind != "callable":
             self.names.append((path, name))
             if kind in ("record", "object"):
@@ -127,11 +159,15 @@ class Surroundings:
         return {name: one for name, one in found.items() if name[0] != "_" and kind_of(one) not in LIVE}
 
     def _is_hidden(self, cls: type) -> bool:
-        return self._scope.is_library(cls.__module__) and not _is_value(cls)
+        return not _is_value(cls) and self._is_library(cls.__module__)
 
     def _data(self, value: Any, path: Path, into: list[Any], depth: int) -> None:
-        content = Content(self._parts_left - 1)
+        content = Content(self._parts_left - 1, is_portable=self._is_portable)
         into.append((path, text := as_json(content.read(value, path))))
+        if content.is_restated:
+            self.restated |= {"kinds", self._group_of(into)}
+        if isinstance(value, BaseModel) and self._scope.is_infrastructure(type(value).__module__):
+            self.foreign |= {"kinds", self._group_of(into)}
         if into is self.held and kind_of(value) != "atom":
             self.watched.append((value, text))
         self._parts_left = content.left
@@ -177,26 +213,43 @@ class Surroundings:
         if type(function) is StepMethod:
             function = function.__wrapped__
         origin, package = origin_of(function)
-        (self.kinds if into is self.held else into).append((path, origin))
+        kinds, module = self.kinds if into is self.held else into, getattr(function, "__module__", None)
+        if isinstance(function, FunctionType) and function.__code__.co_name == "<lambda>":
+            self._lambda(function.__code__, path, self.text if path is None else into)
+        elif module != "builtins" and self._scope.is_library(str(module)):
+            self.foreign.add(self._group_of(kinds))
+        if self._is_portable and (portable := _portable_origin(origin, package)):
+            origin, package = portable
+            self.restated |= {self._group_of(kinds), "state"}
+        kinds.append((path, origin))
         self.state.append((path, package))
         if isinstance(function, FunctionType):
             self._function(function, path, name, into, depth)
 
+    def _lambda(self, code: CodeType, path: Path, into: list[Any]) -> None:
+        source = lambdas_in(code.co_filename).get(code) if self._is_portable else None
+        words, syntax = source or (bytecode_words(code), code.co_code)
+        into.append((path, words))
+        self.state.append((path, syntax))
+        self.restated.add(self._group_of(into))
+        self.has_bytecode |= source is None
+        if path is None:
+            self.lambda_code = code
+
     def _function(self, function: FunctionType, path: Path, name: str | None, into: list[Any], depth: int) -> None:
         code = function.__code__
-        if code.co_name == "<lambda>":
-            (self.text if path is None else into).append((path, _text_of(code)))
-            self.state.append((path, code.co_code))
         if not is_users(code.co_filename):  # a wrapper of `@step`, or a call that an adapter names
-            if topic := vars(function).get(TOPIC):
+            portable, released = vars(function).get(TOPIC, ("", ""))
+            if topic := portable if self._is_portable else released:
                 self.text.append((path, topic))
+                self.restated |= {"text"} if portable != released else set()
                 self.is_opaque |= topic.startswith(BLURRED)
             if hasattr(function, "__wrapped__"):
                 self._value(function.__wrapped__, path, into, depth)
             return
         if is_unique(function):
             return
-        name = name or self._scope.name_of(function)
+        name = name or self._scope.name_of(function, self._is_library)
         if name is not None:
             self.names.append((path, name))
             return
@@ -224,6 +277,9 @@ class Surroundings:
         if callable(instance) and (wrapped := attributes_of(instance).get("__wrapped__")) is not None:
             self._value(wrapped, path, self.held, depth)  # a decorator that is a class, such as `functools.cache`
         found = self._visible(instance)
+        self.objects.append(instance)
+        if found and self._is_library(cls.__module__):
+            self.foreign.add("attributes")
         if issubclass(cls, BaseException):
             found["args"] = instance.args
         elif is_native(cls):
@@ -232,7 +288,9 @@ class Surroundings:
         if self._is_hidden(cls):
             self.is_opaque = True
             self.hiding.append(instance)
-            self.private.append((path, _inside_of(instance)))
+            inside, is_whole = _inside_of(instance)
+            self.private.append((path, inside))
+            self.is_private_cut |= not is_whole
             public = [one for name, one in attributes_of(instance).items() if name[0] != "_"]
             self.iterators += filter(is_single_use, public)
         if found:
@@ -255,14 +313,15 @@ def has_changed(watched: Any, before: bytes) -> bool:
 def _content_of(value: Any) -> bytes:
     if kind_of(value) == "iterator":
         value = value.getvalue()
-    return as_json(Content(_PARTS).read(value))
+    return as_json(Content(_PARTS, is_portable=True).read(value))
 
 
-def _inside_of(instance: Any) -> list[Any]:
-    """Return the data in a library object and in that library's objects within it, up to `_FEW_PARTS` parts."""
+def _inside_of(instance: Any) -> tuple[list[Any], bool]:
+    """Return the data in a library object and in that library's objects within it, and whether that is all of it."""
     library = type(instance).__module__.partition(".")[0]
     found: list[Any] = []
     pending, seen = [instance], {id(instance)}
+    is_whole = library not in _SERVICE_LIBRARIES
     with suppress(TooLargeError):
         content = Content(_FEW_PARTS)
         for holder in pending if library not in _SERVICE_LIBRARIES else ():
@@ -270,12 +329,26 @@ def _inside_of(instance: Any) -> list[Any]:
             inner = {id(one): one for _, one in content.live if str(type(one).__module__).partition(".")[0] == library}
             pending += [one for key, one in inner.items() if key not in seen and kind_of(one) == "object"]
             seen |= inner.keys()
+            is_whole &= all(id(one) in inner and kind_of(one) == "object" for _, one in content.live)
             content.live.clear()
-    return found
+        return found, is_whole
+    return found, False
 
 
-def _text_of(code: CodeType) -> list[Any]:
-    constants = [_text_of(one) if isinstance(one, CodeType) else Content().read(one) for one in code.co_consts]
+def _portable_origin(origin: str, package: str) -> tuple[str, str] | None:
+    """Return a function's origin in a form that every Python gives it; None if it has that form."""
+    file, _, name = origin.partition(".")
+    if name.endswith("<lambda>"):  # the rest of its name says where it stands, before Python 3.12 in more detail
+        return "<lambda>", f"{package}.{file}"
+    if "pathlib" in (package, file):  # its methods move between modules and classes
+        portable = f"pathlib.Path.{name.rpartition('.')[2]}"
+        return None if portable == origin else (portable, "")
+    return None
+
+
+def bytecode_words(code: CodeType) -> list[Any]:
+    """Return the names and constants of compiled code. They depend on the version of Python."""
+    constants = [bytecode_words(one) if isinstance(one, CodeType) else Content().read(one) for one in code.co_consts]
     return [code.co_names, [one for one in constants if one is not None]]
 
 

@@ -19,7 +19,6 @@ from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.receipts.table import Receipt
 from osprotocol._values.losses import check_losses
 from osprotocol._values.roundtrip import Loss
-from osprotocol._values.streams import is_single_use
 from osprotocol.context import current_step
 from osprotocol.errors import InvalidOptionError, SecondLibraryError
 from osprotocol.workflow import StepDefinition
@@ -69,7 +68,7 @@ def _dump(attempt: Attempt, definition: StepDefinition, value: Any) -> tuple[str
         for text in check_losses(what, losses, is_input=False, strict=attempt.workflow.strict):
             attempt.worker.on_loop(attempt.worker.warn_once, attempt, text)
 
-    data, result = definition.result.dump(definition.result.drain(value) if is_single_use(value) else value, report)
+    data, result = definition.result.dump(definition.result.drain(value), report)
     if current_step().cancelled.is_set():
         raise RuntimeError("the step was cancelled or timed out, so its transaction was rolled back")
     return data.decode(), result

@@ -27,7 +27,6 @@ from osprotocol._runtime.processes.messages import Environment, Reader, Request
 from osprotocol._runtime.processes.reporting import Events, Forwarder, ProcessStep
 from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.roundtrip import Loss
-from osprotocol._values.streams import is_single_use
 from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.workflow import StepDefinition, define_step, running
 
@@ -142,10 +141,8 @@ class _Executor:
             # One loop for all calls, as in the worker: a global client may be bound to it.
             self._loop = self._loop or asyncio.new_event_loop()
             value = self._loop.run_until_complete(django_connections.released_async(contextvars.copy_context(), value))
-        elif is_single_use(value):
-            value = definition.result.drain(value)
         losses: list[Loss] = []
-        data, _ = definition.result.dump(value, lambda _, found: losses.extend(found))
+        data, _ = definition.result.dump(definition.result.drain(value), lambda _, found: losses.extend(found))
         return data, losses
 
 
