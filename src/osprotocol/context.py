@@ -458,7 +458,8 @@ class Context(ABC):
             await ctx.step(check)
         ```
 
-        In a loop, each iteration has its own answer. Delete the ``if`` when no runs from before the change are left.
+        In a loop, each iteration has its own answer. Later lines with the same name agree with the first one. Delete
+        the ``if`` when no runs from before the change are left.
 
         Survives a crash: the answer.
         """

@@ -31,6 +31,7 @@ from osprotocol._runtime.core.hosting import host
 from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.mismatch import OperationCall, check_recorded
 from osprotocol._runtime.core.pacing import FEW
+from osprotocol._runtime.core.patches import Patch
 from osprotocol._runtime.core.running_steps import executing_attempt
 from osprotocol._runtime.core.spans import enter_run
 from osprotocol._runtime.failures import summary_of
@@ -44,7 +45,6 @@ from osprotocol._runtime.operations.run_input import load_input
 from osprotocol._runtime.operations.set_order import journal_order
 from osprotocol._runtime.operations.starts import start_run
 from osprotocol._runtime.operations.steps import execute_step
-from osprotocol._runtime.replay import PATCH
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded
@@ -66,6 +66,7 @@ class EmbeddedContext(Context):
 
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
+        self._patches: dict[str, Patch] = {}
 
     @property
     def _starters(self) -> tuple[str, ...]:
@@ -433,18 +434,12 @@ class EmbeddedContext(Context):
     # --------------------------------------------------------------- versions
 
     def patched(self, name: str) -> bool:
-        attempt, replay = self._attempt, self._attempt.replay
+        attempt = self._attempt
         branch = attempt.enter(called("ctx.patched"))
         if branch.task is None:
             raise InvalidOptionError("ctx.patched", "has no place in the code that ctx.host runs; call it before")
-        patch = f"{branch.prefix}{branch.count + 1}", check_name(name, "patch name")
-        if patch in replay.patches:
-            return True
-        if replay.has_passed(patch[0]):
-            return False
-        replay.patches[patch] = None
-        attempt.out.record(c.Entry(PATCH, *patch), critical=False)  # lost only together with all later records
-        return True
+        patch = self._patches.setdefault(check_name(name, "patch name"), Patch(name))
+        return patch.answer(attempt, branch)
 
     # ----------------------------------------------------- progress and logs
 
