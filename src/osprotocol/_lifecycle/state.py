@@ -194,6 +194,11 @@ class RunState:
         return epoch == self.epoch and self.owner is not None
 
     @property
+    def is_copied(self) -> bool:
+        """Whether its chapter began in another run, of which it is a retry or fork."""
+        return self.origin is not None and self.chapter <= _COPIED
+
+    @property
     def root_of_keys(self) -> str:
         """The run after which the idempotency keys of its steps are named.
 

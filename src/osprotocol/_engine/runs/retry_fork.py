@@ -69,6 +69,7 @@ def retry_or_fork(transaction: Transaction, key: int, new: NewRun) -> Change:
     kept = _kept_for_retry(state, events) if new.kind == "retry" else _kept_for_fork(copied)
     if new.kind == "retry":
         _check_children(transaction, state, kept)
+    origin["countsDraws"] = (kept if new.kind == "retry" else read_journal(events)).counts_draws(state)
     judge = reapproval.judge_for(transaction, new.by, new.who) if repeats else None
     if judge is not None:
         reapproval.drop_decisions(transaction, kept, judge)
@@ -163,6 +164,7 @@ def retry_child(transaction: Transaction, start: c.Start, previous_id: str) -> R
         "kind": "retry",
         "runId": earlier.id,
         "repeats": repeats,
+        "countsDraws": kept.counts_draws(earlier),
         **chapters.origin_fields(earlier, repeats=repeats),
     }
     if judge is None:
@@ -305,7 +307,10 @@ def _entries_of(one: Recorded) -> Iterator[tuple[int, c.Entry]]:
         yield one.begun.number, c.Entry("step.started", one.position, one.name, one.marked_digest, value=value)
     elif one.begun is not None and one.kind != "step":
         begun = one.begun
-        yield begun.number, c.Entry(begun.type, one.position, begun.name, one.digest, begun.started_at, begun.value)
+        yield (
+            begun.number,
+            c.Entry(begun.type, one.position, begun.name, one.marked_digest, begun.started_at, begun.value),
+        )
     if one.completed is not None:
         last = one.completed
         # With a start time: a record without one means that an outcome was reused.

@@ -43,6 +43,7 @@ from osprotocol.errors import (
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.child_outcomes import ChildOutcomes
+    from osprotocol._runtime.core.draws import Draws
     from osprotocol._runtime.core.host import Host
     from osprotocol._runtime.core.running_steps import RunningStep
     from osprotocol._store.transaction import Change
@@ -91,6 +92,7 @@ class Attempt:
     is_parked = has_new_outcome = False
     unread: list[Event] | None = None
     pacer: Pacer | None = None
+    draws: Draws | None = None
     child_outcomes: ChildOutcomes | None = None
     _foreign = 0
     _slice_ends_s: float | None = None

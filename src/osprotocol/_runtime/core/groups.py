@@ -90,7 +90,7 @@ def _cleans_up(attempt: Attempt, group: BranchGroup) -> bool:
     replay = attempt.replay
     if not replay.recorded or group.position in replay.cleaned_groups:
         return True
-    cause = replay.recorded.get(replay.order[replay.cursor - 1]) if replay.cursor else None
+    cause = replay.last_delivered
     is_own = cause is not None and cause.position.startswith(f"{host_of(group.position) or group.position}.")
     is_from_release = cause is not None and is_own and cause.format < STABLE_REPLAY and not attempt.has_new_outcome
     return not (is_from_release or replay.has_passed(after(group.position)))

@@ -100,6 +100,8 @@ class Hosted:
                 outcome.cancel()
             self._mark_idle()
             self._disarm()
+            if self.attempt.draws is not None:
+                self.attempt.draws.join(self._position)
         if self._stop is not None or isinstance(signal, BranchStopped):
             raise BranchStopped from (None if task.cancelled() else task.exception())
         if self._chapter_end is not None and not task.cancelled() and isinstance(task.exception(), BaseExceptionGroup):

@@ -91,6 +91,10 @@ class OperationCall:
         """The operation in words."""
         return describe(self.kind, self.name)
 
+    def mark(self) -> str | None:
+        """Return the digest for the journal."""
+        return self.digest
+
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         """Return the arguments that differ from the recorded ones; None if none does."""
         return None
@@ -134,10 +138,14 @@ def check_recorded(attempt: Attempt, position: str, asked: OperationCall) -> Rec
     if recorded is None:
         return None
     attempt.replay.unclaimed.pop(position, None)
+    if recorded.name == "attention" and recorded.is_attention:
+        return None
     parts: dict[str, Any] | None = None
     if recorded.kind == asked.kind and recorded.name == asked.name:
         parts = asked.differing(recorded)
         if parts is None:
+            if attempt.draws is not None:
+                attempt.draws.confirm(position, recorded)
             return recorded
     if recorded.kind == asked.kind and asked.is_accepted(recorded):
         return recorded

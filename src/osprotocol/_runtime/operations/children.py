@@ -21,6 +21,7 @@ from osprotocol._runtime.core.lookups import find
 from osprotocol._runtime.core.mismatch import OperationCall, check_recorded, load
 from osprotocol._runtime.core.spans import cause_here
 from osprotocol._runtime.operations import first_release
+from osprotocol._runtime.operations.doubts import ask_before_start
 from osprotocol._runtime.operations.large import fetch, fetched
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.reuse import take_reusable
@@ -32,7 +33,7 @@ from osprotocol._store.transaction import Operation
 from osprotocol._values.annex import without_annex
 from osprotocol._values.content import Content, as_json
 from osprotocol._values.json import decode, digest, encode
-from osprotocol._values.large import needs_loading, value_in
+from osprotocol._values.large import needs_loading, value_in, with_last_field
 from osprotocol.errors import (
     ChildFailedError,
     InvalidOptionError,
@@ -53,12 +54,13 @@ class _ChildCall(OperationCall):
 
     Attributes:
         id: of the child run.
+        draws: the mark of the draws that its caller has seen.
         key: its row key, if this pass started it.
         branch: the branch that waits for it.
         wait: what the code waits on.
     """
 
-    __slots__ = ("attempt", "branch", "data", "id", "key", "position", "wait", "workflow")
+    __slots__ = ("attempt", "branch", "data", "draws", "id", "key", "position", "wait", "workflow")
     branch: Branch
     wait: Wait
 
@@ -68,7 +70,7 @@ class _ChildCall(OperationCall):
         self.position = position
         self.workflow = workflow
         self.data = data
-        self.id = ""
+        self.id = self.draws = ""
         self.key = 0
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
@@ -94,7 +96,7 @@ class _ChildCall(OperationCall):
         return decode(outcome)["status"] != "completed" or self.workflow.output.load(value_in(outcome, "result"))
 
     def entry(self, type: str, value: str) -> c.Entry:
-        return c.Entry(type, self.position, self.name, self.digest, None, value)
+        return c.Entry(type, self.position, self.name, f"{self.digest}{self.draws}", None, value)
 
     def ended(self, changes: Mapping[int, Change]) -> None:
         """Deliver the outcome if the child run has ended, in one of these changes or earlier."""
@@ -221,6 +223,10 @@ async def run_child(
         return _outcome(child, reusable.completed.value, reusable)
     if recorded is None and reusable is None:  # a child run that an earlier release started is not checked again
         workflow.output.check()
+        if attempt.replay.retry_event:
+            outcome_with = partial(with_last_field, '{"runId":"","status":"completed","error":null,"result":')
+            if chosen := await ask_before_start(attempt, branch, child, workflow.output, outcome_with):
+                return _outcome(child, chosen.value, None)
         if workflow.run_options.has_functions:
             attempt.worker.check_options(workflow)
         if losses:
@@ -237,6 +243,7 @@ async def run_child(
         if attempt.replay.has_passed(after(position)):
             raise  # the code continued without it
     child.branch, child.wait = branch, Wait(loop=attempt.loop)
+    child.draws = "" if attempt.draws is None else attempt.draws.mark
     begun = recorded or reusable
     previous_id = None if begun is None else await _find_previous(child, branch, begun)
     if not child.id:

@@ -20,11 +20,12 @@ from osprotocol._ids import check_name, derived_fraction, derived_uuid
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.schedules import tick_of
-from osprotocol._runtime.call_sites import called
+from osprotocol._runtime.call_sites import Call, called
 from osprotocol._runtime.core.accounting import check_before_value
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation, discard, hosting
 from osprotocol._runtime.core.branches import BESIDE, Branch, causes_of
+from osprotocol._runtime.core.draws import Draws
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.groups import BranchGroup, stop
 from osprotocol._runtime.core.hosting import host
@@ -34,7 +35,7 @@ from osprotocol._runtime.core.pacing import FEW
 from osprotocol._runtime.core.patches import Patch
 from osprotocol._runtime.core.running_steps import executing_attempt
 from osprotocol._runtime.core.spans import enter_run
-from osprotocol._runtime.failures import summary_of
+from osprotocol._runtime.failures import is_users, summary_of
 from osprotocol._runtime.operations.chapters import end_chapter
 from osprotocol._runtime.operations.children import run_child
 from osprotocol._runtime.operations.large import fetched
@@ -272,6 +273,8 @@ class EmbeddedContext(Context):
             group.branches.clear()
             waiting.clear()
             begin = None  # type: ignore[assignment]
+            if attempt.draws is not None:
+                attempt.draws.join(position)
         if group.is_interrupted and not group.is_stopped and branch.is_stopped and branch.may_clean_up:
             raise BranchStopped
 
@@ -460,8 +463,19 @@ class EmbeddedContext(Context):
 
     def now(self) -> datetime:
         attempt = self._attempt
-        position = attempt.enter(called("ctx.now")).next_position()
-        return to_datetime(int(recorded_value(attempt, position, "now", lambda: str(attempt.worker.clock.now()))))
+        position, key = self._draw(called("ctx.now"), "now")
+        now = recorded_value(attempt, position, "now", lambda: str(attempt.worker.clock.now()), key)
+        return to_datetime(int(now))
+
+    def _draw(self, call: Call, kind: str) -> tuple[str, str]:
+        """Return the position and the key of the next draw."""
+        attempt = self._attempt
+        position = attempt.enter(call).next_position()
+        draws = attempt.draws = attempt.draws or Draws(attempt)
+        key = draws.key_at(position, kind)
+        if is_users(call[1].co_filename):  # an adapter matches its own calls
+            draws.note_seen(attempt, position, kind, key)
+        return position, key
 
     @property
     def _seed(self) -> str:
@@ -469,21 +483,27 @@ class EmbeddedContext(Context):
         return state.root_of_chapter or state.seed
 
     def uuid(self) -> UUID:
-        return derived_uuid(self._seed, self._attempt.enter(called("ctx.uuid")).next_position())
+        return derived_uuid(self._seed, self._draw(called("ctx.uuid"), "uuid")[1])
 
     def random(self) -> float:
-        return derived_fraction(self._seed, self._attempt.enter(called("ctx.random")).next_position())
+        return derived_fraction(self._seed, self._draw(called("ctx.random"), "random")[1])
 
 
-def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[], str]) -> str:
-    """Return the JSON of a value that is computed once and without waiting, such as the time."""
+def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[], str], key: str | None = None) -> str:
+    """Return the JSON of a value that is computed once and without waiting, such as the time.
+
+    A retry reuses it at the same position. With the `key` of a counted draw it also moves, if calls may depend on it.
+    """
     recorded = check_recorded(attempt, position, OperationCall("value", name))
     if recorded is not None and recorded.completed is not None:
         return recorded.completed.value or "0"
     check_before_value(attempt, position)
-    reusable = attempt.replay.reusable.take(position, "value", name, None)
+    key = None if key == position else key
+    reusable = attempt.replay.reusable.take(position, "value", name, key)
+    if reusable is not None and reusable.position != position and not (attempt.draws and attempt.draws.unconfirmed):
+        reusable = None
     value = make() if reusable is None else reusable.last.value or "0"
-    attempt.out.record(c.Entry("value.recorded", position, name, None, None, value))
+    attempt.out.record(c.Entry("value.recorded", position, name, key, None, value))
     return value
 
 

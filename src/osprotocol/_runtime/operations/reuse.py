@@ -11,6 +11,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.positions import host_of
 from osprotocol._runtime.core.mismatch import SHOWN_CHARACTERS
 from osprotocol._runtime.operations.identity import Identity, Likeness
@@ -26,10 +27,11 @@ if TYPE_CHECKING:
 
 
 class Match(NamedTuple):
-    """A record, and how a call compares with it."""
+    """A record, and how a call compares with it. `doubt` says why other arguments do not prove another call."""
 
     recorded: Recorded
     likeness: Likeness
+    doubt: str | None = None
 
 
 def find_undone(replay: Replay, position: str, name: str, identity: Identity) -> Match | None:
@@ -93,9 +95,10 @@ def uncertain_call_request(match: Match, position: str, name: str) -> tuple[str,
     if match.likeness is Likeness.CHANGED:
         why = "its function, its object, a context variable, or an argument's type or attributes have changed"
     accept = "" if outcome is None else "'accept' to use the earlier outcome, "
+    what = "Step" if recorded.kind == "step" else "Child run"
     prompt = (
-        f"Step {name!r} at position {position} may be the call that an earlier attempt made at position "
-        f"{recorded.position}, but {why}. It was not executed. Answer 'retry' to execute it, "
+        f"{what} {name!r} at position {position} may be the call that an earlier attempt made at position "
+        f"{recorded.position}, but {match.doubt or why}. It was not executed. Answer 'retry' to execute it, "
         f'{accept}or {{"action": "skip", "value": ...}} to give its result instead.'
     )
     payload: dict[str, Any] = {"reason": "uncertain", "step": name, "key": position, "earlier": recorded.position}
@@ -114,12 +117,14 @@ async def take_reusable(attempt: Attempt, branch: Branch, position: str, call: O
     await attempt.pass_boundary(branch, durable=False)
     if call.kind == "request" and host_of(position) in attempt.replay.diverged:
         return None  # the step that it approved would be executed a second time
-    found = attempt.replay.reusable.take(position, call.kind, call.name, call.digest, call.can_reuse)
+    found = attempt.replay.reusable.take(position, call.kind, call.name, call.mark(), call.can_reuse)
     if found is None and call.has_unstable_digest():
-        named = (one for one in attempt.replay.reusable if (one.kind, one.name) == (call.kind, call.name))
+        named = attempt.replay.reusable.with_name(call.kind, call.name)
         if (found := next(filter(call.can_reuse, named), None)) is not None:
             attempt.replay.reusable.remove(found)
     if found is not None:
+        if found.kind == "request" and found.position != position:
+            attempt.out.require_format(STABLE_REPLAY)
         await record_reused(attempt, branch, position, found)
     return found
 
@@ -132,6 +137,9 @@ def note_divergence(replay: Replay, position: str) -> None:
 
 async def record_reused(attempt: Attempt, branch: Branch, position: str, reused: Recorded) -> None:
     """Record the outcome of a reused record at a position, if it has one."""
+    if attempt.draws is not None:
+        attempt.draws.confirm(position, reused)
+        reused.marks += attempt.draws.marks_of_reused(reused)
     if reused.completed is None:
         return
     if reused.completed.value is not None and reused.completed.value[:1] == " ":

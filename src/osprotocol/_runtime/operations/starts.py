@@ -18,8 +18,10 @@ from osprotocol._runtime.core.mismatch import OperationCall, check_recorded
 from osprotocol._runtime.core.spans import cause_here
 from osprotocol._runtime.failures import error_info
 from osprotocol._runtime.operations.children import child_digest, has_input
+from osprotocol._runtime.operations.doubts import ask_before_start
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.reuse import take_reusable
+from osprotocol._values.declared_types import codec_of
 from osprotocol._values.json import decode, digest, encode
 from osprotocol.errors import FencedError, IdempotencyConflictError, InvalidOptionError
 from osprotocol.protocol.run import refuse_connection
@@ -37,7 +39,7 @@ _KEY_CHARACTERS = 12
 class _StartCall(OperationCall):
     """One call of `ctx.start`. Its digest covers the input and the idempotency key."""
 
-    __slots__ = ("attempt", "data", "key_digest", "position", "workflow")
+    __slots__ = ("attempt", "data", "draws", "key_digest", "position", "workflow")
 
     def __init__(self, attempt: Attempt, position: str, workflow: Workflow[..., Any], data: bytes) -> None:
         key = workflow.run_options.idempotency_key
@@ -47,6 +49,7 @@ class _StartCall(OperationCall):
         self.position = position
         self.workflow = workflow
         self.data = data
+        self.draws = "" if attempt.draws is None else attempt.draws.mark
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         if recorded.digest == self.digest:
@@ -67,7 +70,7 @@ class _StartCall(OperationCall):
         return run_id
 
     def entry(self, type: str, value: Any) -> c.Entry:
-        return c.Entry(type, self.position, self.name, self.digest, None, encode(value))
+        return c.Entry(type, self.position, self.name, f"{self.digest}{self.draws}", None, encode(value))
 
     def result_of(self, outcome: Event | c.Entry) -> str:
         """Return the id in the record of its outcome, or raise its error."""
@@ -98,6 +101,10 @@ async def start_run(
         return call.result_of(recorded.completed)
     if recorded is None:
         workflow.output.check()
+        if attempt.replay.retry_event and (
+            chosen := await ask_before_start(attempt, branch, call, codec_of(str, "the id of a run"), str)
+        ):
+            return call.result_of(chosen)
         attempt.worker.check_options(workflow)
         if losses:
             report_losses(attempt, workflow.parameters.what, list(losses), is_input=True, strict=workflow.strict)

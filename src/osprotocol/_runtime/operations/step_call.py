@@ -72,6 +72,8 @@ class StepCall(OperationCall):
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
         marks = self.branch.marks
         digest = "".join([self.digest or "", *(mark() for mark in marks)]) if marks else self.digest
+        if self.attempt.draws is not None:
+            digest = f"{digest}{self.attempt.draws.mark}"
         return c.Entry(type, self.position, self.name, digest, started_at, value, None, self.title)
 
     def identify(self) -> Identity:
@@ -95,6 +97,8 @@ class StepCall(OperationCall):
             replay.undone.remove(recorded)
             if any(recorded.digest == one.digest for one in self.identify().variants):
                 self.digest = recorded.digest  # by which a replay sees that this call has taken the key
+            if self.attempt.draws is not None:
+                self.attempt.draws.confirm(self.position, recorded)
         if recorded is not None:
             self.key = recorded.key or f"{root}:{recorded.position}"
         elif self.position in replay.displaced:

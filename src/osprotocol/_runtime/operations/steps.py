@@ -28,6 +28,7 @@ from osprotocol._runtime.django_connections import DJANGO, close, released, rele
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
 from osprotocol._runtime.operations import first_release
 from osprotocol._runtime.operations.budgets import pass_budget
+from osprotocol._runtime.operations.doubts import find_doubt, take_accepted
 from osprotocol._runtime.operations.identity import Likeness, had_iterators, own_variables
 from osprotocol._runtime.operations.interruption import is_worker_stopping, release_run
 from osprotocol._runtime.operations.large import fetched_event
@@ -36,6 +37,7 @@ from osprotocol._runtime.operations.requests import ACCEPT, ask_attention
 from osprotocol._runtime.operations.reuse import (
     Match,
     find_reusable,
+    find_undone,
     note_divergence,
     record_reused,
     uncertain_call_request,
@@ -119,6 +121,8 @@ async def execute_step(
                 return _replayed(call, recorded.completed)
         elif uncertain is None:
             note_divergence(replay, call.position)
+            if find_undone(replay, call.position, call.name, call.identify()) is None:
+                uncertain = await find_doubt(attempt, branch, call)
     if recorded is not None or replay.undone or replay.displaced:
         call.find_key(recorded)
     if definition.title is not None:
@@ -196,10 +200,7 @@ async def _resume(call: StepCall, recorded: Recorded | None, uncertain: Match | 
         entry = call.entry("step.completed", _text_of(attempt, answer.encode()))
         await attempt.conclude(branch, entry)
         return entry
-    accepted = attempt.replay.reusable.take(position, "step", call.name, answer.removeprefix(ACCEPT))
-    if accepted is None or accepted.completed is None:
-        what = f"the outcome that was accepted for step {call.name!r}"
-        raise InvalidValueError(what, (("$", "was given to another call meanwhile; retry the run"),))
+    accepted = take_accepted(attempt, position, call, answer)
     await record_reused(attempt, branch, position, accepted)
     return accepted.completed
 

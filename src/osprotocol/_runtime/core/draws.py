@@ -1,0 +1,106 @@
+"""Keeps `ctx.uuid()`, `ctx.random()` and `ctx.now()` stable in a retry, and tells when they may not be.
+
+A retry moves positions, so draws are counted instead: for each branch and kind. They still shift if the repaired path
+draws more or less than the failed one did. So each call records a checksum of the draws that its code has seen. A
+checksum is confirmed when a retry makes the same call after the same draws. Until then, other arguments prove nothing.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextvars import ContextVar
+from typing import TYPE_CHECKING
+
+from osprotocol._lifecycle.positions import groups_around
+from osprotocol._runtime.core.patches import take_own_patch
+from osprotocol._runtime.marks import SEPARATOR, short_digest
+from osprotocol._runtime.replay import COUNTED_DRAWS, Recorded
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+
+_MARK = f"{SEPARATOR}#"
+_UNSURE = "?"
+"""The checksum of a call whose draws are unknown, or were in doubt when it was made. It is never confirmed."""
+
+_seen: ContextVar[int] = ContextVar("osprotocol_draws", default=0)
+"""The sum of the digests of the draws that the code of this task has seen."""
+
+
+class Draws:
+    """The draws of one pass through a run's code.
+
+    Attributes:
+        are_counted: False if a release up to 0.2.0 has executed the run: its draws derive from their positions.
+        unconfirmed: the checksums of the calls that a retry has set aside.
+    """
+
+    def __init__(self, attempt: Attempt) -> None:
+        replay = attempt.replay
+        self.are_counted = replay.counts_draws(attempt.state)
+        if self.are_counted:
+            take_own_patch(attempt, *COUNTED_DRAWS)
+        calls = (one for one in (*replay.reusable, *replay.undone) if one.kind in ("step", "child"))
+        self.unconfirmed = set(map(self._checksum_of, calls)) - {""}
+        self._confirmed = {""}
+        self._counts = Counter[tuple[str, str]]()
+        self._key_by_group: dict[str, str] = {}
+        self._sum_by_group = Counter[str]()
+        self._has_late_uuid = False
+
+    def key_at(self, position: str, kind: str) -> str:
+        """Return the key from which the next draw derives. Of the groups around it, only those with draws count."""
+        if not self.are_counted:
+            return position
+        branch = position.rpartition(".")[0]
+        group, _, number = branch.rpartition(".")
+        if group and group not in self._key_by_group:
+            self._key_by_group[group] = self.key_at(group, "group")
+        self._counts[branch, kind] += 1
+        return f"{self._key_by_group.get(group, '')}/{number}/{kind}{self._counts[branch, kind]}"
+
+    def note_seen(self, attempt: Attempt, position: str, kind: str, key: str) -> None:
+        """Note that the user's code has a draw, which it may pass to any later call."""
+        digest = int(short_digest(key.encode()), 16)
+        _seen.set(_seen.get() + digest)
+        for group in groups_around(position):
+            self._sum_by_group[group] += digest
+        self._has_late_uuid |= kind == "uuid" and (attempt.has_new_outcome or attempt.replay.is_past_retry)
+
+    def join(self, group: str) -> None:
+        """Note that the code behind a group has the draws of its branches."""
+        _seen.set(_seen.get() + self._sum_by_group.pop(group, 0))
+
+    @property
+    def mark(self) -> str:
+        """The text that follows the digest of a call which the current task makes."""
+        checksum = _checksum()
+        return checksum and _MARK + (_UNSURE if self.are_in_doubt else checksum)
+
+    def marks_of_reused(self, reused: Recorded) -> str:
+        """Return the text to add to the digest of a record that the current task reuses."""
+        return "" if _MARK in reused.marks or reused.kind not in ("step", "child") else self.mark
+
+    @property
+    def are_in_doubt(self) -> bool:
+        """Whether the draws of the current task may be others than in an earlier attempt."""
+        return bool(self.unconfirmed) and _checksum() not in self._confirmed
+
+    def confirm(self, position: str, recorded: Recorded) -> None:
+        """Note that the current task repeats a recorded call at a position."""
+        is_in_place = not self.are_counted and _MARK not in recorded.marks and recorded.position == position
+        if self.unconfirmed and (is_in_place or self._checksum_of(recorded) == _checksum()):
+            self._confirmed.add(_checksum())
+            self.unconfirmed.discard(_checksum())
+
+    def may_have_shifted(self, recorded: Recorded) -> bool:
+        """Return whether a call of the current task may be a recorded one with other draws, or may have its UUID."""
+        checksum = self._checksum_of(recorded)
+        return checksum in self.unconfirmed and (checksum != _checksum() or self._has_late_uuid)
+
+    def _checksum_of(self, recorded: Recorded) -> str:
+        return recorded.marks.partition(_MARK)[2] or ("" if self.are_counted else _UNSURE)
+
+
+def _checksum() -> str:
+    return f"{seen:x}" if (seen := _seen.get()) else ""
