@@ -51,7 +51,12 @@ class Context(ABC):
     @property
     @abstractmethod
     def id(self) -> str:
-        """The id of the run."""
+        """The id of the run. A retry or fork is a new run with another id: pass `root_id` to steps."""
+
+    @property
+    def root_id(self) -> str:
+        """The id of the original run: the same in a run and all its retries and forks."""
+        return self.id
 
     @property
     @abstractmethod
@@ -86,6 +91,8 @@ class Context(ABC):
     @abstractmethod
     async def sleep(self, duration: float | timedelta) -> None:
         """Wait for a number of seconds, or a timedelta. A waiting run needs no process.
+
+        A negative duration ends at once.
 
         Survives a crash: the time when the run continues. A pause extends it.
         """
@@ -125,8 +132,10 @@ class Context(ABC):
     async def gather(self, *operations: Coroutine[Any, Any, Any], return_exceptions: bool = False) -> Any:
         """Run several operations concurrently and return their results in order.
 
-        After the first failure, no new steps start. Running steps finish, then the exception is raised. With
-        ``return_exceptions=True``, all operations finish, and the results contain the exceptions.
+        After the first failure, running steps finish, and the other coroutines are cancelled and run their cleanup.
+        Then the exception is raised.
+
+        With ``return_exceptions=True``, all operations finish, and the results contain the exceptions.
         """
 
     @overload
@@ -393,7 +402,8 @@ class Context(ABC):
 
         The other operations end: their requests close and their child runs are cancelled. Running steps finish first,
         except those with ``process=True``, which are killed. The stored timestamps decide which operation was first,
-        no matter how late a worker picks up the run.
+        no matter how late a worker picks up the run. A coroutine that loses gets an `asyncio.CancelledError`, and its
+        cleanup runs before this returns.
 
         Survives a crash: which operation was first.
         """

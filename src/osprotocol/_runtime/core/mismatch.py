@@ -27,6 +27,7 @@ D = TypeVar("D")
 INPUT = "input"
 """The key of a mismatch in the run's input."""
 SHOWN_CHARACTERS = 2_000
+NEW_ID = "ctx.id is new in each retry and fork, so use ctx.root_id for what has to stay the same"
 _PROBLEMS = 5
 
 
@@ -119,6 +120,10 @@ class OperationCall:
         """Return the arguments, for a person to decide by."""
         return {}
 
+    def mentions(self, text: str) -> bool:
+        """Return whether its data contains a text."""
+        return text in repr(self.show())
+
     def load(self, outcome: str) -> object:
         """Return the recorded outcome as the code would receive it.
 
@@ -168,6 +173,8 @@ def _difference(
     if parts is not None and in_journal == in_code:
         in_code = f"{in_code} with other arguments ({', '.join(parts)})"
         text = f"At position {position}, the code has {in_code} than the journal"
+    if parts is not None and attempt.replay.has_read_new_id:
+        text = f"{text}. {NEW_ID}"
     # A secret that is passed to a step is written nowhere.
     values = {"arguments": redact(asked.show() if parts is None else parts, fully=True)}
     if recorded.completed is not None and recorded.completed.type == "step.completed":

@@ -38,6 +38,7 @@ from osprotocol._runtime.core.spans import enter_run
 from osprotocol._runtime.failures import is_users, summary_of
 from osprotocol._runtime.operations.chapters import end_chapter
 from osprotocol._runtime.operations.children import run_child
+from osprotocol._runtime.operations.doubts import warn_of_new_id
 from osprotocol._runtime.operations.large import fetched
 from osprotocol._runtime.operations.partial import check_finished
 from osprotocol._runtime.operations.requests import ask_approval, ask_input, ask_message
@@ -75,7 +76,15 @@ class EmbeddedContext(Context):
 
     @property
     def id(self) -> str:
-        return self._attempt.id
+        attempt = self._attempt
+        if attempt.state.is_copied and not attempt.replay.has_read_new_id:
+            attempt.replay.has_read_new_id = True
+            attempt.worker.on_loop(warn_of_new_id, attempt)  # a step may read it, in its thread
+        return attempt.id
+
+    @property
+    def root_id(self) -> str:
+        return self._attempt.state.seed
 
     @property
     def attempt(self) -> int:

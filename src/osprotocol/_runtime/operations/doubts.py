@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._runtime.core.driver import Wait
+from osprotocol._runtime.core.mismatch import NEW_ID
 from osprotocol._runtime.operations.identity import Likeness
 from osprotocol._runtime.operations.large import fetched
 from osprotocol._runtime.operations.requests import ACCEPT, ask_attention
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from osprotocol._values.codec import Codec
 
 _SHIFTED = "its arguments may differ only because ctx.uuid(), ctx.random() or ctx.now() give other values in this retry"
+_ID_ENDING = 6
 _ROUNDS = 25
 """A branch or a task gets from one reused outcome to the next within so many iterations of the event loop."""
 
@@ -36,10 +38,12 @@ async def find_doubt(attempt: Attempt, branch: Branch, call: OperationCall) -> M
 
 
 def _suspects(attempt: Attempt, call: OperationCall) -> list[Match]:
-    draws = attempt.draws
+    draws, replay = attempt.draws, attempt.replay
+    records = (one for one in replay.reusable.with_name(call.kind, call.name) if _may_have_effect(one))
+    if replay.has_read_new_id and call.mentions(attempt.id[-_ID_ENDING:]):
+        return [Match(one, Likeness.CHANGED, f"it has the id of this run: {NEW_ID}") for one in records]
     if draws is None or not draws.are_in_doubt:
         return []
-    records = (one for one in attempt.replay.reusable.with_name(call.kind, call.name) if _may_have_effect(one))
     return [Match(one, Likeness.CHANGED, _SHIFTED) for one in records if draws.may_have_shifted(one)]
 
 
@@ -97,3 +101,11 @@ async def ask_before_start(
     entry = c.Entry(f"{call.kind}.completed", position, call.name, call.digest, None, value)
     await attempt.conclude(branch, entry)
     return entry
+
+
+def warn_of_new_id(attempt: Attempt) -> None:
+    """Warn if a retry reads its own id, and has inherited a step whose closure or object may have had the old one."""
+    replay = attempt.replay
+    if replay.has_read_new_id and replay.inherited_closure is not None:
+        text = f"step {replay.inherited_closure} has its result from an earlier run, and may have used that run's id"
+        attempt.worker.warn_once(attempt, f"{text}; {NEW_ID}")

@@ -122,7 +122,17 @@ class StepCall(OperationCall):
 
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         parts = self.arguments.differing(recorded.digest)
-        return None if parts is None else named(self.definition.function, parts)
+        if parts is not None:
+            return named(self.definition.function, parts)
+        attempt = self.attempt
+        is_inherited = attempt.replay.has_read_new_id and recorded.code is None and not attempt.replay.has_old_claim
+        return {"closure": attempt.id} if is_inherited and self._holds(attempt.id) else None
+
+    def mentions(self, text: str) -> bool:
+        return super().mentions(text) or self._holds(text) or text in repr(self.identify().surroundings.attributes)
+
+    def _holds(self, text: str) -> bool:
+        return not self.definition.origin and text in repr(self.identify().surroundings.held)
 
     def is_accepted(self, recorded: Recorded) -> bool:
         digests = (

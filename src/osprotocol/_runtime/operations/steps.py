@@ -28,7 +28,7 @@ from osprotocol._runtime.django_connections import DJANGO, close, released, rele
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
 from osprotocol._runtime.operations import first_release
 from osprotocol._runtime.operations.budgets import pass_budget
-from osprotocol._runtime.operations.doubts import find_doubt, take_accepted
+from osprotocol._runtime.operations.doubts import find_doubt, take_accepted, warn_of_new_id
 from osprotocol._runtime.operations.identity import Likeness, had_iterators, own_variables
 from osprotocol._runtime.operations.interruption import is_worker_stopping, release_run
 from osprotocol._runtime.operations.large import fetched_event
@@ -93,6 +93,9 @@ async def execute_step(
         note_divergence(replay, call.position)
     if recorded is not None and recorded.completed is not None:
         event = recorded.completed
+        if recorded.code is None and not definition.origin and replay.inherited_closure is None:
+            replay.inherited_closure = call.name
+            warn_of_new_id(attempt)
         if event.value is not None and event.value[:1] == " ":
             event = await fetched_event(attempt, branch, event)
         if not attempt.replayed(branch, call.position):
