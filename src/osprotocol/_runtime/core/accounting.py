@@ -6,10 +6,13 @@ time that it has received all recorded outcomes. Workers and `osp check` both ge
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from osprotocol._lifecycle.positions import after, behind, furthest, groups_around, is_past
+from osprotocol._lifecycle.formats import FIRST_FORMAT
+from osprotocol._lifecycle.positions import after, behind, furthest, groups_around, host_of, is_past
 from osprotocol._runtime.core.mismatch import Difference
+from osprotocol._runtime.core.renumbering import renumber
 from osprotocol._runtime.replay import Recorded, Replay
 from osprotocol._runtime.signals import Unwind
 
@@ -37,8 +40,20 @@ def open_records(replay: Replay, code: str) -> dict[str, Recorded]:
     return {
         at: one
         for at, one in found.items()
-        if not is_past(reached, after(at)) and at not in groups and operations.isdisjoint(groups_around(at))
+        if not is_past(reached, after(at))
+        and at not in groups
+        and operations.isdisjoint(groups_around(at))
+        and not _is_answer_passed(replay, one)
     }
+
+
+def _is_answer_passed(replay: Replay, request: Recorded) -> bool:
+    """Return whether hosted code, under a release up to 0.2.0, went on to another wait without an answer that it had."""
+    closed = replay.answered.get(request.position)
+    if closed is None or request.format > FIRST_FORMAT or not host_of(request.position):
+        return False
+    waits = (one.begun for one in replay.recorded.values() if one.format == FIRST_FORMAT and one.kind != "step")
+    return any(begun is not None and begun.number > closed.number for begun in waits)
 
 
 def check_suspended(attempt: Attempt) -> None:
@@ -48,8 +63,9 @@ def check_suspended(attempt: Attempt) -> None:
         return
     branches = attempt.branches.values()
     may_continue = any(one.is_foreign or (one.hosted is not None and one.hosted.may_continue) for one in branches)
-    if not may_continue or _is_passed(attempt, missing.position):
-        stop_if_unclaimed(attempt, _WAITS)
+    with suppress(Unwind):  # the store has failed
+        if _is_passed(attempt, missing.position) or not (may_continue or renumber(attempt, missing)):
+            stop_if_unclaimed(attempt, _WAITS)
 
 
 def _is_passed(attempt: Attempt, position: str) -> bool:

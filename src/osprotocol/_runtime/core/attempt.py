@@ -479,6 +479,7 @@ class Attempt:
             self.resolve(wait, value)
         elif self._gated_waits and not (self.is_held or self._must_cancel()):
             waits, self._gated_waits = self._gated_waits, None
+            self.replay.new_calls.clear()
             if len(waits) > FEW and self.replay.recorded:
                 self.pace(partial(self.resolve, wait) for wait in waits)
                 return

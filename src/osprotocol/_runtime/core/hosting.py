@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextvars
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 from weakref import WeakSet
@@ -22,6 +23,7 @@ from osprotocol._runtime.core.foreign_awaits import awaits_other_tasks
 from osprotocol._runtime.core.groups import BranchGroup, begin_cleanup, stop
 from osprotocol._runtime.core.lineage import lineage, tracing_tasks
 from osprotocol._runtime.core.numbering import Numbering, subject_of_next
+from osprotocol._runtime.core.renumbering import Renumbered, Swaps
 from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol._runtime.replay import CANCEL
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
@@ -60,6 +62,7 @@ class Hosted:
         self._task: asyncio.Task[Any] | None = None
         self._wait: Wait | None = None
         self.numbering = Numbering(attempt, self._position)
+        self.swaps = Swaps(attempt.replay, self._position)
         self._open: dict[Branch, BranchGroup] = {}
         self._unclaimed: set[asyncio.Future[Any]] = set()
         self.tasks: WeakSet[asyncio.Task[Any]] = WeakSet()
@@ -195,6 +198,7 @@ class Hosted:
                 await self.wait_for_exposed()  # the caller is not the framework, but the code that reads its stream
             self._check_caller(call)
             prefix, mark = self.numbering.prefix_of(call[0], arguments)
+            prefix = self.swaps.prefix_for(prefix)
         except BaseException:
             discard(arguments)
             raise
@@ -257,7 +261,11 @@ class Hosted:
             except BaseException:
                 discard(arguments)
                 raise
-            value = await body(attempt, branch, *arguments)
+            while True:
+                with suppress(Renumbered):
+                    value = await body(attempt, branch, *arguments)
+                    break
+                self._note_activity()
             if not outcome.done():
                 outcome.set_result(value)
         except (BranchStopped, Unwind, asyncio.CancelledError):

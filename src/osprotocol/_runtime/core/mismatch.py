@@ -141,6 +141,8 @@ def check_recorded(attempt: Attempt, position: str, asked: OperationCall) -> Rec
     """
     recorded = attempt.replay.recorded.get(position)
     if recorded is None:
+        if attempt.replay.unclaimed or attempt.replay.cursor < len(attempt.replay.order):
+            attempt.replay.new_calls[position] = asked
         return None
     attempt.replay.unclaimed.pop(position, None)
     if recorded.name == "attention" and recorded.is_attention:

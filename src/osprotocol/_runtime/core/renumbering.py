@@ -1,0 +1,82 @@
+"""Lets a hosted operation keep its record after a safe edit, such as another duration, text or default field.
+
+Its position derives from its arguments, so the edit moves it. Once no other call can claim the record, the two
+positions are swapped, and a patch keeps that for later passes. The call is then checked like any other.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from osprotocol._lifecycle.positions import group_of
+from osprotocol._runtime.arguments import WHOLE
+from osprotocol._runtime.core.patches import take_own_patch
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
+    from osprotocol._runtime.core.mismatch import OperationCall
+    from osprotocol._runtime.replay import Recorded, Replay
+
+_SWAP = "osprotocol swap "
+"""Begins the name of the patch. Its number among the swaps and the other position follow."""
+
+
+class Renumbered(BaseException):
+    """Restarts a hosted operation, which has done nothing yet, at the position of its record."""
+
+
+class Swaps:
+    """The swapped positions of one `ctx.host`."""
+
+    def __init__(self, replay: Replay, host: str) -> None:
+        self._current_by_derived: dict[str, str] = {}
+        self._derived_by_current: dict[str, str] = {}
+        self._count = 0
+        own = (
+            (name.split()[-2:], at) for at, name in replay.patches if name.startswith(_SWAP) and group_of(at) == host
+        )
+        for _, one, other in sorted((int(number), one, other) for (number, one), other in own):
+            self._swap(one, other)
+
+    def prefix_for(self, prefix: str) -> str:
+        """Return the prefix of the operation whose arguments give it this one."""
+        return self._current_by_derived.get(f"{prefix}1", f"{prefix}1")[:-1]
+
+    def add(self, attempt: Attempt, one: str, other: str) -> None:
+        """Swap two positions, for good."""
+        take_own_patch(attempt, other, f"{_SWAP}{self._count} {one}")
+        self._swap(one, other)
+
+    def _swap(self, one: str, other: str) -> None:
+        first, second = (self._derived_by_current.get(at, at) for at in (one, other))
+        self._current_by_derived |= {first: other, second: one}
+        self._derived_by_current |= {other: first, one: second}
+        self._count += 1
+
+
+def renumber(attempt: Attempt, missing: Recorded) -> bool:
+    """Give an unclaimed record to the edited call in the same `ctx.host`. Return whether there is one."""
+    replay, host = attempt.replay, group_of(missing.position)
+    hosted = next((one.hosted for one in attempt.branches.values() if one.position == host), None)
+    if hosted is None or missing.code in attempt.codes_elsewhere() - {attempt.workflow.code}:
+        return False
+    calls = {one: call for one in attempt.branches.values() if (call := replay.new_calls.get(one.position))}
+    is_answered = missing.completed is None and replay.closed_as(missing) is not None
+    if is_answered and any(call.kind in ("step", "child") for call in calls.values()):
+        return False  # it may be what the answer was to decide
+    for branch, call in calls.items():
+        if group_of(branch.position) == host and branch.wait is not None and _is_edit_of(call, missing):
+            hosted.swaps.add(attempt, branch.position, missing.position)
+            del replay.new_calls[branch.position]
+            branch.prefix, branch.count = missing.position[:-1], 0
+            attempt.throw(branch.wait, Renumbered())
+            return True
+    return False
+
+
+def _is_edit_of(call: OperationCall, recorded: Recorded) -> bool:
+    if (call.kind, call.name) != (recorded.kind, recorded.name):
+        return False
+    if call.kind == "step" and (call.digest or "")[:WHOLE] == (recorded.digest or "")[:WHOLE]:
+        return False  # an equal call of another task
+    return call.differing(recorded) is None or (recorded.is_tentative and call.may_replace(recorded))
