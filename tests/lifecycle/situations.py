@@ -246,6 +246,7 @@ ENGINE: dict[str, Callable[[Story], c.Command]] = {
     "fail, may retry": lambda story: c.Fail(story.state.epoch, ERROR, retry=True),
     "end cancelled": lambda story: c.EndCancelled(story.state.epoch),
     "pass timeout": lambda story: c.PassTimeout(story.state.epoch),
+    "await stopped work": lambda story: c.AwaitStopped(story.state.epoch),
     "require format": lambda story: c.RequireFormat(story.state.epoch, 2),
     "next chapter": lambda story: c.ContinueWith(
         story.state.epoch, 2, '"y"', tuple(one.id for one in story.state.requests if one.position is not None)

@@ -83,6 +83,11 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {"format": "the format that a worker must know"},
             {"data": {"format": 2}},
         ),
+        "run.draining": Sample(
+            "The run begins or ends a wait for a thread or a child run that was stopped.",
+            {"step": "the step whose thread keeps the run's slot under a limit, or null"},
+            {"data": {"step": "sync_account"}},
+        ),
         "run.progress": Sample(
             "The workflow, a map or a step reported progress.",
             {"current, total, message": "as in `report_progress`"},
@@ -437,7 +442,11 @@ SAMPLES: Final[dict[str, dict[EventType, Sample]]] = {
             {"by": "who"},
             {"status": "in-progress", "key": "2", "name": "write", "data": {"by": "ann"}},
         ),
-        "patch.taken": Sample("`ctx.patched(name)` returned `True`.", {}, {"key": "2", "name": "check"}),
+        "patch.taken": Sample(
+            "`ctx.patched(name)` returned `True`. Names that begin with `osprotocol ` are internal.",
+            {},
+            {"key": "2", "name": "check"},
+        ),
         "run.near-limit": Sample(
             "The run has 80 % of the events that it may have.",
             {"events": "how many it has", "limit": "how many it may have"},

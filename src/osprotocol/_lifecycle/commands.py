@@ -99,6 +99,19 @@ class RequireFormat(NamedTuple):
     format: int
 
 
+class AwaitStopped(NamedTuple):
+    """The attempt begins or ends to wait for work that was stopped and still executes.
+
+    Attributes:
+        step: one whose thread keeps the run's slot under a limit. Only a cancel by force ends the run meanwhile.
+        until: when the wait ends at the latest. The time for a cleanup counts from then.
+    """
+
+    epoch: int
+    step: str | None = None
+    until: int = 0
+
+
 class SetProgress(NamedTuple):
     """The code reports how far it is."""
 
@@ -411,6 +424,7 @@ class ForgetSuccessor(NamedTuple):
 AttemptCommand = (
     Record
     | RequireFormat
+    | AwaitStopped
     | SetProgress
     | Yield
     | Activate

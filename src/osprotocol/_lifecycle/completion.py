@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from osprotocol._clock import to_iso
-from osprotocol._lifecycle.commands import Cancel, Complete, Continue, EndCancelled, Fail, JudgeCancel
+from osprotocol._lifecycle.commands import AwaitStopped, Cancel, Complete, Continue, EndCancelled, Fail, JudgeCancel
 from osprotocol._lifecycle.formats import NEWEST_FORMAT
 from osprotocol._lifecycle.policy import backoff_us
 from osprotocol._lifecycle.transition import Transition
@@ -88,12 +88,22 @@ def cleanup_deadline(transition: Transition) -> int:
     return transition.now + transition.policy.graceful_timeout_ms * _US_PER_MS
 
 
+def await_stopped(transition: Transition, command: AwaitStopped) -> None:
+    """Show which thread holds the run, and keep the wait for stopped work from using up the time for a cleanup."""
+    transition.fence(command.epoch)
+    if transition.state.cancel == "cancelling":
+        deadline = cleanup_deadline(transition) + max(0, command.until - transition.now)
+        transition.set(cancel_deadline=deadline if command.step is None else None)
+    transition.set(abandoned_step=command.step)
+    transition.emit("run.draining", {"step": command.step})
+
+
 def begin_cancel(transition: Transition, by: str, reason: str | None) -> None:
     """Close the open requests, clear any pause, and wake the code for its cleanup."""
     state = transition.state
     transition.clear_pause()
     transition.close_open_requests()
-    deadline = None if state.owner is None else cleanup_deadline(transition)
+    deadline = None if state.owner is None or state.abandoned_step is not None else cleanup_deadline(transition)
     deadline_text = None if deadline is None else to_iso(deadline)
     number = transition.emit("run.cancelling", {"by": by, "reason": reason, "deadline": deadline_text})
     transition.set(

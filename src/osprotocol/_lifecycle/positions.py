@@ -129,3 +129,11 @@ def groups_around(position: str) -> Iterator[str]:
     """The positions of all groups that an operation is in, from the innermost."""
     while position := group_of(position):
         yield position
+
+
+def is_beside(one: str, other: str) -> bool:
+    """Whether two operations are in different branches of a gather, map or race. Hosted ones have no known order."""
+    for place, (left, right) in enumerate(zip(one.split("."), other.split("."), strict=False)):
+        if left != right:
+            return place % 2 == 1 and int(left) < HOSTED
+    return False

@@ -131,7 +131,12 @@ def _worker_name(reader: Reader, key: int | None) -> str | None:
 
 
 def _stuck(reader: Reader, state: RunState) -> str | None:
-    """Return why a run cannot continue by itself: it is in a deadlock, or no live worker can execute it."""
+    """Return why a run cannot continue by itself: a thread hangs, it is in a deadlock, or no worker can execute it."""
+    if state.abandoned_step is not None and state.owner is not None:
+        return (
+            f"step {state.abandoned_step!r} was given up, but its thread still executes and keeps the run's slot under "
+            f"its limit; wait, restart its worker, or free the slot with 'osp cancel {state.id} --force'"
+        )
     if state.ready_at is None:
         cycle = deadlocks.blocking_cycle(reader, state)
         return deadlocks.describe_cycle(cycle) if cycle else None

@@ -15,6 +15,7 @@ from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.transition import timeout_at
+from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.accounting import stop_if_unclaimed
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import causes_of
@@ -206,6 +207,11 @@ class Completer:
                 self._callbacks.enqueue(attempt.id, attempt.key, "on_timeout_callback", callback)
 
         if policy.on_timeout == "fail":
+            if attempt.limited_threads:
+                await stragglers.outlast_threads(attempt)
+                if attempt.state.cancel == "cancelling" or attempt.unwinding:
+                    attempt.park_now()  # the next pass runs the cleanup
+                    return
             error = RunTimedOutError(attempt.id, policy.timeout_ms or 0, state.attempt)
             command = await self._failure(attempt, error)
             if not attempt.unwinding:

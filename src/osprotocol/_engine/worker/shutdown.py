@@ -97,10 +97,11 @@ class Shutdown:
                 names,
             )
         # Python cannot stop a thread, and async code may have started one: only the end of the process stops both.
-        self.keeps_runs = process_exit.is_ours and bool(names)
-        executing = {step.run for step in worker.running.steps} if self.keeps_runs else ()
+        executing = {step.run for step in worker.running.steps}
+        executing.update(attempt for attempt in worker.attempts.values() if attempt.limited_threads)
+        self.keeps_runs = process_exit.is_ours and bool(executing)
         for attempt in list(worker.attempts.values()):
-            if attempt in executing:
+            if self.keeps_runs and attempt in executing:
                 attempt.leave(None)
             else:
                 attempt.park_now()

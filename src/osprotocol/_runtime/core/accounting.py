@@ -48,7 +48,7 @@ def open_records(replay: Replay, code: str) -> dict[str, Recorded]:
 
 
 def _is_answer_passed(replay: Replay, request: Recorded) -> bool:
-    """Return whether hosted code, under a release up to 0.2.0, went on to another wait without an answer that it had."""
+    """Return whether hosted code, under a release up to 0.2.0, skipped an answer and began another wait."""
     closed = replay.answered.get(request.position)
     if closed is None or request.format > FIRST_FORMAT or not host_of(request.position):
         return False

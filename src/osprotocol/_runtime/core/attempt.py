@@ -19,9 +19,10 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._runtime.call_sites import Call, location_of
+from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.accounting import check_suspended, open_records
 from osprotocol._runtime.core.agenda import Agenda
-from osprotocol._runtime.core.attention import stop_for, stop_for_damage
+from osprotocol._runtime.core.attention import other_definitions, stop_for, stop_for_damage
 from osprotocol._runtime.core.awaitables import hosting, not_awaited
 from osprotocol._runtime.core.branches import Branch, is_run_held
 from osprotocol._runtime.core.driver import Drive, Wait
@@ -32,7 +33,6 @@ from osprotocol._runtime.core.pacing import FEW, SLICE_S, Pacer
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.replay import ANSWERS, CANCEL, PAUSES, Replay
 from osprotocol._runtime.signals import BranchStopped, Unwind
-from osprotocol._runtime.versions import Definition, definitions_elsewhere
 from osprotocol._store.transaction import Operation
 from osprotocol.errors import (
     CorruptDatabaseError,
@@ -44,7 +44,7 @@ from osprotocol.errors import (
 if TYPE_CHECKING:
     from osprotocol._runtime.core.child_outcomes import ChildOutcomes
     from osprotocol._runtime.core.draws import Draws
-    from osprotocol._runtime.core.host import Host
+    from osprotocol._runtime.core.host import Host, StepRef
     from osprotocol._runtime.core.running_steps import RunningStep
     from osprotocol._store.transaction import Change
     from osprotocol.workflow import StepDefinition, Workflow
@@ -76,6 +76,7 @@ class Attempt:
         settle_timers: pending checks of whether the code in a `ctx.host` is idle.
         spreading_cancels: cancels that have not reached all tasks in a `ctx.host`; nothing starts meanwhile.
         awaited_requests: requests that its branches wait for.
+        limited_threads: under a concurrency limit, the calls that execute in threads.
         unawaited: operations that the code has called and not awaited yet.
         misuse: the error with which the attempt fails, whatever its code does from now on.
         replaced: positions at which changed code replaced an operation that had started.
@@ -127,6 +128,8 @@ class Attempt:
         self.root: Branch | None = None
         self.awaited_requests = 0
         self.draining: dict[str, Draining] = {}
+        self.stragglers: dict[stragglers.Straggler, None] = {}
+        self.limited_threads: dict[asyncio.Future[Any], StepRef] = {}
         self.answers: dict[str, Callable[[Mapping[int, Change]], None]] = {}
         self.pending_lookups = 0
         self._agenda: Agenda | None = None
@@ -331,6 +334,8 @@ class Attempt:
                     self._gated_waits = []
                 self._gated_waits.append(wait)
                 await self.wait_on(branch, wait)
+            elif self.stragglers and (straggler := stragglers.predecessor_of(self, branch)):
+                await stragglers.wait_for(self, branch, straggler)
             elif durable and self._needs_sync():
                 await self._synced(branch)
             elif not is_confirmed and self.worker.is_late:
@@ -341,7 +346,7 @@ class Attempt:
 
     def may_begin(self, branch: Branch) -> bool:
         """Return whether `pass_boundary` with `durable` would return immediately."""
-        must_wait = self._is_gated(branch) or self._needs_sync() or self.worker.is_late
+        must_wait = self._is_gated(branch) or self._needs_sync() or self.worker.is_late or self.stragglers
         return not (must_wait or self.unwinding or (branch.group is not None and branch.is_stopped))
 
     def is_blocked(self, branch: Branch) -> bool:
@@ -651,15 +656,10 @@ class Attempt:
 
     def codes_elsewhere(self, *, for_input: bool = False) -> set[str]:
         """Return the code versions that other workers have for this run, except those that mismatched."""
-        found = self.read(self._definitions_elsewhere)
+        found = self.read(other_definitions, self)
         if for_input:
             return {one.input_code for one in found} - self.replay.mismatched_codes - {self.workflow._input_code}
         return {one.code for one in found} - self.replay.mismatched_codes
-
-    def _definitions_elsewhere(self) -> list[Definition]:
-        worker, reader = self.worker, self.worker.store.here
-        workers = reader.rows("living_workers")
-        return definitions_elsewhere(workers, worker.key, self.state, reader.load, worker.clock.now())
 
     def stop_for_mismatch(self, difference: Difference) -> None:
         """Stop the attempt because its code and its journal disagree."""

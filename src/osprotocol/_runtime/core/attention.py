@@ -10,7 +10,7 @@ from osprotocol._lifecycle.formats import tried_field
 from osprotocol._runtime.core.mismatch import INPUT, Difference
 from osprotocol._runtime.replay import MISMATCHED, NEAR_LIMIT
 from osprotocol._runtime.signals import Unwind
-from osprotocol._runtime.versions import definitions_elsewhere
+from osprotocol._runtime.versions import Definition, definitions_elsewhere
 from osprotocol._values.json import digest as digest_of
 from osprotocol._values.json import encode
 from osprotocol.errors import CorruptDatabaseError
@@ -18,6 +18,14 @@ from osprotocol.errors import CorruptDatabaseError
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._store.transaction import Transaction
+
+
+def other_definitions(attempt: Attempt) -> list[Definition]:
+    """Read the workflows with which other workers would execute a run."""
+    worker, reader = attempt.worker, attempt.worker.store.here
+    return definitions_elsewhere(
+        reader.rows("living_workers"), worker.key, attempt.state, reader.load, worker.clock.now()
+    )
 
 
 def stop_for(attempt: Attempt, difference: Difference) -> None:

@@ -16,6 +16,7 @@ from weakref import WeakSet
 
 from osprotocol._clock import monotonic_s
 from osprotocol._runtime.call_sites import Call, location_of
+from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.awaitables import discard, hosting
 from osprotocol._runtime.core.branches import Branch, Withdrawn
 from osprotocol._runtime.core.driver import Wait
@@ -25,7 +26,6 @@ from osprotocol._runtime.core.lineage import lineage, tracing_tasks
 from osprotocol._runtime.core.numbering import Numbering, subject_of_next
 from osprotocol._runtime.core.renumbering import Renumbered, Swaps
 from osprotocol._runtime.core.running_steps import RunningStep
-from osprotocol._runtime.replay import CANCEL
 from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol._runtime.watchers import load_watchers
 from osprotocol.errors import ChildFailedError, StepFailedError, WrongTaskError
@@ -90,6 +90,8 @@ class Hosted:
         self._task = task = self.attempt.loop.create_task(coroutine, context=context)
         task.add_done_callback(self._wake)
         self.tasks.add(task)
+        if self._outer is not None:
+            self._outer.tasks.discard(task)
         self._branch.hosted = self
         self._note_activity()
         try:
@@ -159,7 +161,7 @@ class Hosted:
                 attempt.pump()
 
         attempt.spreading_cancels += 1
-        is_urgent = attempt.cancel_delivered and CANCEL not in attempt.replay.order  # its steps may be running
+        is_urgent = attempt.cancel_delivered and attempt.replay.cancelled_at is None  # its steps may be running
         spread(_QUIET_ROUNDS if is_urgent else 2 * _QUIET_ROUNDS)
 
     async def _leave(self, task: asyncio.Task[Any]) -> None:
@@ -293,13 +295,17 @@ class Hosted:
             attempt.loop.call_soon(self._withdraw, branch, group)  # a cancel is raised where it waits next
             return
         group.is_closed = True
+        straggler = stragglers.Straggler(group.position, "a hosted operation")
+        attempt.stragglers[straggler] = None
+        assert branch.task is not None
+        branch.task.add_done_callback(lambda _: stragglers.remove(attempt, straggler))
         if attempt.cancel_delivered:
             attempt.cancel_branch(branch)
         elif self._chapter_end is not None or self._stop is not None:
             # Running steps finish first. At the end of a chapter, open requests carry over to the next one.
             group.is_race, group.failure = self._stop or (False, self._chapter_end)
             stop(attempt, group)
-        elif branch.step is not None and not branch.is_stopped and branch.task is not None:
+        elif branch.step is not None and not branch.is_stopped:
             branch.is_withdrawn = True
             branch.task.cancel()
         else:
@@ -382,7 +388,8 @@ class Hosted:
                 is_withdrawn = replay.closed_as(one) == "cancelled"
                 if is_withdrawn or (one.kind != "request" and None not in records):
                     return False
-        return all(task.done() or task in self._callers or awaits_other_tasks(task) for task in self.tasks)
+        others = (task for task in self.tasks if task not in self._callers and task not in self.attempt.branches)
+        return all(task.done() or awaits_other_tasks(task) for task in others)
 
 
 async def host(attempt: Attempt, branch: Branch, coroutine: Coroutine[Any, Any, Any], key: str | None) -> Any:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
@@ -12,6 +13,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.positions import after
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.arguments import MARK, WHOLE, Arguments, arguments_digest
+from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Withdrawn
@@ -233,6 +235,10 @@ async def run_child(
             report_losses(attempt, workflow.parameters.what, list(losses), is_input=True, strict=workflow.strict)
     try:
         await attempt.pass_boundary(branch, durable=False)
+    except asyncio.CancelledError:
+        if recorded is not None and attempt.cancel_delivered:
+            stragglers.add_child(attempt, position, child.name)
+        raise
     except BranchStopped:
         if recorded is None or recorded.begun is None:
             raise
@@ -256,6 +262,10 @@ async def run_child(
         child.ended({})
     try:
         outcome = await attempt.outcome(branch, position, child.wait)
+    except asyncio.CancelledError:
+        if attempt.cancel_delivered:
+            stragglers.add_child(attempt, position, child.name)
+        raise
     finally:
         attempt.draining.pop(position, None)
     return _outcome(child, outcome, recorded)

@@ -21,6 +21,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.schedules import tick_of
 from osprotocol._runtime.call_sites import Call, called
+from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.accounting import check_before_value
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation, discard, hosting
@@ -558,3 +559,5 @@ async def execute(attempt: Attempt) -> Any:
     finally:
         if attempt._map_progress is not None:
             attempt._map_progress.flush_report()
+        if attempt.stragglers and attempt.root is not None and not attempt.unwinding:
+            await stragglers.wait_before_end(attempt, attempt.root)

@@ -17,6 +17,7 @@ from osprotocol._lifecycle.positions import after
 from osprotocol._lifecycle.spending import is_limited
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.arguments import MARK, titled, unpacked
+from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Withdrawn
 from osprotocol._runtime.core.driver import Wait
@@ -404,7 +405,7 @@ async def _in_thread(
 ) -> Any:
     """Run a synchronous function in a thread. If the wait is cancelled, its result is recorded late and not used."""
     attempt = call.attempt
-    is_abandoned = False
+    is_abandoned, is_cleanup = False, attempt.cancel_delivered
 
     def run() -> Any:
         if is_abandoned:
@@ -427,12 +428,19 @@ async def _in_thread(
 
     has_django = DJANGO in sys.modules
     future = attempt.loop.run_in_executor(attempt.worker.threads, run_and_release if has_django else run)
+    keeps_slot = attempt.state.line is not None and stragglers.has_concurrency_limit(attempt)
+    if keeps_slot:
+        attempt.limited_threads[future] = call.name, call.position
+        future.add_done_callback(attempt.limited_threads.pop)
     try:
         value = await asyncio.shield(future)
     except asyncio.CancelledError:
         is_abandoned = True
         attempt.worker.threads.abandon(future, attempt.id, call.name)
         future.add_done_callback(lambda done: _record_late(call, done, started_at))
+        is_stopped = call.branch.is_withdrawn or (attempt.cancel_delivered and not is_cleanup)  # else it timed out
+        if not attempt.unwinding and (keeps_slot or is_stopped):
+            stragglers.add_thread(attempt, call.position, call.name, future)
         raise
     return await released_async(variables, value) if isinstance(value, Coroutine) else value
 
