@@ -22,9 +22,10 @@ from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.accounting import check_suspended, open_records
 from osprotocol._runtime.core.agenda import Agenda
-from osprotocol._runtime.core.attention import other_definitions, stop_for, stop_for_damage
+from osprotocol._runtime.core.attention import stop_for, stop_for_damage, untried_codes
 from osprotocol._runtime.core.awaitables import hosting, not_awaited
 from osprotocol._runtime.core.branches import Branch, is_run_held
+from osprotocol._runtime.core.cleanup import warn_of_timers
 from osprotocol._runtime.core.driver import Drive, Wait
 from osprotocol._runtime.core.groups import cancel_foreign_await
 from osprotocol._runtime.core.map_progress import MapProgress
@@ -598,6 +599,7 @@ class Attempt:
             self._linger = None
         if self.unwinding or self.is_parked or not self.is_idle or not self.replay.is_over:
             return
+        warn_of_timers(self)
         is_ending = self.stopping or self.judging or self.timing_out or self.state.cancel != "none"
         if is_ending or self.pending_lookups or self._foreign or not self.worker.keep_warm(self):
             self.park_now()
@@ -656,10 +658,7 @@ class Attempt:
 
     def codes_elsewhere(self, *, for_input: bool = False) -> set[str]:
         """Return the code versions that other workers have for this run, except those that mismatched."""
-        found = self.read(other_definitions, self)
-        if for_input:
-            return {one.input_code for one in found} - self.replay.mismatched_codes - {self.workflow._input_code}
-        return {one.code for one in found} - self.replay.mismatched_codes
+        return self.read(untried_codes, self, for_input)
 
     def stop_for_mismatch(self, difference: Difference) -> None:
         """Stop the attempt because its code and its journal disagree."""

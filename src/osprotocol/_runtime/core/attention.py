@@ -10,7 +10,7 @@ from osprotocol._lifecycle.formats import tried_field
 from osprotocol._runtime.core.mismatch import INPUT, Difference
 from osprotocol._runtime.replay import MISMATCHED, NEAR_LIMIT
 from osprotocol._runtime.signals import Unwind
-from osprotocol._runtime.versions import Definition, definitions_elsewhere
+from osprotocol._runtime.versions import definitions_elsewhere
 from osprotocol._values.json import digest as digest_of
 from osprotocol._values.json import encode
 from osprotocol.errors import CorruptDatabaseError
@@ -20,12 +20,14 @@ if TYPE_CHECKING:
     from osprotocol._store.transaction import Transaction
 
 
-def other_definitions(attempt: Attempt) -> list[Definition]:
-    """Read the workflows with which other workers would execute a run."""
-    worker, reader = attempt.worker, attempt.worker.store.here
-    return definitions_elsewhere(
-        reader.rows("living_workers"), worker.key, attempt.state, reader.load, worker.clock.now()
-    )
+def untried_codes(attempt: Attempt, for_input: bool) -> set[str]:
+    """Read the code versions with which other workers would execute a run, and which have not mismatched."""
+    worker, reader, tried = attempt.worker, attempt.worker.store.here, attempt.replay.mismatched_codes
+    living = reader.rows("living_workers")
+    found = definitions_elsewhere(living, worker.key, attempt.state, reader.load, worker.clock.now())
+    if for_input:
+        return {one.input_code for one in found} - tried - {attempt.workflow._input_code}
+    return {one.code for one in found} - tried
 
 
 def stop_for(attempt: Attempt, difference: Difference) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import dis
 import gc
@@ -11,10 +12,14 @@ from collections.abc import Iterator
 from functools import lru_cache
 from itertools import takewhile
 from types import AsyncGeneratorType, CellType, CodeType, CoroutineType, FrameType, GeneratorType, MethodType
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from osprotocol._runtime.core.driver import Drive
+from osprotocol._runtime.core.foreign_awaits import await_location
 from osprotocol.context import Context
+
+if TYPE_CHECKING:
+    from osprotocol._runtime.core.attempt import Attempt
 
 _RUNTIME = os.path.dirname(os.path.dirname(__file__)) + os.sep
 _HOSTING = os.path.join(os.path.dirname(__file__), "hosting.py")
@@ -65,6 +70,27 @@ def has_cleanup(awaitable: Any) -> bool:
                 return True
             pending += _generators_of(holder, _WRAPPERS)
     return False
+
+
+def warn_of_timers(attempt: Attempt) -> None:
+    """Warn if the code of a run that is being parked waits inside `asyncio.timeout`, whose timer ends with it."""
+    coroutines: list[Any] = [code for branch, code in attempt.moved.items() if branch.group is None or branch.has_code]
+    for branch in attempt.moved:
+        coroutines += () if branch.hosted is None else (task.get_coro() for task in branch.hosted.tasks)
+    for coroutine in coroutines:
+        if any(_has_timer(*one) for one in _frames(coroutine)):
+            text = f"the asyncio timeout around the wait at {await_location(coroutine)} cannot wake a parked run"
+            attempt.worker.warn_once(attempt, f"{text}; use timeout= of the wait, or ctx.first with ctx.sleep")
+
+
+def _has_timer(holder: Any, frame: FrameType) -> bool:
+    if frame.f_code is asyncio.wait_for.__code__:
+        return frame.f_locals["timeout"] is not None
+    if frame.f_code.co_filename.startswith(_RUNTIME):
+        return False
+    held = (one.__self__ if type(one) is MethodType else one for one in gc.get_referents(holder))
+    timers = (one for one in held if type(one) is asyncio.Timeout and one.when() is not None)
+    return any(timers) and _cleanup_at(frame.f_code, frame.f_lasti).managers > 0
 
 
 def frames_of_branch() -> Iterator[FrameType]:
