@@ -100,6 +100,19 @@ async def test_it_continues_a_run_that_uses_nothing_new(old):
         assert await (await client.get(run.id)).result != __version__
 
 
+async def test_it_starts_a_run_in_the_callers_transaction(old):
+    async with only_old(old):
+        assert old.do("start in a transaction") is None
+
+
+async def test_it_leaves_a_run_that_has_drawn_a_uuid(old):
+    run = await parked(old, flows.drawing)
+    async with only_old(old) as client:
+        assert old.do("approve", run.id) is None
+        await assert_left(client, run.id)
+    assert await result_of(old, run.id) == run.waiting_on[0].prompt
+
+
 @pytest.mark.parametrize(("wait", "verb"), [("approval", "approve"), ("message", "send"), ("child", "approve")])
 async def test_it_stores_what_the_run_waits_for_and_leaves_the_run(old, wait, verb):
     run = await parked(old, flows.modern, wait)

@@ -4,10 +4,12 @@ import asyncio
 import json
 import sys
 
+import psycopg
+
 from osprotocol import OSProtocolError, connect
 from osprotocol.workflow import known_workflows
 
-from . import flows  # noqa: F401 - defines the workflows
+from . import flows
 
 
 async def main(url):
@@ -20,6 +22,10 @@ async def main(url):
                     known_workflows().clear()
                 case ["define"]:
                     known_workflows().update(workflows)
+                case ["start in a transaction"]:
+                    async with await psycopg.AsyncConnection.connect(url.partition("?")[0]) as connection:
+                        run = await flows.plain.with_options(connection=connection).start(False)
+                    await run.result
                 case [verb, run_id, *arguments]:
                     try:
                         await getattr(await client.get(run_id), verb)(*arguments)

@@ -41,6 +41,13 @@ async def modern(ctx: Context, wait: str) -> str:
     return await ctx.step(release)
 
 
+@workflow(name="rolling.drawing")
+async def drawing(ctx: Context) -> str:
+    drawn = ctx.uuid()
+    await ctx.wait_for_approval(str(drawn))
+    return str(drawn)
+
+
 @workflow(name="rolling.parent", retry=Retry(attempts=1, delay_ms=1))
 async def parent(ctx: Context) -> list[str]:
     try:
