@@ -119,9 +119,15 @@ class Numbering:
 
     @property
     def is_replaying(self) -> bool:
-        """Whether the journal has undelivered outcomes, or unfinished operations here not yet called again."""
+        """Whether the journal has undelivered outcomes, or operations here or after this code not yet called again."""
         replay = self._attempt.replay
-        return not replay.is_over or any(position.startswith(f"{self._position}.") for position in replay.unclaimed)
+        is_ahead = not replay.is_over or self._was_passed
+        return is_ahead or any(position.startswith(f"{self._position}.") for position in replay.unclaimed)
+
+    @property
+    def _was_passed(self) -> bool:
+        branch, dot, number = (host_of(self._position) or self._position).rpartition(".")
+        return self._attempt.replay.has_passed(f"{branch}{dot}{int(number) + 1}")
 
     @property
     def has_old_steps(self) -> bool:
@@ -129,10 +135,8 @@ class Numbering:
 
         Also if that code has ended without any step: calls that are steps today were none then.
         """
-        outermost, replay = host_of(self._position) or self._position, self._attempt.replay
-        branch, dot, number = outermost.rpartition(".")
-        is_old = replay.old_hosts.get(outermost)
-        return replay.has_passed(f"{branch}{dot}{int(number) + 1}") if is_old is None else is_old
+        is_old = self._attempt.replay.old_hosts.get(host_of(self._position) or self._position)
+        return self._was_passed if is_old is None else is_old
 
     def _prefix(self, name: str, arguments: Any, subject: Subject) -> tuple[str, Callable[[], str] | None]:
         identity, replay = self._arguments(name, arguments), self._attempt.replay
