@@ -442,3 +442,19 @@ async def test_a_call_with_an_equal_value_that_prints_differently_is_another_one
         return await getattr(ctx, way)(called, final)
 
     assert await outcome(body) == str(final)
+
+
+async def test_a_renamed_function_that_keeps_the_name_of_its_step_is_reused():
+    def charge():
+        return transfer("b")
+
+    @step(name="charge")
+    def charge_card():
+        return transfer("b")
+
+    flow = workflow(name="values.retries.renamed", version="1")(behind_a_failure(lambda n: (steps[n],)))
+    steps = {1: charge, 2: charge_card}
+    async with testing.connect():
+        await (run := await flow.start()).wait()
+        WORLD.down.clear()
+        assert (await (await run.retry()).result, WORLD.paid) == ("b", ["b", "a"])

@@ -13,7 +13,9 @@ from functools import cached_property
 from hashlib import sha256
 from operator import eq
 from typing import TYPE_CHECKING, Any, NamedTuple
+from zlib import crc32
 
+from osprotocol._definition.callables import origin_of
 from osprotocol._definition.lambdas import lambdas_in
 from osprotocol._runtime.arguments import MARK, WHOLE, Arguments
 from osprotocol._runtime.core.awaitables import hosting
@@ -181,6 +183,7 @@ class Identity:
             return Likeness.CHANGED if is_in_doubt else Likeness.OTHER
         if MARK not in recorded:
             return self._likeness_to_old(recorded, in_place)
+        stored = stored if self._has_code_of(record) else self._after_rename(stored)
         equal = [one for one in (self, *self.variants) if recorded.startswith(one.arguments.digest)]
         closest = max(equal or (self, *self.variants), key=lambda one: sum(map(eq, one._digests, stored)))
         own = closest._digests
@@ -188,6 +191,13 @@ class Identity:
         is_seen = not closest.surroundings.is_private_cut and any(one.is_visible for one in (self, *self.variants))
         likeness = closest._compare(record, stored._replace(**excused), in_place, is_seen and stored == own)
         return likeness if stored._replace(**excused) == stored else min(likeness, Likeness.CHANGED)
+
+    def _after_rename(self, stored: _Digests) -> _Digests:
+        """Return digests with today's name of the function, if it had the name that its step has kept."""
+        definition = self._definition
+        former = f"{origin_of(definition.function)[0].rpartition('.')[0]}.{definition.options.name}"
+        old, new = f"{crc32(former.encode()):08x}", definition.origin.partition("/")[0]
+        return stored._replace(kinds=new + stored.kinds[len(old) :]) if new and stored.kinds.startswith(old) else stored
 
     def _unproven(self, closest: Identity, stored: _Digests, record: Recorded) -> set[str]:
         """Return the digests that may differ only because Python or a library has another version."""
