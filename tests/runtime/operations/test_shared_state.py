@@ -27,6 +27,7 @@ from pydantic import BaseModel, PrivateAttr
 from osprotocol import Retry, current_context, testing, workflow
 from osprotocol._values.patches import PatchReader, PatchWriter
 from osprotocol._values.snapshots import Snapshot
+from osprotocol.agents._closures import ClosedOver
 from osprotocol.agents._hosted import about, as_first_seen, as_step
 from osprotocol.errors import RunFailedError
 
@@ -516,3 +517,13 @@ async def test_real_clients_in_an_object_of_an_installed_class_are_left_alone(sh
 
     (cart,), logs = await replayed(lambda deps: tool(deps, use), make, strict=True)
     assert (dict(cart.client[0].cookies), logs) == ({}, [])
+
+
+async def test_the_closure_of_a_callback_from_an_installed_package_is_replayed(shop):
+    exec("def adding(prices):\n async def add(): prices.append(40)\n return add", vars(shop))
+
+    async def code(prices):
+        closed = ClosedOver(add := shop.adding(prices))
+        await as_step("add", None, lambda: closed.watch(add), shared=closed.shared)
+
+    assert await replayed(code, list) == ([40], [])
