@@ -146,6 +146,7 @@ async def outlast_threads(attempt: Attempt) -> None:
     for ended, (name, position) in attempt.limited_threads.items():
         if position not in known:
             add_thread(attempt, position, name, ended)
+    attempt.out.send(c.PassTimeout(attempt.epoch))  # or its timer would stay due
     root = None if attempt.root is None else attempt.root.task
     while attempt.limited_threads and root is not None and not root.done():
         await asyncio.wait((*attempt.limited_threads, root), return_when=asyncio.FIRST_COMPLETED)
