@@ -56,11 +56,14 @@ class Patch:
             self._first = line
             for prefix in (branch.prefix, None):
                 self._answers[prefix].append(answer)
-        elif (earlier := self._unread(line, branch)) != {answer} and not is_recorded:
+        elif (earlier := self._unread(line, branch)) != {answer}:
+            declined = position, f"osprotocol declined {self._name}"  # the next iteration may take it at this position
+            if is_recorded and declined not in replay.patches:
+                return True  # as a release up to 0.2.0 has answered
             if True in earlier:
                 self._stop(attempt, position, first, line)
-            answer = False
-            attempt.out.require_format(STABLE_REPLAY)
+            take_own_patch(attempt, *declined)
+            return False
         if answer and not is_recorded:
             replay.note_patch(position, self._name)
             attempt.out.record(c.Entry(PATCH, position, self._name), critical=False)  # lost only with all later records
