@@ -64,7 +64,12 @@ def check_suspended(attempt: Attempt) -> None:
     branches = attempt.branches.values()
     may_continue = any(one.is_foreign or (one.hosted is not None and one.hosted.may_continue) for one in branches)
     with suppress(Unwind):  # the store has failed
-        if _is_passed(attempt, missing.position) or not (may_continue or renumber(attempt, missing)):
+        if not _is_passed(attempt, missing.position) and (may_continue or renumber(attempt, missing)):
+            return
+        if attempt.replay.is_over and attempt.state.cancel == "cancelling" and not attempt.cancel_delivered:
+            attempt.replay.unclaimed.clear()  # the cancel has ended them, and the cleanup still has to run
+            attempt.pump()
+        else:
             stop_if_unclaimed(attempt, _WAITS)
 
 

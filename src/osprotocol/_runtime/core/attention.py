@@ -11,6 +11,7 @@ from osprotocol._runtime.core.mismatch import INPUT, Difference
 from osprotocol._runtime.replay import MISMATCHED, NEAR_LIMIT
 from osprotocol._runtime.signals import Unwind
 from osprotocol._runtime.versions import definitions_elsewhere
+from osprotocol._store.transaction import LogRow
 from osprotocol._values.json import digest as digest_of
 from osprotocol._values.json import encode
 from osprotocol.errors import CorruptDatabaseError
@@ -46,6 +47,10 @@ def stop_for(attempt: Attempt, difference: Difference) -> None:
         found = definitions_elsewhere(workers, worker.key, state, transaction.state_if_any, transaction.now)
         others = {one.input_code if for_input else one.code for one in found} - tried
         if not others and not difference.may_replace:
+            if state.cancel == "cancelling":  # it can ask nobody
+                text = f"the cleanup was skipped, because the code does not match the journal. {difference.text}"
+                transaction.log(LogRow(key, transaction.now, "warning", text, state.attempt, None, None))
+                return transaction.apply(key, c.EndCancelled(attempt.epoch))
             payload = encode({**difference.payload, tried_field(state.format): sorted(tried)})
             return _open_attention_request(transaction, attempt, difference.prompt, payload)
         decision = transaction.apply(key, c.Yield(attempt.epoch, attempt.seen, release=True, runnable=True))

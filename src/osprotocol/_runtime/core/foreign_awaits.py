@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import types
 import warnings
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._runtime.failures import is_users
@@ -54,9 +54,17 @@ def awaits_other_tasks(task: asyncio.Task[Any]) -> bool:
     awaited = getattr(task, "_fut_waiter", None)
     if awaited is None or awaited.done():
         return False
-    if all(isinstance(one, asyncio.Task) for one in getattr(awaited, "_children", (awaited,))):
+    if _are_tasks(getattr(awaited, "_children", (awaited,))):
         return True
-    return any(one.f_code is asyncio.TaskGroup.__aexit__.__code__ for one in _frames(task.get_coro()))
+    return any(
+        one.f_code is asyncio.TaskGroup.__aexit__.__code__
+        or (one.f_code is asyncio.wait.__code__ and one.f_locals["timeout"] is None and _are_tasks(one.f_locals["fs"]))
+        for one in _frames(task.get_coro())
+    )
+
+
+def _are_tasks(futures: Iterable[object]) -> bool:
+    return all(isinstance(one, asyncio.Task) for one in futures)
 
 
 def _is_starting_a_run(coroutine: Any) -> bool:
