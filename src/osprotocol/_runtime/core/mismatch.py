@@ -92,10 +92,6 @@ class OperationCall:
         """The operation in words."""
         return describe(self.kind, self.name)
 
-    def mark(self) -> str | None:
-        """Return the digest for the journal."""
-        return self.digest
-
     def differing(self, recorded: Recorded) -> dict[str, Any] | None:
         """Return the arguments that differ from the recorded ones; None if none does."""
         return None

@@ -129,13 +129,12 @@ class _RequestCall(OperationCall):
         return rules in ("", arguments_digest(self.rules, {})) and super().can_reuse(offered)
 
     def may_replace(self, tentative: Recorded) -> bool:
-        """An answered request is replaced only by one that asks again, so that its answer is not simply dropped."""
-        outcome = self.attempt.replay.closed_as(tentative)
-        if outcome in (None, "cancelled", "expired"):
+        """A question may be asked anew. A wait for another message, or an input for a rejection, would drop it."""
+        if tentative.kind != "request":
             return True
         if "message" in (tentative.name, self.name):
             return tentative.name == self.name and self._has_text_of(tentative)
-        return tentative.name == self.name or outcome != "rejected"
+        return tentative.name == self.name or self.attempt.replay.closed_as(tentative) != "rejected"
 
     def _has_text_of(self, recorded: Recorded) -> bool:
         return self.arguments.differing((recorded.digest or "").partition(".")[0]) is None
@@ -368,6 +367,10 @@ class _MessageCall(_InputCall):
         if parts is not None and parts.keys() == {"payload"} and recorded.completed is not None:
             return None if self.text[1] == state.root_of_keys != state.seed else parts
         return parts
+
+    def can_reuse(self, offered: Recorded) -> bool:
+        """A message is not sent again, so it counts under another timeout or type too."""
+        return super().can_reuse(offered) if offered.failure else self.differing(offered) is None
 
     def command(self, key: int) -> c.OpenRequest:
         name, topic = self.text[0], topic_of(*self.text)

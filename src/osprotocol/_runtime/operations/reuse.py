@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
-from osprotocol._lifecycle.positions import host_of
+from osprotocol._lifecycle.positions import host_of, is_beside, parts
 from osprotocol._runtime.core.mismatch import SHOWN_CHARACTERS
 from osprotocol._runtime.operations.identity import Identity, Likeness
 from osprotocol._runtime.operations.large import fetched_event
@@ -117,16 +117,36 @@ async def take_reusable(attempt: Attempt, branch: Branch, position: str, call: O
     await attempt.pass_boundary(branch, durable=False)
     if call.kind == "request" and host_of(position) in attempt.replay.diverged:
         return None  # the step that it approved would be executed a second time
-    found = attempt.replay.reusable.take(position, call.kind, call.name, call.mark(), call.can_reuse)
+    found = _take_moved_answer(attempt, position, call) if call.kind == "request" else None
+    found = found or attempt.replay.reusable.take(position, call.kind, call.name, call.digest, call.can_reuse)
     if found is None and call.has_unstable_digest():
         named = attempt.replay.reusable.with_name(call.kind, call.name)
         if (found := next(filter(call.can_reuse, named), None)) is not None:
             attempt.replay.reusable.remove(found)
     if found is not None:
-        if found.kind == "request" and found.position != position:
-            attempt.out.require_format(STABLE_REPLAY)
         await record_reused(attempt, branch, position, found)
     return found
+
+
+def _take_moved_answer(attempt: Attempt, position: str, call: OperationCall) -> Recorded | None:
+    """Take the oldest message or answer for the same request in the same branch, if its position has changed."""
+    replay, branches = attempt.replay, parts(position)[1::2]
+    requests = replay.reusable.with_name(call.kind, call.name)
+    found = next((one for one in requests if parts(one.position)[1::2] == branches and call.can_reuse(one)), None)
+    if found is None or found.position == position or not (call.name == "message" or _is_next(replay, found)):
+        return None
+    attempt.out.require_format(STABLE_REPLAY)
+    replay.reusable.remove(found)
+    return found
+
+
+def _is_next(replay: Replay, answer: Recorded) -> bool:
+    """Return whether the code has repeated the calls that led to an answer. If not, it may be about something else."""
+    since, until = parts(replay.reusable.last_taken), parts(answer.position)
+    since = since if since < until and not is_beside(replay.reusable.last_taken, answer.position) else ()
+    skipped = (one.position for one in (*replay.reusable, *replay.undone) if one.kind in ("step", "child"))
+    is_skipped = any(since < parts(at) < until and not is_beside(at, answer.position) for at in skipped)
+    return not (is_skipped or host_of(answer.position))
 
 
 def note_divergence(replay: Replay, position: str) -> None:
