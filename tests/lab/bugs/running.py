@@ -30,7 +30,7 @@ BUGS = (
     Bug(
         "a branch that the journal knows waits for a place",
         "a partly failed map with max_concurrency can never be retried",
-        _BODY,
+        "_runtime/operations/fan_out.py",
         'if max_concurrency is not None and f"{position}.{number + 1}.1" not in recorded:',
         "if max_concurrency is not None:",
         Node(_SENTENCE.format("a_partly_failed_map_can_be_retried", "parking")),

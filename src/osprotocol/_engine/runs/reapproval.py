@@ -11,7 +11,8 @@ from osprotocol._lifecycle.eligibility import VoterSlot, voter_slot_of
 from osprotocol._lifecycle.positions import behind
 from osprotocol._lifecycle.rules import parse_rules, text_of
 from osprotocol._lifecycle.state import RequestState, RunState
-from osprotocol._runtime.replay import Recorded, Replay
+from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay import Replay
 from osprotocol._store.directory import eligibility_of
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode

@@ -10,7 +10,8 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import with_starters
 from osprotocol._lifecycle.spending import continued
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._runtime.replay import ACCEPTED, CANCEL, KEY, LATE, PATCH, RUN, Recorded, Replay, read_journal
+from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay import ACCEPTED, CANCEL, KEY, LATE, PATCH, RUN, Replay, read_journal
 from osprotocol._store import messages
 from osprotocol._store.reader import last_successor
 from osprotocol._store.transaction import Change, Transaction

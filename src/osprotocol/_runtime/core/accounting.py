@@ -13,7 +13,8 @@ from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.positions import after, behind, furthest, groups_around, host_of, is_past
 from osprotocol._runtime.core.mismatch import Difference
 from osprotocol._runtime.core.renumbering import renumber
-from osprotocol._runtime.replay import Recorded, Replay
+from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay import Replay
 from osprotocol._runtime.signals import Unwind
 
 if TYPE_CHECKING:

@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING
 from osprotocol._lifecycle.positions import groups_around
 from osprotocol._runtime.core.patches import take_own_patch
 from osprotocol._runtime.marks import SEPARATOR, short_digest
-from osprotocol._runtime.replay import COUNTED_DRAWS, Recorded
+from osprotocol._runtime.records import Recorded
+from osprotocol._runtime.replay import COUNTED_DRAWS
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from osprotocol._runtime.failures import text_of
-from osprotocol._runtime.replay import Recorded, describe
+from osprotocol._runtime.records import Recorded, describe
 from osprotocol._runtime.signals import Unwind
 from osprotocol._values.json import encode
 from osprotocol._values.large import large_value_in, needs_loading, with_loaded_value

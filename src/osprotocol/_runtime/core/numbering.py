@@ -22,7 +22,7 @@ from osprotocol.workflow import Workflow, step_definition
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.replay import Recorded
+    from osprotocol._runtime.records import Recorded
 
 _NUMBER_BYTES = 5
 _IDENTIFYING = {

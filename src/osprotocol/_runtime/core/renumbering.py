@@ -15,7 +15,8 @@ from osprotocol._runtime.core.patches import take_own_patch
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.mismatch import OperationCall
-    from osprotocol._runtime.replay import Recorded, Replay
+    from osprotocol._runtime.records import Recorded
+    from osprotocol._runtime.replay import Replay
 
 _SWAP = "osprotocol swap "
 """Begins the name of the patch. Its number among the swaps and the other position follow."""

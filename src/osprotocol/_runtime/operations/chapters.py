@@ -13,7 +13,7 @@ from osprotocol._values.json import decode
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.branches import Branch
-    from osprotocol._runtime.replay import Recorded
+    from osprotocol._runtime.records import Recorded
     from osprotocol._store.transaction import Transaction
 
 _NAME = "continue_with"

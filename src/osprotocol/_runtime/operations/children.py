@@ -27,7 +27,7 @@ from osprotocol._runtime.operations.doubts import ask_before_start
 from osprotocol._runtime.operations.large import fetch, fetched
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.reuse import take_reusable
-from osprotocol._runtime.replay import Recorded, is_decided
+from osprotocol._runtime.records import Recorded, is_decided
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store.interface import Store
 from osprotocol._store.reader import last_successor, read_input

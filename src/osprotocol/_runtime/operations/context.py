@@ -3,12 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import traceback
-from collections import deque
 from collections.abc import Callable, Coroutine, Iterable, Sequence
-from contextvars import copy_context
 from datetime import datetime, timedelta
-from functools import partial
 from itertools import islice
 from typing import Any
 from uuid import UUID
@@ -25,21 +21,20 @@ from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.accounting import check_before_value
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.awaitables import ContextOperation, discard, hosting
-from osprotocol._runtime.core.branches import BESIDE, Branch, causes_of
+from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.draws import Draws
 from osprotocol._runtime.core.driver import Wait
-from osprotocol._runtime.core.groups import BranchGroup, stop
+from osprotocol._runtime.core.groups import BranchGroup
 from osprotocol._runtime.core.hosting import host
-from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.mismatch import OperationCall, check_recorded
-from osprotocol._runtime.core.pacing import FEW
 from osprotocol._runtime.core.patches import Patch
 from osprotocol._runtime.core.running_steps import executing_attempt
 from osprotocol._runtime.core.spans import enter_run
-from osprotocol._runtime.failures import is_users, summary_of
+from osprotocol._runtime.failures import is_users
 from osprotocol._runtime.operations.chapters import end_chapter
 from osprotocol._runtime.operations.children import run_child
 from osprotocol._runtime.operations.doubts import warn_of_new_id
+from osprotocol._runtime.operations.fan_out import check_size, run_group
 from osprotocol._runtime.operations.large import fetched
 from osprotocol._runtime.operations.partial import check_finished
 from osprotocol._runtime.operations.requests import ask_approval, ask_input, ask_message
@@ -48,17 +43,15 @@ from osprotocol._runtime.operations.run_input import load_input
 from osprotocol._runtime.operations.set_order import journal_order
 from osprotocol._runtime.operations.starts import start_run
 from osprotocol._runtime.operations.steps import execute_step
-from osprotocol._runtime.signals import BranchStopped, ChapterEnded, Unwind
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded
 from osprotocol.context import Context
-from osprotocol.errors import InvalidOptionError, LimitExceededError, WrongTaskError
+from osprotocol.errors import InvalidOptionError, WrongTaskError
 from osprotocol.protocol._options import duration_ms, given_span
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.workflow import OwnCode, Workflow, running
 
 _US_PER_MS = 1_000
-_WITH_CODE = ("ctx.first", "ctx.gather", "ctx.host")
 
 
 class EmbeddedContext(Context):
@@ -146,9 +139,8 @@ class EmbeddedContext(Context):
             for operation in operations:
                 if not asyncio.iscoroutine(operation):
                     raise WrongTaskError(f"ctx.gather with a {type(operation).__name__} that is not a coroutine")
-            return tuple(
-                await self._run_group(branch, len(operations), operations.__getitem__, None, return_exceptions)
-            )
+            group = BranchGroup(len(operations), not return_exceptions)
+            return tuple(await run_group(attempt, branch, group, operations.__getitem__, None))
         finally:
             discard(operations)  # a run that unwinds does not start the rest
 
@@ -160,11 +152,9 @@ class EmbeddedContext(Context):
         try:
             if not all(map(asyncio.iscoroutine, operations)) or not operations:
                 raise InvalidOptionError("ctx.first", "needs one or more operations, such as ctx.sleep(60)")
-            await self._execute(branch, group, operations.__getitem__, None)
+            await run_group(attempt, branch, group, operations.__getitem__, None)
         finally:
             discard(operations)
-        if group.failure is not None:
-            raise group.failure
         assert group.winner is not None
         return group.winner, group.outcomes[group.winner]
 
@@ -196,7 +186,7 @@ class EmbeddedContext(Context):
             raise InvalidOptionError("ctx.map max_concurrency", f"must be at least 1, not {max_concurrency}")
 
         values = list(islice(items, _limits.BRANCHES_PER_GATHER + 1))  # the iterable may be infinite
-        _check_size(len(items) if isinstance(items, list | tuple | set | frozenset) else len(values))
+        check_size(len(items) if isinstance(items, list | tuple | set | frozenset) else len(values))
         order: Sequence[int] = range(len(values))
         if isinstance(items, set | frozenset):
             order = journal_order(attempt, f"{branch.prefix}{branch.count + 1}", fn, values)
@@ -207,151 +197,13 @@ class EmbeddedContext(Context):
 
         attempt.map_progress.begin(len(values))
         try:
-            outcomes = await self._run_group(
-                branch, len(values), make, max_concurrency, return_exceptions or finish, attempt.map_progress
-            )
+            group = BranchGroup(len(values), not (return_exceptions or finish), attempt.map_progress)
+            outcomes = await run_group(attempt, branch, group, make, max_concurrency)
         finally:
             attempt.map_progress.end()
         if isinstance(order, list):
             outcomes = [outcomes[number] for number in sorted(range(len(order)), key=order.__getitem__)]
         return check_finished(attempt.id, values, outcomes) if finish else outcomes
-
-    async def _run_group(
-        self,
-        branch: Branch,
-        size: int,
-        make: Callable[[int], Coroutine[Any, Any, Any]],
-        max_concurrency: int | None,
-        return_exceptions: bool,
-        map_progress: MapProgress | None = None,
-    ) -> list[Any]:
-        group = BranchGroup(size, not return_exceptions, map_progress)
-        await self._execute(branch, group, make, max_concurrency)
-        if group.failure is not None:
-            raise group.failure
-        return group.outcomes
-
-    async def _execute(
-        self,
-        branch: Branch,
-        group: BranchGroup,
-        make: Callable[[int], Coroutine[Any, Any, Any]],
-        max_concurrency: int | None,
-    ) -> None:
-        """Start a branch for each operation of a group, and wait until all have ended."""
-        attempt, size = self._attempt, group.left
-        _check_size(size)
-        position = group.position = branch.next_position()
-        if branch.is_stopped and branch.may_clean_up and branch.has_code:
-            raise BranchStopped
-        waiting: deque[int] = deque()
-        slots = max_concurrency or size
-
-        def spawn(number: int) -> None:
-            coroutine = self._run_branch(group, number, make, begin_next)
-            group.branches.append(attempt.spawn(coroutine, f"{position}.{number + 1}.", branch, group))
-
-        def begin(numbers: list[int], *, is_replayed: bool = False) -> None:
-            if attempt.pacer is not None or (is_replayed and len(numbers) > FEW):
-                run = copy_context().run
-                attempt.pace(partial(run, spawn, number) for number in numbers)
-            else:
-                for number in numbers:
-                    spawn(number)
-
-        def begin_next() -> None:
-            if group.is_stopped or group.is_closed or attempt.unwinding:
-                group.left -= len(waiting)
-                waiting.clear()
-            if waiting:
-                begin([waiting.popleft() for _ in range(min(len(waiting), len(waiting) - group.left + slots))])
-
-        recorded, first = attempt.replay.recorded, []
-        for number in range(size):
-            # A branch that is in the journal has already started: it needs no slot, even if the limit is now lower.
-            if max_concurrency is not None and f"{position}.{number + 1}.1" not in recorded:
-                waiting.append(number)
-            else:
-                first.append(number)
-        begin(first, is_replayed=not attempt.replay.is_over or f"{position}.1.1" in recorded)
-        begin_next()
-        try:
-            if group.left:
-                await self._join(branch, group)
-        finally:
-            # No more start. Break both reference cycles, so that the outcomes are freed once the code drops them.
-            group.branches.clear()
-            waiting.clear()
-            begin = None  # type: ignore[assignment]
-            if attempt.draws is not None:
-                attempt.draws.join(position)
-        if group.is_interrupted and not group.is_stopped and branch.is_stopped and branch.may_clean_up:
-            raise BranchStopped
-
-    async def _run_branch(
-        self,
-        group: BranchGroup,
-        number: int,
-        make: Callable[[int], Coroutine[Any, Any, Any]],
-        begin_next: Callable[[], None],
-    ) -> None:
-        attempt = self._attempt
-        branch = attempt.branch_here()
-        assert branch is not None
-        try:
-            if attempt.unwinding:
-                raise Unwind
-            operation = make(number)
-            if not isinstance(operation, ContextOperation) or operation.name_and_arguments[0] in _WITH_CODE:
-                group.has_code = len(group.outcomes) > 1
-            if hosting.get() is not None and not isinstance(operation, ContextOperation):
-                operation = self.host(operation)  # it may create its own tasks, like the hosted code around it
-            branch.has_code = type(operation) is not ContextOperation
-            group.outcomes[number] = await operation
-            if group.is_race and not group.is_stopped:
-                group.winner = number
-                stop(attempt, group)
-        except (BranchStopped, Unwind) as signal:
-            group.is_interrupted = True
-            # Release the operations that the code called and never awaited now, while that is not a misuse.
-            traceback.clear_frames(signal.__traceback__)
-            signal.__traceback__ = None  # breaks a cycle: its frames refer to the wait that refers to it
-        except (Exception, asyncio.CancelledError, ChapterEnded) as error:  # noqa: BLE001 - the user's code may raise anything
-            group.outcomes[number] = error
-            stops = isinstance(error, ChapterEnded) or (group.stops and not isinstance(error, asyncio.CancelledError))
-            if stops and not group.is_stopped:
-                group.failure = error
-                stop(attempt, group)
-            elif branch.is_cleaning_up or (branch.has_code and group.is_stopped):
-                _note_stopped_by(attempt, branch, error)
-        finally:
-            group.left -= 1
-            if group.map_progress is not None:
-                group.map_progress.count()
-            begin_next()
-            if group.left == 0 and group.wait is not None:
-                if attempt.pacer is None:
-                    attempt.resolve(group.wait)
-                else:  # after the branches that are already queued to start
-                    attempt.pace([partial(attempt.resolve, group.wait)])
-
-    async def _join(self, branch: Branch, group: BranchGroup) -> None:
-        attempt = self._attempt
-        cancelled: BaseException | None = None
-        while group.left:
-            group.wait = Wait(loop=attempt.loop)
-            branch.is_joining = True
-            try:
-                await attempt.wait_on(branch, group.wait)
-            except asyncio.CancelledError as error:
-                cancelled = error
-                group.is_closed = True
-                for other in group.branches:
-                    attempt.cancel_branch(other)
-            finally:
-                branch.is_joining = False
-        if cancelled is not None:
-            raise cancelled
 
     # ----------------------------------------------------------- hosted code
 
@@ -517,27 +369,10 @@ def recorded_value(attempt: Attempt, position: str, name: str, make: Callable[[]
     return value
 
 
-def _note_stopped_by(attempt: Attempt, branch: Branch, error: BaseException) -> None:
-    """Handle the error with which the code of a stopped branch ends. Its group does not raise it."""
-    group = branch.group
-    group.is_interrupted = True
-    traceback.clear_frames(error.__traceback__)  # as for `BranchStopped`
-    if group.failure is not None and not group.is_race:
-        vars(group.failure).setdefault(BESIDE, []).extend(causes_of(error, {id(group.failure)}))
-    if branch.is_cleaning_up and isinstance(error, Exception):
-        attempt.worker.warn_once(attempt, f"the cleanup of a stopped branch failed: {summary_of(error)}")
-
-
 def _time_left(timeout: float | timedelta | None, call: str) -> float | timedelta | None:
     """Return the timeout of a wait. One that was computed from a deadline in the past is as short as possible."""
     shortest = timedelta(milliseconds=1)
     return shortest if timeout is not None and given_span(timeout, f"{call}.timeout") < shortest else timeout
-
-
-def _check_size(size: int) -> None:
-    limit = _limits.BRANCHES_PER_GATHER
-    if size > limit:
-        raise LimitExceededError("branches of ctx.gather or ctx.map", size, "BRANCHES_PER_GATHER", limit)
 
 
 async def execute(attempt: Attempt) -> Any:

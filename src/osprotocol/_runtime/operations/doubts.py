@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.branches import Branch
     from osprotocol._runtime.core.mismatch import OperationCall
-    from osprotocol._runtime.replay import Recorded
+    from osprotocol._runtime.records import Recorded
     from osprotocol._values.codec import Codec
 
 _SHIFTED = "its arguments may differ only because ctx.uuid(), ctx.random() or ctx.now() give other values in this retry"

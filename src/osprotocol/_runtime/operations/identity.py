@@ -25,7 +25,7 @@ from osprotocol._values.kinds import kind_of
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.replay import Recorded
+    from osprotocol._runtime.records import Recorded
     from osprotocol.workflow import StepDefinition
 
 _DIGEST_CHARACTERS = 12

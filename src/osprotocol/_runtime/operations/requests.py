@@ -41,7 +41,8 @@ from osprotocol._runtime.operations import first_release
 from osprotocol._runtime.operations.chapters import reuse_request, take_carried
 from osprotocol._runtime.operations.large import fetch, fetched
 from osprotocol._runtime.operations.reuse import take_reusable
-from osprotocol._runtime.replay import RUN, Recorded, describe
+from osprotocol._runtime.records import Recorded, describe
+from osprotocol._runtime.replay import RUN
 from osprotocol._runtime.signals import BranchStopped
 from osprotocol._store import messages
 from osprotocol._store.transaction import Operation

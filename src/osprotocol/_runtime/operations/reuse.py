@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.branches import Branch
     from osprotocol._runtime.core.mismatch import OperationCall
-    from osprotocol._runtime.replay import Recorded, Replay, ReusableRecords
+    from osprotocol._runtime.records import Recorded, ReusableRecords
+    from osprotocol._runtime.replay import Replay
 
 
 class Match(NamedTuple):

@@ -18,7 +18,7 @@ from osprotocol.workflow import Workflow, step_definition
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._runtime.replay import Recorded
+    from osprotocol._runtime.records import Recorded
 
 
 class _Item(NamedTuple):

@@ -29,7 +29,7 @@ from osprotocol.workflow import Workflow
 
 if TYPE_CHECKING:
     from osprotocol._lifecycle.state import Event
-    from osprotocol._runtime.replay import Recorded
+    from osprotocol._runtime.records import Recorded
     from osprotocol._store.transaction import Operation, Transaction
 
 _KEY_MARK = "/"

@@ -14,7 +14,7 @@ from osprotocol._runtime.core.mismatch import OperationCall
 from osprotocol._runtime.operations.identity import Identity, identify
 from osprotocol._runtime.operations.reuse import find_undone
 from osprotocol._runtime.operations.single_use import Bookmarks
-from osprotocol._runtime.replay import Recorded
+from osprotocol._runtime.records import Recorded
 from osprotocol._values.copies import Copier
 from osprotocol._values.json import digest as digest_of
 from osprotocol._values.large import expanded

@@ -53,8 +53,9 @@ from osprotocol._runtime.operations.single_use import (
 from osprotocol._runtime.operations.step_call import StepCall, copied
 from osprotocol._runtime.operations.step_failures import failure_of, record_of_failure
 from osprotocol._runtime.operations.transactional import has_receipt_key, with_receipt
+from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.redacted_errors import redacted_copy
-from osprotocol._runtime.replay import KEY, Recorded
+from osprotocol._runtime.replay import KEY
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._tasks import within
 from osprotocol._values.json import decode, encode
