@@ -275,3 +275,24 @@ async def only_force_frees_the_slot_of_a_thread(h):
         assert h.ledger == ["begin"]
         await first.cancel(graceful=False)
         await h.result(second)
+
+
+@scenario(2)
+async def code_continues_after_a_hosted_child_run_was_withdrawn(h):
+    """The code after ctx.host continues once a child run has ended that the hosted code left behind."""
+
+    @h.workflow
+    async def child(ctx):
+        await ctx.wait_for_message("never")
+
+    async def tasks(ctx):
+        running = asyncio.ensure_future(ctx.run(child))
+        await ctx.step(h.note, "first")
+        running.cancel()
+
+    @h.workflow
+    async def flow(ctx):
+        await ctx.host(tasks(ctx))
+        return await ctx.step(h.note, "next")
+
+    assert await h.result(await h.start(flow)) == "next"

@@ -269,3 +269,40 @@ async def a_cancel_says_that_a_mismatch_has_prevented_the_cleanup(h):
     await execution.cancel()
     assert await h.status(execution) == "cancelled"
     assert any("the cleanup was skipped" in line for line in await h.log(execution))
+
+
+@scenario(2, CRASH)
+async def new_code_does_not_take_a_race_from_its_message(h):
+    """A run stops if new code lets another branch win a race that a message has won."""
+
+    async def before(ctx):
+        await ctx.first(ctx.wait_for_message("payment"), ctx.sleep(60))
+        await ctx.wait_for_approval("Ship?")
+
+    async def at_once(): ...
+
+    async def after(ctx):
+        await ctx.first(ctx.wait_for_message("payment"), at_once())
+        await ctx.wait_for_approval("Ship?")
+
+    execution = await h.start(h.define(before))
+    await execution.send("payment")
+    await h.settle()
+    execution = await h.redeploy(execution, after)
+    await execution.approve()
+    assert await _asks(h, execution) == ["attention"]
+
+
+@scenario(2, CRASH)
+async def an_approval_can_replace_an_answered_input(h):
+    """New code that has an approval in the place of an input asks for it."""
+
+    async def before(ctx):
+        await ctx.wait_for_input("How many?", int)
+
+    async def after(ctx):
+        await ctx.wait_for_approval("Ship?")
+
+    execution = await _deployed(h, before, after)
+    await execution.respond(1)
+    assert await _asks(h, execution) == ["approval"]

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from osprotocol._lifecycle.formats import FIRST_FORMAT
 from osprotocol._lifecycle.positions import after, behind, furthest, groups_around, host_of, is_past
 from osprotocol._runtime.core.mismatch import Difference
+from osprotocol._runtime.core.patches import take_own_patch
 from osprotocol._runtime.core.renumbering import renumber
 from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.replay import Replay
@@ -20,6 +21,7 @@ from osprotocol._runtime.signals import Unwind
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
 
+_UNREAD = "osprotocol unread"
 _WAITS = "it is waiting for something else"
 
 
@@ -94,10 +96,30 @@ def check_before_value(attempt: Attempt, position: str) -> None:
         raise Unwind
 
 
+def account_for_unread(attempt: Attempt, position: str) -> None:
+    """Note that a branch was stopped before it got a recorded answer, unless an earlier pass has used that answer.
+
+    Raises:
+        Unwind: one has, so new code has changed the winner of a race. The run was stopped.
+    """
+    replay, recorded = attempt.replay, attempt.replay.recorded.get(position)
+    if host_of(position) or (position, _UNREAD) in replay.patches:
+        return
+    if recorded is None or not replay.has_passed(after(position)):
+        take_own_patch(attempt, position, _UNREAD)
+    elif recorded.format > FIRST_FORMAT and recorded.code != attempt.workflow.code:
+        _stop(attempt, recorded, "another branch ends before it gets the answer")
+        raise Unwind
+
+
 def stop_if_unclaimed(attempt: Attempt, how: str) -> bool:
     """Stop the run if a record is unclaimed, and return whether one is. `how` says what the code did instead."""
     missing = attempt.replay.expected
     if missing is not None:
-        text = f"At position {missing.position}, the journal has {missing.description}, but the code does not: {how}"
-        attempt.stop_for_mismatch(Difference(missing.position, missing.description, f"nothing: {how}", text, {}))
+        _stop(attempt, missing, how)
     return missing is not None
+
+
+def _stop(attempt: Attempt, missing: Recorded, how: str) -> None:
+    text = f"At position {missing.position}, the journal has {missing.description}, but the code does not: {how}"
+    attempt.stop_for_mismatch(Difference(missing.position, missing.description, f"nothing: {how}", text, {}))

@@ -63,6 +63,7 @@ class Hosted:
         self._wait: Wait | None = None
         self.numbering = Numbering(attempt, self._position)
         self.swaps = Swaps(attempt.replay, self._position)
+        self._withdrawn: dict[Branch, stragglers.Straggler] = {}
         self._open: dict[Branch, BranchGroup] = {}
         self._unclaimed: set[asyncio.Future[Any]] = set()
         self.tasks: WeakSet[asyncio.Task[Any]] = WeakSet()
@@ -283,6 +284,8 @@ class Hosted:
                 outcome.set_exception(error)
         finally:
             del self._open[branch]
+            if branch in self._withdrawn:
+                stragglers.remove(attempt, self._withdrawn.pop(branch))
             self._note_activity()
             self._wake()
 
@@ -295,10 +298,9 @@ class Hosted:
             attempt.loop.call_soon(self._withdraw, branch, group)  # a cancel is raised where it waits next
             return
         group.is_closed = True
-        straggler = stragglers.Straggler(group.position, "a hosted operation")
+        straggler = self._withdrawn[branch] = stragglers.Straggler(f"{branch.prefix}1", "a hosted operation")
         attempt.stragglers[straggler] = None
         assert branch.task is not None
-        branch.task.add_done_callback(lambda _: stragglers.remove(attempt, straggler))
         if attempt.cancel_delivered:
             attempt.cancel_branch(branch)
         elif self._chapter_end is not None or self._stop is not None:

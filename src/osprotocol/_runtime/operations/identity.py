@@ -241,7 +241,8 @@ class Identity:
             stored.private != own.private and not all(map(self.is_shared, self.surroundings.hiding))
         ):
             return Likeness.CHANGED
-        is_certain = in_place or (not flags and recorded[:WHOLE] == arguments.digest)
+        has_other_fields = not self._has_code_of(record) and recorded.find(MARK) != self.digest.find(MARK)
+        is_certain = in_place or (not flags and (recorded[:WHOLE] == arguments.digest or has_other_fields))
         return Likeness.SAME if is_certain and _UNKNOWN not in flags else Likeness.ALIKE
 
     def _likeness_to_old(self, recorded: str, in_place: bool) -> Likeness:

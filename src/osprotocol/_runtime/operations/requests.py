@@ -31,6 +31,7 @@ from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.snapshot import request_of
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._runtime.arguments import Arguments, arguments_digest, shown
+from osprotocol._runtime.core.accounting import account_for_unread
 from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
@@ -292,6 +293,8 @@ class _ApprovalCall(_RequestCall):
         return read(payload or "null")
 
     def is_settled_by(self, recorded: Recorded, request: RequestState) -> bool:
+        if not super().is_settled_by(recorded, request):
+            return False
         config, votes = self.config, decode(request.responses)
         approvers = (*config.approvers, *config.escalate_to)
         stored = parse_rules(request.rules)
@@ -306,7 +309,7 @@ class _ApprovalCall(_RequestCall):
         fits = request.answer is None or (
             schema is not None and not problems_in(decode(request.answer), schema, Strictness.SHAPE)
         )
-        return super().is_settled_by(recorded, request) and fits and request.status in ("expired", verdict)
+        return fits and request.status in ("expired", verdict)
 
 
 class _InputCall(_RequestCall):
@@ -475,6 +478,7 @@ async def _ask(branch: Branch, call: _RequestCall) -> str:
     """Open a request or replay it, wait until it closes, and return its outcome as the journal stores it."""
     outcome = await _outcome_of(branch, call)
     if branch.is_stopped:  # another branch finished or failed while the outcome waited for its turn
+        account_for_unread(call.attempt, call.position)
         call.on_branch_stopped(branch)
         raise BranchStopped
     return outcome
@@ -587,6 +591,8 @@ async def _wait_for_answer(
     existing = _newest_in_state(attempt.state, position) if is_opened else None
     if is_opened and (existing is None or existing.status != "open"):
         existing = await find(attempt, branch, newest)
+        if branch.is_stopped:
+            raise BranchStopped
     if not is_opened:
         # Checked here, where the error cannot arrive after the run has left memory.
         check_open_request_limit(attempt.id, attempt.awaited_requests)
