@@ -56,8 +56,9 @@ class Process(Life):
         while True:
             calm = 0
             while calm < _CALM_ROUNDS:
-                calm = calm + 1 if self._is_still and engine.readers.is_idle else 0
-                await asyncio.sleep(0 if calm else _LOOK_S)
+                has_callbacks = bool(self._loop._ready)  # such as a cancel that spreads through hosted tasks
+                calm = calm + 1 if self._is_still and engine.readers.is_idle and not has_callbacks else 0
+                await asyncio.sleep(0 if calm or has_callbacks else _LOOK_S)
             commits = engine.writer.round
             if self._worker and await engine.readers.read_small(lambda db: db.rows(_UNATTENDED, (engine.worker.key,))):
                 await asyncio.sleep(_LOOK_S)

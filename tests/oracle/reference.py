@@ -95,7 +95,7 @@ def _call(program: Program, name: str, *, is_down: bool) -> tuple[str | None, li
                 raise
             return None
 
-    loop = _VirtualLoop()
+    loop = VirtualLoop()
     try:
         with world.loaded(program.source) as module:
             return loop.run_until_complete(call(module)), ledger
@@ -109,7 +109,7 @@ def _is_outage(error: BaseException | None) -> bool:
     return _is_outage(error.__cause__) if isinstance(error, PartialFailureError) else type(error) is ConnectionError
 
 
-class _VirtualLoop(asyncio.SelectorEventLoop):
+class VirtualLoop(asyncio.SelectorEventLoop):
     """Instead of waiting for its next timer, it moves its clock."""
 
     def __init__(self) -> None:

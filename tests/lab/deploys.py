@@ -1,0 +1,46 @@
+"""A deploy or a retry repeats no effect and drops no answer, or the run asks: the search of `tests.oracle.deploys`.
+
+A case is one program, on SQLite. Five in six are edited, so `--count 6000` runs 5,000 edited programs.
+"""
+
+from __future__ import annotations
+
+from tests.lab.harness import Harness, Tally, Violation, main
+from tests.oracle.deploys.search import check
+from tests.oracle.search import Departure
+
+
+def case(number: int, tally: Tally) -> None:
+    """The story of one seed."""
+    try:
+        tally.marks.update(check(number))
+    except Departure as departure:
+        raise Violation(str(departure)) from None
+
+
+def _finish(tally: Tally) -> None:
+    if edited := tally.marks["edited programs"]:
+        asked = tally.marks["edited programs that asked"]
+        tally.gauge("percent of edited programs that asked", round(100 * asked / edited, 1))
+
+
+HARNESS = Harness(
+    name="deploys",
+    title="edits under waiting and failed runs repeat no effect and drop no answer",
+    case=case,
+    full=6_000,
+    small=12,
+    quotas={
+        "edited programs": 5_000,
+        "safe edits": 2_000,
+        "retries": 1_000,
+        "cancelled": 500,
+        "replay checks": 3_000,
+        "compared with plain Python": 2_500,
+    },
+    small_marks=("edited programs", "completed"),
+    finish=_finish,
+)
+
+if __name__ == "__main__":
+    main(HARNESS)

@@ -1,0 +1,239 @@
+"""Plays a story on an engine: a worker with the old code, the replay check, and a worker with the new code."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import dataclass, field
+from datetime import timedelta
+from pathlib import Path
+from typing import Any, NamedTuple
+from unittest import mock
+
+from osprotocol import Cancel, Execution, step, task, workflow
+from osprotocol._ids import Ids
+from osprotocol._runtime.core import hosting
+from osprotocol._sqlite.replay_check import ReplayResult, check_replays
+from osprotocol.workflow import known_workflows
+from tests.crash.clock import START_US, ManualClock
+from tests.crash.life import live
+from tests.lab.memory_disk import folder_in_memory
+from tests.oracle.deploys.stories import Story
+from tests.oracle.deploys.world import MODULE, World, answer_to, delay_s
+from tests.oracle.lives import Process
+from tests.patience import PATIENCE_S
+
+_NAMES = {"step": step, "task": task, "workflow": workflow, "PATIENT": Cancel(graceful_timeout_ms=timedelta(days=1))}
+_REQUESTS = "SELECT id, run, position, kind, status, prompt, opened_at FROM requests ORDER BY opened_at, key"
+_IN_MEMORY_MS = 3_600_000
+_MOST_TURNS = 500
+
+
+class Asked(NamedTuple):
+    """A row of the table of requests. The public listing lacks the waits for messages."""
+
+    id: str
+    run: int
+    position: str
+    kind: str
+    status: str
+    prompt: str
+    opened_at: int
+
+    @property
+    def label(self) -> str:
+        return self.prompt.rstrip("?")
+
+    @property
+    def due_ms(self) -> int:
+        return (self.opened_at - START_US) // 1_000 + delay_s(self.label) * 1_000
+
+
+@dataclass
+class Outcome:
+    """What has come of a story.
+
+    Attributes:
+        status: that of the run or its retry if it is final, else `attention`, `stuck` or `busy`.
+        reason: of the attention request.
+        text: of that request, or of the error.
+        answered: the requests that got an answer or a message.
+        checked: what the replay check said at the deploy. None if it had no run to check.
+        is_check_outdated: a cancel came after it, and may have withdrawn the wait that it objected to.
+        retried_ms: when the run was retried.
+        failed_draws: the labels of the draws of the run that failed.
+        open_at_deploy: the ids of requests.
+        stopped_run: the id of the run that asks for attention.
+    """
+
+    world: World
+    status: str = ""
+    reason: str = ""
+    text: str = ""
+    requests: list[Asked] = field(default_factory=list)
+    answered: list[Asked] = field(default_factory=list)
+    checked: list[ReplayResult] | None = None
+    is_check_outdated: bool = False
+    retried_ms: int | None = None
+    failed_draws: list[str] = field(default_factory=list)
+    open_at_deploy: set[str] = field(default_factory=set)
+    stopped_run: str = ""
+
+
+def outcome_of(story: Story, database: str) -> Outcome:
+    """Play a story in an empty database."""
+    play = _Play(story, database)
+    with (
+        folder_in_memory() as folder,
+        mock.patch.object(logging.getLogger("osprotocol"), "disabled", True),
+        # These programs await nothing but the context, so loop iterations alone tell when hosted code is idle.
+        mock.patch.multiple(hosting, _QUIET_S=0, _PAUSE_S=0.01, _REPLAY_TIMEOUT_S=0.05),
+        closing(asyncio.new_event_loop()) as loop,  # `asyncio.run` would wait for the tasks of a run that hangs
+    ):
+        try:
+            loop.run_until_complete(asyncio.wait_for(play.play(folder), PATIENCE_S))
+        except TimeoutError:
+            play.outcome.status = "busy"
+    return play.outcome
+
+
+class _Play:
+    def __init__(self, story: Story, database: str) -> None:
+        self._story, self._database = story, database
+        self._clock = clock = ManualClock(START_US)
+        self._world = World(lambda: (clock.now() - START_US) // 1_000)
+        self._deploy_ms, self._cancel_ms = story.deploy_ms, story.cancel_ms or math.inf
+        self._run_id, self._processes = "", 0
+        self._entry: Any = None
+        self.outcome = Outcome(self._world)
+
+    async def play(self, folder: Path) -> None:
+        outcome, (old, new) = self.outcome, self._story.sources
+        with self._deployed(old, folder / "old"):
+            await live(self._process(), self._before)
+        if outcome.status not in ("", "failed"):
+            return
+        outcome.open_at_deploy = {one.id for one in self._open()}
+        with self._deployed(new, folder / "new"):
+            if self._story.is_late or self._is_cancel_next:
+                await live(self._process(worker=False), self._between)
+            if "://" not in self._database and not outcome.status:
+                outcome.checked = [result async for result in check_replays(Path(self._database), None)]
+            self._world.seen.clear()
+            await live(self._process(), self._after)
+
+    @contextmanager
+    def _deployed(self, source: str, folder: Path) -> Iterator[None]:
+        folder.mkdir()
+        file = folder / f"{MODULE}.py"
+        file.write_text(source, encoding="utf-8")
+        with mock.patch.dict(known_workflows(), clear=True), self._world.loaded(source, str(file), **_NAMES) as module:
+            self._entry = module.entry
+            yield
+
+    def _process(self, *, worker: bool = True) -> Process:
+        self._processes += 1
+        linger_ms = 0 if self._story.parks else _IN_MEMORY_MS
+        return Process(self._database, self._clock, worker=worker, linger_ms=linger_ms, ids=Ids(self._processes))
+
+    async def _before(self, worker: Process) -> None:
+        self._run_id = (await self._entry.start("topic", 1)).id
+        await self._attend(worker, self._deploy_ms)
+
+    async def _between(self, client: Process) -> None:
+        if self.outcome.status:
+            await self._retry(client)
+        elif self._is_cancel_next:
+            self._clock.set(START_US + self._cancel_ms * 1_000)
+            await self._cancel(await client.client.get(self._run_id))
+        else:
+            self._clock.set(self._clock.now() + 1_000)
+            await self._answer(client)
+
+    async def _after(self, worker: Process) -> None:
+        await self._attend(worker, math.inf)
+        if self.outcome.status == "failed" and self._world.is_down and "outage" in self.outcome.text:
+            await self._retry(worker)
+            await self._attend(worker, math.inf)
+
+    @property
+    def _is_cancel_next(self) -> bool:
+        return self._cancel_ms <= self._world.now_ms() + 1_000
+
+    async def _cancel(self, run: Execution[Any]) -> None:
+        self._cancel_ms = math.inf
+        self.outcome.is_check_outdated = self.outcome.checked is not None
+        await run.cancel()
+
+    async def _retry(self, process: Process) -> None:
+        world, outcome = self._world, self.outcome
+        outcome.status, outcome.text, outcome.retried_ms = "", "", world.now_ms()
+        outcome.failed_draws, world.draws, world.seen, world.is_down = list(world.draws), {}, set(), False
+        self._run_id = (await (await process.client.get(self._run_id)).retry()).id
+
+    async def _attend(self, worker: Process, until_ms: float) -> None:
+        """Let time pass and answer each request when it is due, until the run ends or asks for attention."""
+        outcome, run = self.outcome, await worker.client.get(self._run_id)
+        for _ in range(_MOST_TURNS):
+            await worker.rest()
+            rows = await worker.engine.readers.read_small(lambda db: db.rows(_REQUESTS, ()))
+            outcome.requests = [Asked(*row) for row in rows]
+            if attention := [one for one in outcome.requests if one.kind == "attention"]:
+                _, request = await worker.client.find_request(attention[0].id)
+                outcome.status, outcome.reason, outcome.text = "attention", request.payload["reason"], request.prompt
+                outcome.stopped_run = request.run_id
+                return
+            if await self._answer(worker):
+                continue
+            if (await run.refresh()).status.is_final:
+                outcome.status, outcome.text = str(run.status), str(run.snapshot.error or "")
+                if outcome.status == "cancelled":
+                    await self._note_mismatch(run)
+                return
+            if self._world.now_ms() >= until_ms:
+                return
+            if self._world.now_ms() >= self._cancel_ms:
+                await self._cancel(run)
+            elif not self._jump(min(until_ms, self._cancel_ms, *(one.due_ms for one in self._open()))):
+                break
+        outcome.status, outcome.text = "stuck", f"{run.status}: {run.waiting_on}"
+
+    async def _note_mismatch(self, run: Execution[Any]) -> None:
+        """A cancelled run asks nobody. It ends at a mismatch, and only its journal says so."""
+        outcome = self.outcome
+        for event in [event async for event in run.events() if event.type == "run.mismatched"]:
+            outcome.status, outcome.reason, outcome.text = "attention", "mismatch", str(event.data)
+            outcome.stopped_run = run.id
+
+    def _jump(self, latest_ms: float) -> bool:
+        """Move the clock to the next timer, or to that time. Returns False if nothing is to come."""
+        if latest_ms == math.inf:
+            return self._clock.jump()
+        timer = self._clock.call_at(START_US + int(latest_ms) * 1_000, lambda: None)
+        self._clock.jump()
+        timer.cancel()
+        return True
+
+    def _open(self) -> list[Asked]:
+        """The requests that will be answered. A person answers as often as asked, but a message is sent only once."""
+        sent = {one.label for one in self.outcome.answered if one.kind == "message"}
+        return [one for one in self.outcome.requests if one.status == "open" and one.label not in sent]
+
+    async def _answer(self, process: Process) -> bool:
+        due = next((one for one in self._open() if one.due_ms <= self._world.now_ms()), None)
+        if due is None:
+            return False
+        self.outcome.answered.append(due)
+        value = answer_to(due.kind, due.label)
+        if due.kind == "message":
+            await process.client.send(due.label, value, key="key")
+            return True
+        _, request = await process.client.find_request(due.id)
+        if due.kind == "input":
+            await request.respond(value, by="ann")
+        else:
+            await (request.approve if value else request.reject)(by="ann")
+        return True

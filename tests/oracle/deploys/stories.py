@@ -1,0 +1,135 @@
+"""A program with an edit and with the times of its deploy and its cancel; how one is generated, and made smaller."""
+
+from __future__ import annotations
+
+import difflib
+import math
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from functools import cached_property, lru_cache
+from random import Random
+
+from tests.oracle.deploys.edits import ARBITRARY, OF_DEFINITIONS, OF_WAITS, PATCHED, Edit
+from tests.oracle.deploys.plain import Plain
+from tests.oracle.deploys.source import source_of
+from tests.oracle.deploys.trees import HOSTS, Block, Grower, is_valid, kinds_in, rewritten, unwrapped, walk
+
+_EDITS = (*ARBITRARY * 6, *("wrap", "delete") * 3, *PATCHED * 3, *OF_WAITS, *OF_WAITS, *OF_DEFINITIONS)
+_MOST_STATEMENTS = 18
+_plain = lru_cache(maxsize=8)(Plain)
+
+
+@dataclass(frozen=True)
+class Story:
+    """What happens to one run. If the outage makes it fail, it is retried with the new code.
+
+    Attributes:
+        deploy: how many waits end before the deploy. If the run fails earlier, the deploy comes before its retry.
+        cancel: how many waits end before the run is cancelled.
+        parks: the run leaves memory at every wait.
+        is_late: the next answer arrives before the new worker does.
+    """
+
+    old: Block
+    edit: Edit
+    deploy: int = 0
+    cancel: int | None = None
+    parks: bool = False
+    is_late: bool = False
+
+    @cached_property
+    def new(self) -> Block | None:
+        return self.edit.tree(self.old)
+
+    @cached_property
+    def sources(self) -> tuple[str, str]:
+        return source_of(self.old), self.edit.text(source_of(self.new, earlier=self.old))
+
+    @cached_property
+    def cancel_ms(self) -> int | None:
+        moments = [] if self.cancel is None else _plain(self.old, is_down=True, cancel_ms=None).moments[self.cancel :]
+        return moments[0] - 500 if moments else None
+
+    @cached_property
+    def undisturbed(self) -> Plain:
+        """What the old code does without a deploy."""
+        return _plain(self.old, is_down=True, cancel_ms=self.cancel_ms)
+
+    @cached_property
+    def deploy_ms(self) -> float:
+        """A millisecond before a wait ends, or a second before the cancel that comes in its place."""
+        moments = sorted([*self.undisturbed.moments, *([self.cancel_ms - 999] if self.cancel_ms else [])])
+        return moments[self.deploy] - 1 if self.deploy < len(moments) else math.inf
+
+    @property
+    def is_possible(self) -> bool:
+        """Whether both programs are valid, and the edit changes the code under a waiting or failed run."""
+        if self.new is None or not (is_valid(self.old) and is_valid(self.new)):
+            return False
+        has_run = self.deploy_ms < math.inf or self.undisturbed.status == "failed"
+        return has_run and (self.edit.kind == "none" or len(set(self.sources)) == 2)
+
+    @property
+    def is_safe(self) -> bool:
+        """Whether the manual promises that the run continues without a person."""
+        edit = self.edit
+        if edit.kind == "rename the workflow":  # in hosted code, a group is known by the names of its functions
+            hosted = [node for node, around in walk(self.old) if any(outer.kind in HOSTS for outer in around)]
+            groups = [node.number for node in hosted if node.kind in ("gather", "first")]
+            return not any(self.has_begun(number) or not self.undisturbed.is_certain for number in groups)
+        if edit.kind not in (*ARBITRARY, *OF_WAITS, "patched move") or edit.kind == "duration":
+            return True
+        if not self.undisturbed.is_certain:
+            return False
+        if edit.kind in OF_WAITS:
+            return all(ended > self.deploy_ms for _, ended in self.undisturbed.spans[edit.target])
+        return not (self.has_begun(edit.target) or self.has_begun(edit.other))
+
+    def has_begun(self, number: int) -> bool:
+        """Whether the run has reached a statement before the deploy."""
+        return any(began < self.deploy_ms for began, _ in self.undisturbed.spans[number])
+
+    def smaller(self) -> Iterator[Story]:
+        """Stories that lack one thing of this one."""
+        simpler = [{"edit": Edit("none")}, {"cancel": None}, {"parks": False}, {"is_late": False}]
+        stories = [replace(self, **change) for change in simpler]
+        for node, _ in walk(self.old):
+            for rest in dict.fromkeys(((), *node.blocks, unwrapped(node))):
+                old = rewritten(self.old, node.number, lambda _, rest=rest: rest)
+                for fewer in range(max(self.deploy, self.cancel or 0) + 1):
+                    cancel = self.cancel and max(0, self.cancel - fewer)
+                    stories.append(replace(self, old=old, deploy=max(0, self.deploy - fewer), cancel=cancel))
+        return (story for story in stories if story != self and story.is_possible)
+
+    def __str__(self) -> str:
+        lines = difflib.ndiff(*(source.splitlines() for source in self.sources))
+        when = f"at {self.deploy_ms} ms" if self.deploy_ms < math.inf else "before the retry"
+        facts = f"# edit {self.edit.kind!r}, deployed {when}; {self.cancel_ms=}, {self.parks=}, {self.is_late=}"
+        return "\n".join([*(line.rstrip() for line in lines if line[0] != "?"), facts.replace("self.", "")])
+
+
+def story_of(seed: int) -> Story:
+    """The story of a number. One in six has no edit."""
+    random = Random(seed)
+    kind = random.choice(_EDITS) if seed % 6 else "none"
+    fate = random.choice(("waits", "waits", "waits", "fails", "fails", "is cancelled"))
+    while True:
+        grower = Grower(random, random.randrange(1, 900))  # the numbers decide how long the waits take
+        old = grower.failing() if fate == "fails" else grower.block(3, 3, waits=True)
+        numbers = [node.number for node, _ in walk(old)]
+        if len(numbers) > _MOST_STATEMENTS or not is_valid(old):
+            continue
+        if kind == "remove a patch" and "patched" not in kinds_in(old):
+            continue
+        waits = len(Story(old, Edit("none")).undisturbed.moments)
+        cancel = random.randrange(waits) if waits and fate == "is cancelled" else None
+        deploy = waits if fate == "fails" and random.random() < 0.7 else random.randrange(waits or 1)
+        story = Story(old, Edit("none"), deploy, cancel, random.random() < 0.5, random.random() < 0.25)
+        spans = story.undisturbed.spans
+        current = [one for one in numbers if any(began < story.deploy_ms < ended for began, ended in spans[one])]
+        for _ in range(5):
+            target = random.choice(current if current and random.random() < 0.4 + 0.5 * (kind in OF_WAITS) else numbers)
+            other = random.choice(numbers) if kind in ("move", "reorder", "patched move") else 0
+            story = replace(story, edit=Edit(kind, target, other, random.randrange(1_000_000)))
+            if story.is_possible:
+                return story

@@ -1,0 +1,35 @@
+"""On SQLite, a deploy or a retry repeats no effect and drops no answer, or the run asks."""
+
+import pytest
+
+from tests.oracle.deploys.edits import Edit
+from tests.oracle.deploys.search import check, judged
+from tests.oracle.deploys.stories import Story
+from tests.oracle.deploys.trees import Node
+
+STEP, SLEEP, MESSAGE, REJECTED = Node("step", 1), Node("sleep", 2), Node("message", 3), Node("approval", 7)
+COLLECTED = Node("collect", 20, ((Node("outage", 21), STEP),))
+HOLDERS = tuple((Node("with", number, ((Node("sleep", number + 1),),)),) for number in (30, 40))
+IN_A_RACE = 9
+"""A seed with which the edit `wrap` chooses `ctx.first`."""
+STORIES = {
+    "an open wait is wrapped in a race": Story((MESSAGE,), Edit("wrap", 3, seed=IN_A_RACE)),
+    "a child is wrapped in a race": Story((Node("child", 20, ((STEP, SLEEP),)),), Edit("wrap", 20, seed=IN_A_RACE)),
+    "hosted code passes a rejection": Story((Node("host", 20, ((REJECTED, STEP),)),), Edit("delete", REJECTED.number)),
+    "a retry shifts a draw": Story((COLLECTED, Node("uuid", 22)), Edit("none")),
+    "a loser has cleanup": Story((Node("first", 20, HOLDERS),), Edit("none")),
+    "one patch has two lines": Story((STEP, SLEEP), Edit("patched move", 1, 2)),
+}
+
+
+@pytest.mark.parametrize("name", STORIES)
+def test_nothing_is_repeated_or_dropped_when(name: str) -> None:
+    _, fault = judged(STORIES[name])
+    assert fault is None, str(STORIES[name])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("first", range(0, 300, 50))
+def test_edited_programs_repeat_and_drop_nothing(first: int) -> None:
+    reached = [check(seed) for seed in range(first, first + 50)]
+    assert sum(one["attention"] for one in reached) < len(reached) / 2

@@ -1,0 +1,162 @@
+"""The property: no effect happens twice and no answer is dropped, or the run asks. Safe edits never ask."""
+
+from __future__ import annotations
+
+import itertools
+import math
+import re
+from collections import Counter
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from tests.oracle.deploys.driver import Asked, Outcome
+from tests.oracle.deploys.edits import OF_WAITS
+from tests.oracle.deploys.plain import DRAWN, Plain
+from tests.oracle.deploys.stories import Story
+from tests.oracle.deploys.trees import HOSTS, RACES, kinds_in, walk
+from tests.oracle.deploys.world import answer_to
+
+
+class Fault(NamedTuple):
+    """A way in which the property does not hold."""
+
+    kind: str
+    detail: str
+
+
+def fault_in(story: Story, outcome: Outcome) -> Fault | None:
+    """The gravest fault, if there is one."""
+    judges = (_of_effects, _of_ending, _of_answers, _against_plain_python, _of_check)
+    return next((fault for judge in judges for fault in judge(story, outcome)), None)
+
+
+def _of_effects(story: Story, outcome: Outcome) -> Iterator[Fault]:
+    """These hold even for a run that asks."""
+    world = outcome.world
+    done = Counter(effect.label for effect in world.effects)
+    yield from (Fault("effect twice", label) for label, times in done.items() if times > 1)
+    given = {(label, label) for label in done}
+    given |= {(one.label, answer_to(one.kind, one.label)) for one in outcome.answered}
+    for label, value in sorted((world.seen | world.seen_by_children) - given, key=str):
+        yield Fault("wrong result", f"{label} returned {value!r}")
+
+
+def _of_ending(story: Story, outcome: Outcome) -> Iterator[Fault]:
+    if outcome.status == "attention":
+        if outcome.reason not in ("mismatch", "uncertain") or (story.is_safe and not _has_shifted_draws(outcome)):
+            who = "unchanged code" if story.edit.kind == "none" else "safe edit"
+            yield Fault(f"{who} asks", f"{outcome.reason}: {outcome.text}")
+    elif outcome.status != "completed" and not (outcome.status == "cancelled" and story.cancel_ms):
+        yield Fault(f"run {outcome.status}", outcome.text)
+
+
+def _has_shifted_draws(outcome: Outcome) -> bool:
+    """Whether a retry is rightly uncertain: it has drawn otherwise than the failed run, and a payment is unclaimed."""
+    world, draws = outcome.world, list(outcome.world.draws)
+    unclaimed = {effect.label for effect in world.effects if effect.reference} - {label for label, _ in world.seen}
+    is_shifted = outcome.retried_ms is not None and draws != outcome.failed_draws[: len(draws)]
+    return outcome.reason == "uncertain" and "'pay'" in outcome.text and is_shifted and bool(unclaimed)
+
+
+def _of_answers(story: Story, outcome: Outcome) -> Iterator[Fault]:
+    """The code that ends a run has got every answer and every result, and nobody has answered twice."""
+    if outcome.status == "attention":
+        return
+    world = outcome.world
+    seen = {label for label, _ in world.seen | world.seen_by_children}
+    kept = [one for one in outcome.answered if one.kind == "message" or not _is_replaced(one, outcome)]
+    failed_ms = math.inf if outcome.retried_ms is None else world.failed_ms
+    for one in kept:
+        is_after_failure = failed_ms < one.due_ms <= (outcome.retried_ms or 0)  # a retry may leave that path
+        if one.label not in seen and not is_after_failure:
+            yield Fault("message dropped" if one.kind == "message" else "answer dropped", one.label)
+        is_asked_again = any(other.label == one.label and other.due_ms > one.due_ms for other in kept)
+        if is_asked_again and not (is_after_failure and _may_ask_again(story, one)):
+            yield Fault("answered twice", one.label)
+
+
+def _may_ask_again(story: Story, request: Asked) -> bool:
+    """Whether a retry may repeat a request that was answered after the failure.
+
+    It does if the request was rejected. One that has moved keeps its answer only outside `ctx.host`, and only if the
+    retry has skipped no step before it.
+    """
+    number = int(re.split(r"\D", request.label)[0])
+    places = list(walk(story.old))
+    index = next((index for index, (node, _) in enumerate(places) if node.number == number), None)
+    if index is None or not story.is_safe or not answer_to(request.kind, request.label):
+        return True
+    deleted = story.edit.target if story.edit.kind == "patched delete" else None
+    may_skip = any(node.kind in ("if errors", "on cancel") or node.number == deleted for node, _ in places[:index])
+    return may_skip or any(outer.kind in HOSTS for outer in places[index][1])
+
+
+def _is_replaced(request: Asked, outcome: Outcome) -> bool:
+    """Whether the new code has asked again, in place of a request that was open at the deploy."""
+    place = request.run, request.position, request.kind
+    others = (one for one in outcome.requests if one.id != request.id)
+    return request.id in outcome.open_at_deploy and any((one.run, one.position, one.kind) == place for one in others)
+
+
+def expected_of(story: Story, outcome: Outcome) -> Plain | None:
+    """The call as plain Python that the run has to equal, if the manual determines one."""
+    kind = story.edit.kind
+    if outcome.status == "attention" or not (story.is_safe or kind == "patched move"):
+        return None
+    program = story.old if kind in OF_WAITS else story.new
+    if not _keeps_time(story, outcome) and (story.cancel_ms or kinds_in(program) & {*RACES, "if new", "if old"}):
+        return None
+    plain = Plain(program, is_down=False, cancel_ms=story.cancel_ms, deploy_ms=story.deploy_ms)
+    return plain if plain.is_certain else None
+
+
+def _keeps_time(story: Story, outcome: Outcome) -> bool:
+    """Whether each wait takes as long as in plain Python."""
+    if story.edit.kind == "duration":
+        spans = story.undisturbed.spans[story.edit.target]
+        return outcome.retried_ms is None and all(began < story.deploy_ms for began, _ in spans)
+    return outcome.retried_ms is None and not (
+        story.edit.kind in OF_WAITS and any(_is_replaced(one, outcome) for one in outcome.requests)
+    )
+
+
+def _against_plain_python(story: Story, outcome: Outcome) -> Iterator[Fault]:
+    plain = expected_of(story, outcome)
+    if plain is None:
+        return
+    done, wanted = ({effect.label: effect for effect in world.effects} for world in (outcome.world, plain))
+    yield from (Fault("effect missing", label) for label in wanted if label not in done)
+    if outcome.retried_ms is not None:
+        failed = Plain(
+            story.old if story.edit.kind in OF_WAITS or story.deploy_ms == math.inf else story.new, is_down=True
+        )
+        if not failed.is_certain or story.edit.kind in OF_WAITS:
+            return
+        yield from (Fault("effect missing", one.label) for one in failed.effects if one.label not in done)
+        wanted |= {one.label: one for one in failed.effects}
+    yield from (Fault("effect unexpected", label) for label in done if label not in wanted)
+    if not _keeps_time(story, outcome):
+        return
+    if outcome.status != plain.status:
+        yield Fault(f"run {outcome.status}", f"plain Python is {plain.status}")
+    for label, effect in wanted.items():
+        if effect.at_ms != done[label].at_ms or effect.reference not in (DRAWN, done[label].reference):
+            yield Fault("wrong time", f"{done[label]} instead of {effect}")
+    drawn = Counter(done[label].reference for label in wanted if wanted[label].reference == DRAWN)
+    yield from (Fault("drawn twice", reference) for reference, times in drawn.items() if times > 1)
+    order = list(done)
+    for (first, one), (second, other) in itertools.combinations(plain.branch_by_label.items(), 2):
+        if one[: len(other)] == other[: len(one)] and order.index(first) > order.index(second):
+            yield Fault("wrong order", f"{second} before {first}")
+
+
+def _of_check(story: Story, outcome: Outcome) -> Iterator[Fault]:
+    """The replay check says that a run would stop if, and only if, the worker then stops it for a mismatch."""
+    if outcome.checked is None:
+        return
+    problems = [result.problem for result in outcome.checked if result.problem]
+    stops = outcome.status == "attention" and outcome.stopped_run in {result.run_id for result in outcome.checked}
+    if problems and not stops and not outcome.is_check_outdated:
+        yield Fault("check stops, worker continues", problems[0])
+    elif stops and outcome.reason == "mismatch" and not problems:
+        yield Fault("check continues, worker stops", outcome.text)
