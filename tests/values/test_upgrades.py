@@ -15,7 +15,7 @@ import pytest
 
 from osprotocol import testing
 from osprotocol._definition.lambdas import lambdas_in
-from osprotocol._runtime.arguments import Arguments
+from osprotocol._runtime.arguments import MARK, Arguments
 from osprotocol._values.type_tags import class_named
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history
@@ -50,9 +50,19 @@ def test_runs_of_a_release_continue_with_the_same_libraries(released, tmp_path):
 
 
 @pytest.mark.slow
-def test_a_retry_asks_about_a_frame_that_a_release_saw_in_other_storage(released, tmp_path):
-    seen = unusual(shutil.copytree(released, tmp_path / "runs"), ROOT, "retry", "site-packages", "3")
+def test_only_a_retry_asks_about_a_frame_that_a_release_saw_in_other_storage(released, tmp_path):
+    seen = unusual(shutil.copytree(released, tmp_path / "runs"), ROOT, "continue", "site-packages", "3")
     assert seen == {f"fails: {call}": ["asks"] for call in ("frame", "frame in a closure", "hosted frame")}
+
+
+@pytest.mark.parametrize("gap", [None, np.nan])
+def test_a_frame_matches_the_digest_that_a_release_gave_it_under_pandas_2(gap):
+    def frame(text, dtype, unit):
+        cells = pd.DataFrame({0: pd.Series([text, gap], dtype=dtype), 1: TIMES.as_unit(unit)})
+        return (cells.set_axis(pd.Index(["name", "at"], dtype=dtype), axis=1),)
+
+    recorded = Arguments(frame("a", object, "ns"), {}).released.digest + MARK
+    assert [Arguments(frame(one, "str", "us"), {}).differing(recorded) is None for one in "ab"] == [True, False]
 
 
 TIMES = pd.to_datetime(["2026-01-01 12:00:00.5", None])

@@ -98,7 +98,7 @@ async def settled(run):
 async def main():
     seen = {}
     async with connect("runs.db"):
-        for flow in (fails,) if stage == "retry" else (waits, fails):
+        for flow in (waits, fails):
             for call in CALLS:
                 effects.clear()
                 run = await flow.with_options(key=call).start(call)

@@ -27,7 +27,7 @@ from osprotocol._values.json import encode
 from osprotocol._values.kinds import LIVE, SCALARS, fields_at_default, kind_of, parts_of
 from osprotocol._values.redaction import redact
 from osprotocol._values.streams import is_single_use
-from osprotocol._values.whole_content import WholeContent
+from osprotocol._values.whole_content import Pandas2Content, WholeContent
 from osprotocol.errors import InvalidValueError
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ _NAME_CHARACTERS = 64
 
 
 class Arguments:
-    """The arguments of a call, read once. For `is_portable`, see `Content`.
+    """The arguments of a call, read once. The default `reader` is portable; see `Content`.
 
     Attributes:
         digest: of their content. What is not data has no part in it.
@@ -57,16 +57,17 @@ class Arguments:
         InvalidValueError: one is a coroutine that somebody forgot to await.
     """
 
-    __slots__ = ("_old", "_plain", "_released", "args", "content", "digest", "kwargs")
+    __slots__ = ("_former", "_old", "_plain", "_released", "args", "content", "digest", "kwargs")
 
-    def __init__(self, args: tuple[Any, ...], kwargs: dict[str, Any], *, is_portable: bool = True) -> None:
+    def __init__(self, args: tuple[Any, ...], kwargs: dict[str, Any], reader: WholeContent | None = None) -> None:
         self.args, self.kwargs = args, kwargs
         self.content: WholeContent | None = None
         self._old: tuple[str, str] | None = None
+        self._former: list[Arguments] | None = None
         self._released: Arguments | None = None
         self._plain: dict[Any, Any] | None = None
         if kwargs or not SCALARS.issuperset(map(type, args)):
-            data = self._read(is_portable)
+            data = self._read(reader or WholeContent(is_portable=True))
         elif len(args) == 1:
             data = as_json(args[0])
         else:
@@ -74,8 +75,8 @@ class Arguments:
             data = b"*" + (as_json(args) if odd else to_json(args))
         self.digest = sha256(data).hexdigest()[:WHOLE]
 
-    def _read(self, is_portable: bool) -> bytes:
-        content = self.content = WholeContent(is_portable=is_portable)
+    def _read(self, content: WholeContent) -> bytes:
+        self.content = content
         args = [content.read(value, (None, index)) for index, value in enumerate(self.args)]
         kwargs = {name: content.read(value, (None, name)) for name, value in self.kwargs.items()}
         for _, live in content.live:
@@ -102,8 +103,16 @@ class Arguments:
     def released(self) -> Arguments:
         """The same arguments as release 0.2.0 read them."""
         if self.is_restated and self._released is None:
-            self._released = Arguments(self.args, self.kwargs, is_portable=False)
+            self._released = Arguments(self.args, self.kwargs, WholeContent())
         return self._released or self
+
+    def _as_released(self) -> Iterator[Arguments]:
+        """As release 0.2.0 read them with today's libraries, and with pandas 2, which has two markers for a gap."""
+        yield self.released
+        if self._former is None:
+            readers = (Pandas2Content(gap, in_ns) for gap in (None, float("nan")) for in_ns in (True, False))
+            self._former = [Arguments(self.args, self.kwargs, one) for one in readers]
+        yield from self._former
 
     def may_have_had(self, recorded: str) -> bool:
         """Whether release 0.2.0 may have given them this digest, with other versions of libraries."""
@@ -142,7 +151,7 @@ class Arguments:
         """
         if recorded is None or recorded[:WHOLE] == self.digest:
             return None
-        if self.is_restated and self.released.differing(recorded) is None:
+        if self.is_restated and any(one.differing(recorded) is None for one in self._as_released()):
             return None
         recorded, mark, _ = recorded.partition(MARK)
         given = _by_name(self.args, self.kwargs)

@@ -38,7 +38,7 @@ def _numpy(array: Any) -> list[Any] | None:
         return None
     if array.dtype.kind in "mM":
         return [list(array.shape), without_unit(array)]
-    if array.dtype.kind not in "OSTU":
+    if array.dtype.kind not in "OTU":
         return None
     cells = [None if type(one) is float and isnan(one) else one for one in array.ravel().tolist()]
     return [list(array.shape), cells]
