@@ -15,9 +15,9 @@ _FRAMEWORKS = (
     "pydantic_ai pydantic_graph"
 )
 _CLIENTS = (
-    "aiohttp aiosqlite anthropic anyio asyncpg boto3 botocore django fastapi grpc httpcore httpcore2 httpx httpx2 "
-    "loguru openai psycopg psycopg2 psycopg_pool pymongo pymysql redis requests sqlalchemy sqlmodel starlette "
-    "structlog urllib3 websockets"
+    "aiohttp aiosqlite anthropic anyio asyncpg authlib azure boto3 botocore django fastapi google googleapiclient grpc "
+    "httpcore httpcore2 httpx httpx2 jinja2 loguru msal oauthlib openai psycopg psycopg2 psycopg_pool pymongo pymysql "
+    "redis requests requests_oauthlib slack_sdk sqlalchemy sqlmodel starlette structlog urllib3 websockets"
 )
 _KNOWN = INSTRUMENTATION | {*_FRAMEWORKS.split(), *_CLIENTS.split(), *sys.stdlib_module_names}
 _INSTALLED = re.compile(r".*[/\\](?:site|dist)-packages[/\\][^/\\]+")

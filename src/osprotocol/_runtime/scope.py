@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 from collections.abc import Callable
 from functools import cached_property
+from logging import Logger
 from types import CellType, FunctionType, ModuleType
 from typing import Any
 
@@ -116,14 +117,17 @@ class Scope:
         is_ours = str(cls.__module__).startswith(("osprotocol.", "asyncio", "_asyncio"))
         return () if kind in ("atom", "iterator") or is_ours else gc.get_referents(value)
 
-    def holds_only_data(self, instance: Any, known: dict[int, bool]) -> bool:
+    def holds_only_data(
+        self, instance: Any, known: dict[int, bool], skips: Callable[[Any], bool] | None = None
+    ) -> bool:
         """Whether an object has no client, lock, function or iterator in it, nor in the objects that it holds.
 
-        `known` collects the answers by id, so that objects that refer to each other are read once.
+        `known` collects the answers by id, so that objects that refer to each other are read once. Loggers do
+        not count, nor do the parts that it `skips`.
         """
         pending, seen = [instance], {id(instance)}
         for holder in pending:
-            if known.get(id(holder)):
+            if known.get(id(holder)) or issubclass(type(holder), Logger) or (skips and skips(holder)):
                 continue
             cls, kind = type(holder), kind_of(holder)
             is_service = kind == "object" and (is_native(cls) or self.is_infrastructure(cls.__module__))

@@ -15,7 +15,9 @@ from functools import partial
 from types import SimpleNamespace, coroutine
 from typing import Any, NamedTuple
 
+from osprotocol._runtime.credentials import without_renewals
 from osprotocol._runtime.scope import Scope
+from osprotocol._values.content import Content, TooLargeError, as_json
 from osprotocol._values.kinds import LIVE, attributes_of, is_native, kind_of
 from osprotocol._values.patches import PatchReader, PatchWriter, path_of
 from osprotocol._values.snapshots import ABSENT, Difference, Extent, Node, Snapshot
@@ -26,6 +28,7 @@ from osprotocol.errors import UsageError, WorkflowDefinitionError
 _PARTS_PER_TRY = 10_000
 """How many parts one try reads to attribute changes to the step's own task. Later changes have no known owner."""
 _READ_TRIES = 3
+_PRIVATE_PARTS = 2_000
 
 
 class _Observation(NamedTuple):
@@ -66,6 +69,7 @@ class SharedState:
         self._running: set[str] = set()
         self._stored = self._last = Snapshot(name, None, partial(self._extent_of, {}))
         self._observations: list[_Observation] = []
+        self._private: dict[str, bytes] = {}
         self._has_overlap = False
         self._undo: dict[str, list[Callable[[], None]]] = {}
         self._doubts: dict[str, list[tuple[Any, Any]]] = {}
@@ -104,7 +108,10 @@ class SharedState:
 
     def _is_newly_tracked(self, node: Node) -> bool:
         """Return whether release 0.2.0 ignored the changes of a node, because it is in an installed class's object."""
-        return any(self._is_installed(one.holder) and not _is_container(one.holder) for one in node.lineage[1:])
+        return any(self._may_be_client(one.holder) for one in node.lineage[1:])
+
+    def _may_be_client(self, instance: Any) -> bool:
+        return self._is_installed(instance) and not _is_container(instance)
 
     # ------------------------------------------------------------ the first pass
 
@@ -144,6 +151,7 @@ class SharedState:
         else:  # a replay repeats the changes that the workflow has made meanwhile
             self._stored = self._last = Snapshot(self._name, self._root, partial(self._extent_of, {}))
             self._observations, self._has_overlap = [], False
+            self._private = _private_data(self._last)
         self._running.add(step)
         self._has_overlap |= len(self._running) > 1
         if step in self._undo:
@@ -156,7 +164,8 @@ class SharedState:
     def _observe(self, owner: str | None) -> None:
         snapshot = Snapshot(self._name, self._root, partial(self._extent_of, {}))
         if differences := self._last.differences(snapshot):
-            self._observations.append(_Observation(differences, owner, frozenset(self._running)))
+            kept = without_renewals(differences, self._may_be_client)
+            self._observations.append(_Observation(kept, owner, frozenset(self._running)))
             self._last = snapshot
 
     def record(self, step: str, name: str) -> dict[str, Any] | None:
@@ -170,6 +179,7 @@ class SharedState:
         self._observe(None)
         self._running.remove(step)
         self._check_repetition(step, name)
+        self._check_private_data(name)
         observations, stored = self._observations, self._stored
         self._observations, self._stored = [], self._last
         if not observations:
@@ -182,7 +192,11 @@ class SharedState:
         return record if any(record.values()) else None
 
     def _changes(self, stored: Snapshot, name: str) -> list[dict[str, Any]]:
-        differences, report_loss = stored.differences(self._last), partial(self._report_loss, name)
+        found, report_loss = stored.differences(self._last), partial(self._report_loss, name)
+        differences = without_renewals(found, self._may_be_client)
+        kept = set(map(id, differences))
+        for path in (one.node.name for one in found if id(one) not in kept):
+            self._warn(f"step {name!r} has changed {path} along with a credential, which a replay will not do")
         self.has_new_changes |= any(self._is_newly_tracked(one.node) for one in differences)
         for _ in range(_READ_TRIES - 1):
             with suppress(RuntimeError):  # the thread of another step has changed a dict that was being read
@@ -215,6 +229,13 @@ class SharedState:
                     "twice: its first try ran beside another step, in a thread or task whose changes cannot be told "
                     "from that step's",
                 )
+
+    def _check_private_data(self, name: str) -> None:
+        before, self._private = self._private, _private_data(self._last)
+        for path, content in self._private.items():
+            if before.get(path, content) != content:
+                advice = "if later code needs it, keep it in a public attribute"
+                self._warn(f"step {name!r} has changed {path}, which a replay will not do; {advice}")
 
     def _report_loss(self, name: str, difference: Difference, key: Any, error: UnstorableError) -> None:
         """Warn of a change that cannot be stored, or fail the attempt.
@@ -276,6 +297,17 @@ def _is_container(instance: Any) -> bool:
     if kind_of(instance) == "record":
         return LIVE.isdisjoint(map(kind_of, attributes_of(instance).values()))
     return kind_of(instance) != "object" or issubclass(type(instance), Collection)
+
+
+def _private_data(snapshot: Snapshot) -> dict[str, bytes]:
+    """Return the content of the private attributes that a snapshot has left out, by path."""
+    found = {}
+    for node in snapshot.nodes.values():
+        for name, value in attributes_of(node.holder).items() if node.is_public else ():
+            if name not in node.attributes and kind_of(value) not in LIVE:
+                with suppress(TooLargeError, RuntimeError):  # or a thread is changing it
+                    found[f"{node.name}.{name}"] = as_json(Content(_PRIVATE_PARTS).read(value))
+    return found
 
 
 def _keys(difference: Difference) -> list[str]:

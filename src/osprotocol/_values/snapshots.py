@@ -92,20 +92,23 @@ class Snapshot:
         name: of the value.
         root: the value.
         extent_of: which attributes of a record or another object count. Of the root, all do.
+        skips: whether to leave out a part, with all that it holds.
 
     Attributes:
         nodes: by the id of their holder.
         size: about how many parts were read.
     """
 
-    def __init__(self, name: str, root: Any, extent_of: Callable[[Any], Extent]) -> None:
+    def __init__(
+        self, name: str, root: Any, extent_of: Callable[[Any], Extent], skips: Callable[[Any], bool] | None = None
+    ) -> None:
         self.nodes: dict[int, Node] = {}
         self.size = 0
         pending: deque[tuple[Any, Node | None, Any]] = deque([(root, None, name)])
         while pending:
             value, parent, step = pending.popleft()
             kind = kind_of_class(type(value))  # type: ignore[arg-type]
-            if id(value) in self.nodes or kind in ("atom", "callable"):
+            if id(value) in self.nodes or kind in ("atom", "callable") or (skips and skips(value)):
                 continue
             if kind == "iterator" and not isinstance(value, StringIO | BytesIO):
                 continue
@@ -117,7 +120,7 @@ class Snapshot:
             is_wrapper = isinstance(value, UserDict | UserList | ChainMap)
             node = Node(value, parent, step, items, attributes_of(value) if has_attributes or is_wrapper else {})
             if extent == "public":
-                node = node._replace(attributes=_public(node.attributes), is_public=True)
+                node = node._replace(attributes=public_in(node.attributes), is_public=True)
             self.nodes[id(value)] = node
             self.size += 1 + len(node.attributes) + len(items or ()) // 20
             pending += [(part, node, step) for step, part in _parts(node)]
@@ -133,13 +136,14 @@ class Snapshot:
                 found.append(Difference(node, "items", node.items, now.items))
             before, after = node.attributes, now.attributes
             if node.is_public != now.is_public:
-                before, after = _public(before), _public(after)
+                before, after = public_in(before), public_in(after)
             if not _is_equal(before, after):
                 found.append(Difference(node, "attributes", before, after))
         return found
 
 
-def _public(attributes: dict[str, Any]) -> dict[str, Any]:
+def public_in(attributes: dict[str, Any]) -> dict[str, Any]:
+    """The attributes whose names do not begin with an underscore."""
     return {name: one for name, one in attributes.items() if name[:1] != "_"}
 
 

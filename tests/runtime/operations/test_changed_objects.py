@@ -34,7 +34,15 @@ class Service:
         self.cart.add()
 
 
-SHARED = Cart()
+class Row(list):
+    reads = 0
+
+    def __iter__(self):
+        Row.reads += 1
+        return super().__iter__()
+
+
+SHARED, TABLE = Cart(), {"a": Row()}
 
 
 async def add_in_code(cart):
@@ -62,6 +70,7 @@ CHANGING = {
 HARMLESS = {
     "global": lambda ctx, cart: ctx.step(SHARED.add),
     "service": lambda ctx, cart: ctx.step(Service().call),
+    "credential": lambda ctx, cart: ctx.step(lambda: vars(cart).update(access_token="new", expiry=1)),
     "cache": lambda ctx, cart: ctx.step(lambda: cart.total),
     "code beside it": lambda ctx, cart: ctx.gather(ctx.step(bool, cart), add_in_code(cart)),
 }
@@ -76,3 +85,11 @@ async def test_a_changed_object_is_named_in_a_warning(code):
 @pytest.mark.parametrize("code", HARMLESS.values(), ids=HARMLESS)
 async def test_a_change_that_a_replay_does_not_need_causes_no_warning(code):
     assert await warnings_of(code) == []
+
+
+async def test_a_module_level_table_in_an_object_is_not_read_for_each_step():
+    def code(ctx, cart):
+        cart.table = TABLE
+        return ctx.step(bool, cart)
+
+    assert (await warnings_of(code), Row.reads) == ([], 0)

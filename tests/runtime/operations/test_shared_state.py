@@ -490,11 +490,37 @@ def shop(monkeypatch):
     return module
 
 
-@pytest.mark.parametrize(("client", "count"), [(None, 1), (threading.Lock(), 0)], ids=["data", "with a client"])
-async def test_the_data_in_an_object_of_an_installed_class_is_replayed(shop, client, count):
+@pytest.mark.parametrize("client", [None, logging.getLogger("shop")], ids=["data", "with a logger"])
+async def test_the_data_in_an_object_of_an_installed_class_is_replayed(shop, client):
     change = does("deps[0].prices.append(40); deps[0]._count += 1")
     (cart,), logs = await replayed(lambda deps: tool(deps, change), lambda: [shop.Cart(client)], strict=True)
-    assert (cart.prices, cart._count, logs) == ([40], count, [])
+    assert (cart.prices, cart._count, logs) == ([40], 1, [])
+
+
+async def test_private_data_next_to_a_client_is_lost_with_a_warning(shop):
+    change = does("deps[0].prices.append(40); deps[0]._count += 1")
+    (cart,), (log,) = await replayed(
+        lambda deps: tool(deps, change), lambda: [shop.Cart(threading.Lock())], strict=True
+    )
+    assert (cart.prices, cart._count) == ([40], 0)
+    assert "has changed deps[0]._count" in log
+
+
+RENEWALS = {
+    "private": ("c._token = 'x'; c._count = 1; c.total = 40", {"total": 40}),
+    "public": ("c.access_token = 'x'; c.expiry = 1", {}),
+    "header": ("c.client['Authorization'] = 'x'; c.is_signed_in = True", {}),
+    "response": ("c.auth = {'access_token': 'x'}", {}),
+    "no credential": ("c.page_token = c.token = 'x'", {"token": "x", "page_token": "x"}),
+}
+
+
+@pytest.mark.parametrize(("code", "kept"), RENEWALS.values(), ids=RENEWALS)
+async def test_the_new_credential_of_an_installed_client_is_not_stored(shop, code, kept):
+    change = does(f"c = deps[0]; c.prices.append(40); {code}")
+    (cart,), logs = await replayed(lambda deps: tool(deps, change), lambda: [shop.Cart({})], strict=True)
+    assert vars(cart) == {"prices": [40], "_count": 0, "client": {}, **kept}
+    assert bool(logs) == ("page_token" not in kept)
 
 
 async def test_an_installed_client_that_connects_on_first_use_connects_again(shop):

@@ -9,13 +9,15 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol._runtime.core.awaitables import hosting
 from osprotocol._runtime.core.mismatch import Difference
+from osprotocol._runtime.credentials import without_renewals
 from osprotocol._runtime.operations.surroundings import has_changed
 from osprotocol._runtime.replay import IteratorUse
 from osprotocol._runtime.signals import Unwind
-from osprotocol._values.kinds import is_native, kind_of
+from osprotocol._values.kinds import LIVE, is_native, kind_of
 from osprotocol._values.snapshots import Difference as Change
 from osprotocol._values.snapshots import Extent, Snapshot
 from osprotocol._values.streams import bookmark, is_single_use, sources_of
+from osprotocol._values.type_tags import base_of
 from osprotocol.errors import InvalidValueError
 
 if TYPE_CHECKING:
@@ -23,6 +25,7 @@ if TYPE_CHECKING:
     from osprotocol._runtime.core.branches import Branch
     from osprotocol._runtime.operations.identity import Identity
 
+_WATCHED_PARTS = 500
 _ADVICE = "pass a list or bytes instead, or open it in the step"
 
 
@@ -91,21 +94,35 @@ class Originals:
         self._before = self._snapshot()
 
     def _snapshot(self) -> Snapshot:
-        return Snapshot("", self._objects, partial(self._extent_of, {}))
+        return Snapshot("", self._objects, partial(self._extent_of, {}, self._limit()), self._limit())
 
-    def _extent_of(self, known: dict[int, bool], instance: Any) -> Extent:
+    def _limit(self) -> Callable[[Any], bool]:
+        """Return a filter that skips module-level data, and whatever exceeds `_WATCHED_PARTS`."""
+        left = _WATCHED_PARTS
+
+        def skips(value: Any) -> bool:
+            nonlocal left
+            size = 1 + (base.__len__(value) if (base := base_of(type(value))) else 0)
+            if size > left or (kind_of(value) not in LIVE and self._scope.name_of(value) is not None):
+                return True
+            left -= size
+            return False
+
+        return skips
+
+    def _extent_of(self, known: dict[int, bool], skips: Callable[[Any], bool], instance: Any) -> Extent:
         cls, scope = type(instance), self._scope
         is_service = kind_of(instance) == "object" and (is_native(cls) or scope.is_infrastructure(cls.__module__))
         if is_service or scope.name_of(instance) is not None:
             return "none"
-        return "all" if scope.holds_only_data(instance, known) else "public"
+        return "all" if scope.holds_only_data(instance, known, skips) else "public"
 
     def warn_of_changes(self, attempt: Attempt, branch: Branch, name: str) -> None:
         """Warn if the step has changed one, unless other code of the workflow may have done that meanwhile."""
         if branch.has_code_beside or ((hosted := hosting.get()) is not None and hosted.numbering.root.born):
             return
         changed = [[value] for value, before in self._watched if has_changed(value, before)]
-        differences = self._before.differences(self._snapshot())
+        differences = without_renewals(self._before.differences(self._snapshot()), lambda one: kind_of(one) == "object")
         changed += [[node.holder for node in one.node.lineage[1:]] for one in differences if self._matters(one)]
         for holders in changed:
             if not any(map(self._scope.reaches, holders)):
