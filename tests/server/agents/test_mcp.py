@@ -218,7 +218,7 @@ async def test_what_a_client_brings_back_is_of_its_person_and_call() -> None:
         for person, tool, state in (
             ("dora", "agents_book", sent["requestState"]),
             ("clerk", "agents_sleep", sent["requestState"]),
-            ("clerk", "agents_book", sent["requestState"][:-2] + "AA"),
+            ("clerk", "agents_book", sent["requestState"][:-12] + "A" * 12),
             ("clerk", "agents_book", (await made.client.runs()).items[0].id),
         ):
             result = await call(made, person, tool, FORMS, {**sent, "requestState": state})
