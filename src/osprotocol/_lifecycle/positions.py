@@ -29,16 +29,16 @@ def parts(position: str) -> tuple[int, ...]:
     return tuple(int(part) for part in position.split("."))
 
 
-def behind(positions: Iterable[str], outcomes: Iterable[str], *, within_branch: bool = False) -> list[str]:
+def behind(positions: Iterable[str], outcomes: Iterable[str]) -> list[str]:
     """Those positions at which code stood that had seen one of the outcomes.
 
     Code sees an outcome when it stands later in the same branch, or behind the gather that joined that branch.
-    Branches that ran beside it have not seen it. With `within_branch`, the code behind the gather is left out.
+    Branches that ran beside it have not seen it.
     """
     first: dict[tuple[int, ...], int] = {}
     for outcome in outcomes:
         numbers = parts(outcome)
-        for place in range(len(numbers) - 1 if within_branch else 0, len(numbers), 2):
+        for place in range(0, len(numbers), 2):
             branch = numbers[:place]
             first[branch] = min(numbers[place], first.get(branch, numbers[place]))
 

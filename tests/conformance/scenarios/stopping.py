@@ -131,7 +131,11 @@ async def a_stopped_branch_without_cleanup_gets_the_result_of_its_step(h):
         booked = []
 
         async def book():
-            booked.append(await ctx.step(latch.step, "hotel"))
+            try:
+                async with asyncio.Semaphore():
+                    booked.append(await ctx.step(latch.step, "hotel"))
+            finally:
+                ctx.log("asked")
             await ctx.step(h.note, "confirm")
 
         with contextlib.suppress(StepFailedError):
@@ -145,7 +149,7 @@ async def a_stopped_branch_without_cleanup_gets_the_result_of_its_step(h):
 
 @scenario(2)
 async def cleanup_that_was_called_before_the_stop_runs(h):
-    """A step in finally runs even if another branch fails between its call and its start."""
+    """The steps in a finally block run even if another branch fails meanwhile, and those after it do not."""
 
     @h.workflow
     async def flow(ctx):
@@ -154,11 +158,13 @@ async def cleanup_that_was_called_before_the_stop_runs(h):
                 await ctx.step(h.note, "work")
             finally:
                 await ctx.step(h.note, "release")
+                await ctx.step(h.note, "tell")
+            await ctx.step(h.note, "pay")
 
         await ctx.gather(work(), ctx.step(h.fail, "other"))
 
     await h.error(await h.start(flow), RunFailedError)
-    assert sorted(h.ledger) == ["other", "release", "work"]
+    assert sorted(h.ledger) == ["other", "release", "tell", "work"]
 
 
 @scenario(7)
@@ -296,3 +302,23 @@ async def code_continues_after_a_hosted_child_run_was_withdrawn(h):
         return await ctx.step(h.note, "next")
 
     assert await h.result(await h.start(flow)) == "next"
+
+
+@scenario(7, CLOCK)
+async def a_retry_warns_that_a_branch_has_already_cleaned_up(h):
+    """A retry that continues a stopped branch says that it does not repeat the branch's cleanup."""
+    shaky = Shaky(h, 1)
+
+    @h.workflow
+    async def flow(ctx):
+        async def fail_later():
+            await ctx.sleep(10)
+            await ctx.step(shaky.step)
+
+        await ctx.gather(_offer(h, ctx, lambda: ctx.sleep(60)), fail_later())
+
+    execution = await h.start(flow)
+    await h.advance(11)
+    execution = await execution.retry()
+    await h.advance(61)
+    assert any("step note already ran" in line for line in await h.log(execution))

@@ -31,8 +31,9 @@ from osprotocol._runtime.core.groups import cancel_foreign_await
 from osprotocol._runtime.core.map_progress import MapProgress
 from osprotocol._runtime.core.mismatch import Difference
 from osprotocol._runtime.core.pacing import FEW, SLICE_S, Pacer
+from osprotocol._runtime.core.patches import take_own_patch
 from osprotocol._runtime.core.write_buffer import WriteBuffer
-from osprotocol._runtime.replay import ANSWERS, CANCEL, PAUSES, Replay
+from osprotocol._runtime.replay import ANSWERS, CANCEL, CLEANUP, PAUSES, Replay
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._store.transaction import Operation
 from osprotocol.errors import (
@@ -245,6 +246,8 @@ class Attempt:
             raise Unwind
         if self.misuse is not None:
             raise type(self.misuse)(*self.misuse.args)
+        if branch.cancelled_at:
+            take_own_patch(self, branch.cancelled_at, CLEANUP)
         return branch
 
     @property

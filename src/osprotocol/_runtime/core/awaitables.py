@@ -63,7 +63,7 @@ class ContextOperation(Coroutine[Any, Any, Any]):
         except BaseException:
             discard(self._arguments)
             raise
-        if branch.has_code and not branch.is_cleaning_up:
+        if branch.code is not None and not branch.cancelled_at:
             return cancellable(attempt, branch, self._call[0], body(attempt, branch, *self._arguments)).__await__()
         return body(attempt, branch, *self._arguments).__await__()
 

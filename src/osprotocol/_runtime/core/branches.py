@@ -31,28 +31,30 @@ class Branch:
     """One thread of execution in a run's code: the workflow itself, or a coroutine in a gather.
 
     Attributes:
-        has_code: it runs a coroutine of the user's in a group, and not just one operation.
-        handlers: how many cleanup blocks of that code surround its newest operation.
-        is_cleaning_up: it was stopped and has received its cancel. The groups around it no longer affect it.
-        is_shielded: its step may be cleanup, and starts even if the branch is stopped meanwhile.
+        code: the user's coroutine that it runs in a group; None if it is just one operation.
+        operation: the name of the last operation that this code has called.
+        handles_cancel: it was stopped, and that operation is inside a block that cleans up.
+        is_shielded: it was stopped, but that operation is already part of a cleanup, and continues.
+        cancelled_at: the position at which it got its cancel. From then on, the groups around it do not affect it.
         hosted: the `ctx.host` that it waits for.
         last_wait: in a `ctx.first`, the number of its last operation that was a wait, and when that wait ended.
         marks: return the marks that the records of its steps carry; see `marks.py`.
     """
 
     __slots__ = (
+        "cancelled_at",
+        "code",
         "count",
         "group",
-        "handlers",
-        "has_code",
+        "handles_cancel",
         "hosted",
-        "is_cleaning_up",
         "is_foreign",
         "is_joining",
         "is_shielded",
         "is_withdrawn",
         "last_wait",
         "marks",
+        "operation",
         "parent",
         "prefix",
         "step",
@@ -64,8 +66,10 @@ class Branch:
         self.prefix = prefix
         self.parent = parent
         self.group = group
-        self.count = self.handlers = 0
-        self.has_code = self.is_cleaning_up = self.is_shielded = False
+        self.count = 0
+        self.code: Any = None
+        self.operation = self.cancelled_at = ""
+        self.handles_cancel = self.is_shielded = False
         self.hosted: Hosted | None = None
         self.marks: tuple[Callable[[], str], ...] = () if parent is None else parent.marks
         self.step: StepRef | None = None
@@ -112,8 +116,12 @@ class Branch:
     @property
     def is_stopped(self) -> bool:
         """Whether a group around it was stopped, so that it may start nothing new."""
-        is_stopped = self.group is not None and any(group.is_stopped for group in self._groups())
-        return is_stopped and not (self.is_shielded and self.may_clean_up)
+        return self.group is not None and any(group.is_stopped for group in self._groups())
+
+    @property
+    def is_cleaning_up(self) -> bool:
+        """Whether it, or a branch around it, was stopped and has received its cancel."""
+        return bool(self.cancelled_at) or (self.parent is not None and self.parent.is_cleaning_up)
 
     @property
     def may_clean_up(self) -> bool:
@@ -155,7 +163,7 @@ class Branch:
 
     def _groups(self) -> Iterator[Any]:
         branch: Branch | None = self
-        while branch is not None and branch.group is not None and not branch.is_cleaning_up:
+        while branch is not None and branch.group is not None and not (branch.cancelled_at or branch.is_shielded):
             yield branch.group
             branch = branch.parent
 

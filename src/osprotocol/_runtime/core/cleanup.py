@@ -8,7 +8,7 @@ import dis
 import gc
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from itertools import takewhile
 from types import AsyncGeneratorType, CellType, CodeType, CoroutineType, FrameType, GeneratorType, MethodType
@@ -28,6 +28,8 @@ _WRAPPERS, _ZIPPED = 4, 16
 """How deep iterators are searched for generators, and how many they may combine."""
 _SKIPPED_OPCODES = ("NOP", "EXTENDED_ARG")
 _IDLE_EXITS = (contextlib.suppress.__exit__, contextlib.nullcontext.__exit__, contextlib.nullcontext.__aexit__)
+_ASYNCIO_EXITS = (asyncio.Lock.__aexit__, asyncio.Timeout.__aexit__, contextlib.nullcontext.__aexit__)
+"""These call no operation. Semaphores and conditions share the first."""
 _OPERATIONS = ("step", "run", "gather", "map", "first", "sleep", "log")
 """The first of these operations ends a `finally` block during unwinding."""
 
@@ -39,13 +41,15 @@ class _Cleanup(NamedTuple):
         managers: how many context managers are exited.
         contexts: variables on which a `finally` block begins with an operation.
         has_other: any other block is executed.
-        handlers: the blocks that a cancel enters and that can await: ``finally``, ``async with`` and ``except``.
+        async_managers: how many of the managers are exited with an await.
+        handles_cancel: a block catches a cancel, or awaits on its way out.
     """
 
     managers: int
     contexts: tuple[str, ...]
     has_other: bool
-    handlers: int
+    async_managers: int
+    handles_cancel: bool
 
 
 def has_cleanup(awaitable: Any) -> bool:
@@ -63,8 +67,8 @@ def has_cleanup(awaitable: Any) -> bool:
             if file.startswith(_RUNTIME) or frame in seen:
                 continue
             seen.add(frame)
-            managers, contexts, has_other, _ = _cleanup_at(frame.f_code, frame.f_lasti)
-            if has_other or (managers and managers > _idle_managers(holder)):
+            managers, contexts, has_other, *_ = _cleanup_at(frame.f_code, frame.f_lasti)
+            if has_other or (managers and managers > _count_managers(holder, _IDLE_EXITS)):
                 return True
             if not all(isinstance(frame.f_locals.get(name), Context) for name in contexts):
                 return True
@@ -74,7 +78,7 @@ def has_cleanup(awaitable: Any) -> bool:
 
 def warn_of_timers(attempt: Attempt) -> None:
     """Warn if the code of a run that is being parked waits inside `asyncio.timeout`, whose timer ends with it."""
-    coroutines: list[Any] = [code for branch, code in attempt.moved.items() if branch.group is None or branch.has_code]
+    coroutines: list[Any] = [code for branch, code in attempt.moved.items() if branch.group is None or branch.code]
     for branch in attempt.moved:
         coroutines += () if branch.hosted is None else (task.get_coro() for task in branch.hosted.tasks)
     for coroutine in coroutines:
@@ -102,9 +106,31 @@ def frames_of_branch() -> Iterator[FrameType]:
         frame = frame.f_back
 
 
-def count_handlers() -> int:
-    """Count the cleanup blocks that a cancel would enter if it were raised in the current branch now."""
-    return sum(_cleanup_at(frame.f_code, frame.f_lasti).handlers for frame in frames_of_branch())
+def frames_of(coroutine: Any) -> Iterator[FrameType]:
+    """Yield the frames of suspended code, down to the operation that it awaits."""
+    return takewhile(
+        lambda one: not one.f_code.co_filename.startswith(_RUNTIME), (one for _, one in _frames(coroutine))
+    )
+
+
+def is_in_cleanup(frames: Iterable[FrameType]) -> bool:
+    """Return whether code awaits in a `finally` block, or in the exit of a context manager."""
+    return any(
+        one.f_code.co_name == "__aexit__"
+        or any(one.f_lineno in lines for lines in _awaits_in_finally(one.f_code).values())
+        for one in frames
+    )
+
+
+def handles_cancel(coroutine: Any) -> bool:
+    """Return whether suspended code would catch a cancel, or could call an operation on its way out."""
+    for holder, frame in _frames(coroutine):
+        if frame.f_code.co_filename.startswith(_RUNTIME):
+            break  # what follows is the operation, and the function of its step
+        found = _cleanup_at(frame.f_code, frame.f_lasti)
+        if found.handles_cancel or found.async_managers > _count_managers(holder, _ASYNCIO_EXITS):
+            return True
+    return False
 
 
 def _generators_of(holder: Any, depth: int) -> Iterator[Any]:
@@ -135,10 +161,10 @@ def _frames(awaitable: Any) -> Iterator[tuple[Any, FrameType]]:
         awaitable = getattr(awaitable, "_".join(names))
 
 
-def _idle_managers(holder: Any) -> int:
-    """Count the context managers that a coroutine has entered and that hold nothing."""
+def _count_managers(holder: Any, exits: tuple[Any, ...]) -> int:
+    """Count the context managers that a coroutine has entered and that have one of these exit methods."""
     held = (one.__func__ if type(one) is MethodType else one for one in gc.get_referents(holder))
-    return sum(one is idle for one in held for idle in _IDLE_EXITS)
+    return sum(one is known for one in held for known in exits)
 
 
 @lru_cache(maxsize=1_024)
@@ -148,7 +174,7 @@ def _cleanup_at(code: CodeType, offset: int) -> _Cleanup:
     instructions = [one for one in bytecode if one.opname not in _SKIPPED_OPCODES]
     table: list[Any] = bytecode.exception_entries  # type: ignore[attr-defined]
     managers, contexts, visited = 0, list[str](), set[int]()
-    has_other, handlers = False, 0
+    has_other, async_managers, handles_cancel = False, 0, False
     while (entry := next((one for one in table if one.start <= offset < one.end), None)) and offset not in visited:
         visited.add(offset)
         first, *handler = (one for one in instructions if one.offset >= entry.target)
@@ -158,14 +184,42 @@ def _cleanup_at(code: CodeType, offset: int) -> _Cleanup:
         offset = handler[0].offset
         if handler[0].opname == "WITH_EXCEPT_START":
             managers += 1
-            handlers += handler[1].opname == "GET_AWAITABLE"
+            async_managers += handler[1].opname == "GET_AWAITABLE"
             continue
-        handlers += _may_catch(handler, "BaseException", "CancelledError")
+        catches = _may_catch(handler, "BaseException", "CancelledError") and not _may_catch(handler)
+        handles_cancel |= catches or first.offset in _awaits_in_finally(code)
         if handler[0].opname.startswith(("LOAD_FAST", "LOAD_DEREF")) and handler[1].argval in _OPERATIONS:
             contexts.append(handler[0].argval)
         elif _may_catch(handler, "BaseException"):
             has_other = True
-    return _Cleanup(managers, tuple(contexts), has_other, handlers)
+    return _Cleanup(managers, tuple(contexts), has_other, async_managers, handles_cancel)
+
+
+@lru_cache(maxsize=1_024)
+def _awaits_in_finally(code: CodeType) -> dict[int, set[int | None]]:
+    """Return the lines that await in a `finally` block, by the offset of its handler."""
+    bytecode = dis.Bytecode(code)
+    instructions = [one for one in bytecode if one.opname not in _SKIPPED_OPCODES]
+    table: list[Any] = bytecode.exception_entries  # type: ignore[attr-defined]
+    target_by_offset = {offset: one.target for one in table for offset in range(one.start, one.end)}
+    # The compiler protects the body of each handler with another one.
+    handler_by_protector = {
+        target_by_offset[one.offset]: one.offset
+        for index, one in enumerate(instructions, 1)
+        if one.opname == "PUSH_EXC_INFO"
+        and instructions[index].opname != "WITH_EXCEPT_START"
+        and _may_catch(instructions[index:])
+    }
+    found: dict[int, set[int | None]] = {}
+    for one in instructions:
+        offset, visited = one.offset, set[int]()
+        while one.opname == "YIELD_VALUE" and offset in target_by_offset and offset not in visited:
+            visited.add(offset)
+            if (offset := target_by_offset[offset]) in handler_by_protector:
+                found.setdefault(handler_by_protector[offset], set()).add(
+                    one.positions.lineno if one.positions else None
+                )
+    return found
 
 
 def _may_catch(handler: list[dis.Instruction], *names: str) -> bool:

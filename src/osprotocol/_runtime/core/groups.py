@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.positions import after, group_of, host_of
 from osprotocol._runtime.core.branches import Branch
-from osprotocol._runtime.core.cleanup import count_handlers
+from osprotocol._runtime.core.cleanup import frames_of, frames_of_branch, handles_cancel, is_in_cleanup
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.patches import take_own_patch
 from osprotocol._runtime.replay import CLEANUP
@@ -19,6 +19,8 @@ if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.map_progress import MapProgress
 
+_SHIELDED = ("ctx.step", "ctx.start")
+"""A stop does not interrupt these in a cleanup block. Waits may never end, so it does interrupt those."""
 _STOPPED = "another branch has finished first or failed"
 
 
@@ -68,6 +70,9 @@ def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> No
     group.is_stopped, group.cleans_up = True, _cleans_up(attempt, group)
     branches: Iterable[Branch] = list(attempt.branches.values()) if only is None else (only,)
     for branch in branches:
+        if branch.code is not None and branch.is_stopped and branch.may_clean_up and not branch.is_foreign:
+            branch.is_shielded = branch.operation in _SHIELDED and is_in_cleanup(frames_of(branch.code))
+            branch.handles_cancel = not branch.is_shielded and handles_cancel(branch.code)
         if not branch.is_stopped or branch.step is not None or branch.is_joining:
             continue
         wait, position = branch.wait, branch.position
@@ -98,9 +103,9 @@ def _cleans_up(attempt: Attempt, group: BranchGroup) -> bool:
 
 def begin_cleanup(attempt: Attempt, branch: Branch) -> None:
     """Note that a stopped branch gets its cancel now, and let it call operations again."""
-    branch.is_cleaning_up = True
-    is_first = group_of(branch.position) not in attempt.replay.cleaned_groups
-    if is_first or branch.handlers or branch.hosted is not None or branch.is_foreign:
+    branch.cancelled_at = branch.position
+    # One patch does for a group. Its other branches record theirs if they use the context again.
+    if branch.hosted is not None or group_of(branch.position) not in attempt.replay.cleaned_groups:
         take_own_patch(attempt, branch.position, CLEANUP)
 
 
@@ -118,10 +123,11 @@ async def cancellable(attempt: Attempt, branch: Branch, name: str, operation: Co
     """Perform an operation for the code of a branch, and raise one `CancelledError` in it if the branch is stopped.
 
     A running step finishes first. Without a cleanup block around it, the code still gets the outcome, which it may need
-    to compensate, and is cancelled at its next operation. Inside one it cannot: that operation may be the cleanup.
+    to compensate, and is cancelled at its next operation. Inside one, the cleanup has to see the cancel.
     """
-    before, branch.handlers = branch.handlers, count_handlers()
-    branch.is_shielded = name == "ctx.step" and branch.handlers < before and not branch.is_stopped
+    branch.operation, branch.handles_cancel = name, False
+    if branch.is_stopped and branch.may_clean_up and name in _SHIELDED:
+        branch.is_shielded = is_in_cleanup(frames_of_branch())
     try:
         try:
             value = await operation
@@ -131,12 +137,12 @@ async def cancellable(attempt: Attempt, branch: Branch, name: str, operation: Co
         if not branch.may_clean_up:
             raise
     except (Exception, asyncio.CancelledError) as error:
-        if not (branch.handlers and branch.is_stopped and branch.may_clean_up):
+        if not branch.handles_cancel:
             raise
         begin_cleanup(attempt, branch)
         raise asyncio.CancelledError(_STOPPED) from error
     else:
-        if not (branch.handlers and branch.is_stopped and branch.may_clean_up):
+        if not branch.handles_cancel:
             return value
     begin_cleanup(attempt, branch)
     raise asyncio.CancelledError(_STOPPED)

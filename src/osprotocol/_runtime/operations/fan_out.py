@@ -36,7 +36,7 @@ async def run_group(
     size = group.left
     check_size(size)
     position = group.position = branch.next_position()
-    if branch.is_stopped and branch.may_clean_up and branch.has_code:
+    if branch.is_stopped and branch.may_clean_up and branch.code:
         raise BranchStopped
     waiting: deque[int] = deque()
     slots = max_concurrency or size
@@ -104,7 +104,7 @@ async def _run_branch(
         if hosting.get() is not None and not isinstance(operation, ContextOperation):
             # It may create its own tasks, like the hosted code around it.
             operation = ContextOperation(attempt, "ctx.host", host, operation, None)
-        branch.has_code = type(operation) is not ContextOperation
+        branch.code = None if type(operation) is ContextOperation else operation
         group.outcomes[number] = await operation
         if group.is_race and not group.is_stopped:
             group.winner = number
@@ -120,7 +120,7 @@ async def _run_branch(
         if stops and not group.is_stopped:
             group.failure = error
             stop(attempt, group)
-        elif branch.is_cleaning_up or (branch.has_code and group.is_stopped):
+        elif branch.cancelled_at or (branch.code and group.is_stopped):
             _note_stopped_by(attempt, branch, error)
     finally:
         group.left -= 1
@@ -159,7 +159,7 @@ def _note_stopped_by(attempt: Attempt, branch: Branch, error: BaseException) -> 
     traceback.clear_frames(error.__traceback__)  # as for `BranchStopped`
     if group.failure is not None and not group.is_race:
         vars(group.failure).setdefault(BESIDE, []).extend(causes_of(error, {id(group.failure)}))
-    if branch.is_cleaning_up and isinstance(error, Exception):
+    if branch.cancelled_at and isinstance(error, Exception):
         attempt.worker.warn_once(attempt, f"the cleanup of a stopped branch failed: {summary_of(error)}")
 
 

@@ -163,6 +163,9 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
         reused.marks += attempt.draws.marks_of_reused(reused)
     if reused.completed is None:
         return
+    if attempt.replay.cancelled and attempt.replay.is_cleanup(reused.position) and not branch.is_cleaning_up:
+        text = f"{reused.description} already ran when an earlier attempt stopped its branch, and is not repeated"
+        attempt.worker.warn_once(attempt, f"{text}; if it undid something, this retry has continued without that")
     if reused.completed.value is not None and reused.completed.value[:1] == " ":
         reused.completed = await fetched_event(attempt, branch, reused.completed)
     # No start time, so that a reader of the journal knows that nothing was executed here.

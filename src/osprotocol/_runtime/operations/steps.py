@@ -13,7 +13,6 @@ from osprotocol._clock import Timer
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.policy import step_backoff_us
-from osprotocol._lifecycle.positions import after
 from osprotocol._lifecycle.spending import is_limited
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.arguments import MARK, titled, unpacked
@@ -103,8 +102,6 @@ async def execute_step(
         if not attempt.replayed(branch, call.position):
             await attempt.outcome(branch, call.position)
         return _replayed(call, event, may_have_read=arguments.has_iterator or had_iterators(recorded))
-    if branch.is_shielded and (recorded is not None or replay.has_passed(after(call.position))):
-        branch.is_shielded = False  # it has had its first try
     if arguments.content is None and definition.origin and not own_variables(attempt):
         parts = arguments.parts() if len(arguments.args) > 1 else ""  # as `Identity` would, with fewer calls
         call.digest = f"{arguments.digest}{parts}{MARK}{definition.origin}"
@@ -237,7 +234,6 @@ async def _execute(call: StepCall, failures: int) -> Any:
                 continue
         if definition.options.at_most_once:
             await _record_start(call, slots)
-        branch.is_shielded = False
         started_at, is_cleanup = attempt.worker.clock.now(), attempt.cancel_delivered
         try:
             try:
