@@ -103,7 +103,7 @@ def account_for_unread(attempt: Attempt, position: str) -> None:
         Unwind: one has, so new code has changed the winner of a race. The run was stopped.
     """
     replay, recorded = attempt.replay, attempt.replay.recorded.get(position)
-    if (position, _UNREAD) in replay.patches:
+    if attempt.unwinding or (position, _UNREAD) in replay.patches:
         return
     if recorded is None or not replay.has_passed(after(position)):
         take_own_patch(attempt, position, _UNREAD)

@@ -525,6 +525,8 @@ class Attempt:
             with contextlib.suppress(Unwind):
                 self.out.record(c.Entry(CANCEL))
                 self.activate()
+        if hosted := next((one.hosted for one in self.branches.values() if one.hosted), None):
+            hosted.hold()
         assert self.root is not None
         self.cancel_branch(self.root)
 

@@ -17,6 +17,7 @@ from weakref import WeakSet
 from osprotocol._clock import monotonic_s
 from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.core import stragglers
+from osprotocol._runtime.core.accounting import account_for_unread
 from osprotocol._runtime.core.awaitables import discard, hosting
 from osprotocol._runtime.core.branches import Branch, Withdrawn
 from osprotocol._runtime.core.driver import Wait
@@ -145,25 +146,33 @@ class Hosted:
             self.attempt.throw(self._wait, BranchStopped())
 
     def _cancel(self, reason: str) -> None:
-        """Cancel the code once it has reacted to the outcomes so far, so that a replay cancels it at the same await.
+        """Cancel the code once it has reacted to all outcomes, so that a replay cancels it at the same await."""
 
-        Nothing starts or is delivered until the cancellation has reached all of its tasks.
-        """
+        def cancel() -> None:
+            assert self._task is not None
+            self._task.cancel(reason)
+            self._note_activity()
+            self.hold()
+
+        if self.attempt.cancel_delivered and self.attempt.replay.cancelled_at is None:
+            cancel()  # its steps may be running
+        else:
+            self.hold(cancel)
+
+    def hold(self, then: Callable[[], None] = lambda: None) -> None:
+        """Let nothing start, and deliver nothing, while a cancel spreads from task to task."""
         attempt = self.attempt
 
-        def spread(rounds: int) -> None:
-            if rounds == _QUIET_ROUNDS and self._task is not None:
-                self._task.cancel(reason)
-                self._note_activity()
+        def count_down(rounds: int) -> None:
             if rounds:
-                attempt.loop.call_soon(spread, rounds - 1)
-            else:
-                attempt.spreading_cancels -= 1
-                attempt.pump()
+                attempt.loop.call_soon(count_down, rounds - 1)
+                return
+            then()
+            attempt.spreading_cancels -= 1
+            attempt.pump()
 
         attempt.spreading_cancels += 1
-        is_urgent = attempt.cancel_delivered and attempt.replay.cancelled_at is None  # its steps may be running
-        spread(_QUIET_ROUNDS if is_urgent else 2 * _QUIET_ROUNDS)
+        count_down(_QUIET_ROUNDS)
 
     async def _leave(self, task: asyncio.Task[Any]) -> None:
         """Cancel the code and wait for it. Code that swallows every cancellation is left running."""
@@ -227,6 +236,9 @@ class Hosted:
             if attempt.unwinding and task is not None and not task.cancelling():
                 task.cancel()  # otherwise a framework mistakes it for an error of the code that it called
                 await asyncio.sleep(0)
+            elif branch not in self._open and call[0].startswith("ctx.wait_for") and not attempt.cancel_delivered:
+                with suppress(Unwind):
+                    account_for_unread(attempt, branch.position)
             raise
         finally:
             self._callers.discard(task)
