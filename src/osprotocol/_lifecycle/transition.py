@@ -244,6 +244,11 @@ def timeout_at(state: RunState) -> int | None:
     return state.active_since + policy.timeout_ms * _US_PER_MS - state.active_us
 
 
+def is_overdue(state: RunState) -> bool:
+    """Return whether the attempt has timed out, and fails as soon as none of its threads executes."""
+    return state.timed_out and state.cancel != "cancelling" and parse_policy(state.policy).on_timeout == "fail"
+
+
 def timeout_left(state: RunState) -> int | None:
     """Return the attempt's remaining timeout in microseconds while its clock is stopped; None while it runs."""
     policy = parse_policy(state.policy)

@@ -322,3 +322,29 @@ async def a_retry_warns_that_a_branch_has_already_cleaned_up(h):
     execution = await execution.retry()
     await h.advance(61)
     assert any("step note already ran" in line for line in await h.log(execution))
+
+
+@scenario(6, CLOCK)
+async def a_thread_of_a_child_run_keeps_the_slot_of_its_parent(h):
+    """A child run whose step has timed out waits for the thread if its parent has a concurrency limit."""
+    with _slow_thread(h) as reserve:
+        child = h.task(reserve, timeout=5)
+
+        async def flow(ctx):
+            await ctx.run(child)
+
+        execution = await h.start(h.define(flow, options=RunOptions(limit=Limit(1))))
+        await h.until(lambda: h.ledger)
+        await h.advance(60)
+        assert await h.status(execution) == "in-progress"
+    await h.error(execution, RunFailedError)
+
+
+@scenario(6, CLOCK, CRASH)
+async def a_timeout_that_waits_for_a_thread_survives_a_crash(h):
+    """The next worker fails a run that had timed out under a limit, and does not execute its step again."""
+    with _slow_thread(h) as reserve:
+        first, second = await _two_under_a_limit(h, reserve, timeout=Timeout(ms=5_000))
+        await h.restart()
+        await h.result(await h.again(second))
+        assert (await h.status(await h.again(first)), h.ledger) == ("failed", ["begin", "second"])

@@ -14,7 +14,7 @@ from osprotocol._engine.worker.logs import RunLogs
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
-from osprotocol._lifecycle.transition import timeout_at
+from osprotocol._lifecycle.transition import is_overdue, timeout_at
 from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.accounting import stop_if_unclaimed
 from osprotocol._runtime.core.attempt import Attempt
@@ -192,7 +192,8 @@ class Completer:
         """Apply the run's timeout policy if its time is up: fail, cancel, or only notify."""
         state = attempt.state
         due, now = timeout_at(state), self._host.clock.now()
-        if due is None or now < due or attempt.unwinding or attempt.timing_out:
+        is_due = is_overdue(state) or (due is not None and due <= now)
+        if not is_due or attempt.unwinding or attempt.timing_out:
             return
         attempt.timing_out = True
         policy = parse_policy(state.policy)
@@ -207,10 +208,9 @@ class Completer:
                 self._callbacks.enqueue(attempt.id, attempt.key, "on_timeout_callback", callback)
 
         if policy.on_timeout == "fail":
-            if attempt.limited_threads:
+            if attempt.threads and stragglers.has_concurrency_limit(attempt):
                 await stragglers.outlast_threads(attempt)
                 if attempt.state.cancel == "cancelling" or attempt.unwinding:
-                    attempt.park_now()  # the next pass runs the cleanup
                     return
             error = RunTimedOutError(attempt.id, policy.timeout_ms or 0, state.attempt)
             command = await self._failure(attempt, error)

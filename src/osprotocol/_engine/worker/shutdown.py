@@ -98,7 +98,7 @@ class Shutdown:
             )
         # Python cannot stop a thread, and async code may have started one: only the end of the process stops both.
         executing = {step.run for step in worker.running.steps}
-        executing.update(attempt for attempt in worker.attempts.values() if attempt.limited_threads)
+        executing.update(one for one in worker.attempts.values() if one.state.abandoned_step is not None)
         self.keeps_runs = process_exit.is_ours and bool(executing)
         for attempt in list(worker.attempts.values()):
             if self.keeps_runs and attempt in executing:

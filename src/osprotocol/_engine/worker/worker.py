@@ -27,6 +27,7 @@ from osprotocol._error_log import describe
 from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._lifecycle.transition import is_overdue
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.driver import Stall
 from osprotocol._runtime.core.foreign_awaits import await_location
@@ -214,7 +215,7 @@ class Worker:
         self.start_code(attempt)
         if state.cancel == "asked":
             self.judge_cancel(attempt)
-        if state.due_at is not None:
+        if state.due_at is not None or state.timed_out:
             self.check_timeout(attempt)
 
     async def _catch_up(self, attempt: Attempt, claimed: RunState) -> None:
@@ -391,7 +392,7 @@ class Worker:
     def check_timeout(self, attempt: Attempt) -> None:
         """Check the timeout of a run that was already due when it was claimed."""
         state = attempt.state
-        if state.due_at is not None and state.due_at <= self.clock.now():
+        if is_overdue(state) or (state.due_at is not None and state.due_at <= self.clock.now()):
             self.loop.call_soon(self.on_timer_due, state.key)
 
     def on_timer_due(self, key: int) -> None:

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 from osprotocol._clock import loop_s
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import Event, RunState
-from osprotocol._lifecycle.transition import timeout_at
+from osprotocol._lifecycle.transition import is_overdue, timeout_at
 from osprotocol._runtime.call_sites import Call, location_of
 from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.accounting import check_suspended, open_records
@@ -78,7 +78,7 @@ class Attempt:
         settle_timers: pending checks of whether the code in a `ctx.host` is idle.
         spreading_cancels: cancels that have not reached all tasks in a `ctx.host`; nothing starts meanwhile.
         awaited_requests: requests that its branches wait for.
-        limited_threads: under a concurrency limit, the calls that execute in threads.
+        threads: the calls that execute in threads, if the run may be under a concurrency limit.
         unawaited: operations that the code has called and not awaited yet.
         misuse: the error with which the attempt fails, whatever its code does from now on.
         replaced: positions at which changed code replaced an operation that had started.
@@ -131,7 +131,7 @@ class Attempt:
         self.awaited_requests = 0
         self.draining: dict[str, Draining] = {}
         self.stragglers: dict[stragglers.Straggler, None] = {}
-        self.limited_threads: dict[asyncio.Future[Any], StepRef] = {}
+        self.threads: dict[asyncio.Future[Any], StepRef] = {}
         self.answers: dict[str, Callable[[Mapping[int, Change]], None]] = {}
         self.pending_lookups = 0
         self._agenda: Agenda | None = None
@@ -541,7 +541,7 @@ class Attempt:
 
     def _on_idle(self) -> None:
         """Linger or park: nothing runs or can be delivered, so the run waits for a person, a timer or another run."""
-        if self.busy or self._foreign or self._must_cancel() or self.judging:
+        if self.busy or self._foreign or self._must_cancel() or self.judging or is_overdue(self.state):
             return
         if self.misuse is not None and not self.is_held:
             self.worker.fail_attempt(self, self.misuse)

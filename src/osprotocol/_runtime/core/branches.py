@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._lifecycle.state import RunState
+from osprotocol._lifecycle.transition import is_overdue
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.signals import ChapterEnded
 
@@ -193,6 +194,6 @@ def causes_of(error: BaseException, seen: set[int] | None = None) -> list[str]:
 
 
 def is_run_held(state: RunState) -> bool:
-    """Return whether a pause or a gate holds the run. A cancel overrides both."""
+    """Return whether a pause, a gate or its timeout holds the run. A cancel overrides them."""
     held = state.pause_at is not None or (state.open_requests > 0 and any(one.holds for one in state.requests))
-    return held and state.cancel != "cancelling"
+    return (held or (state.timed_out and is_overdue(state))) and state.cancel != "cancelling"

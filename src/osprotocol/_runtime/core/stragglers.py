@@ -6,14 +6,18 @@ The code gets its cancel or its timeout at once, as it does in a replay. Only th
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from osprotocol._clock import US_PER_MS, US_PER_S
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.positions import groups_around, is_beside
+from osprotocol._lifecycle.state import RunState
 from osprotocol._runtime.core.driver import Wait
+from osprotocol._runtime.signals import Unwind
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
@@ -39,9 +43,15 @@ class Straggler:
 
 
 def has_concurrency_limit(attempt: Attempt) -> bool:
-    """Return whether the run holds a slot that other runs may wait for."""
-    quota = None if attempt.state.line is None else parse_policy(attempt.state.policy).quota
-    return quota is not None and quota.runs is not None
+    """Return whether the run, or a run above it, holds a slot that other runs may wait for."""
+    state: RunState | None = attempt.state
+    with suppress(Unwind):  # the store has failed, so the run is no longer ours
+        while state is not None:
+            quota = None if state.line is None else parse_policy(state.policy).quota
+            if quota is not None and quota.runs is not None:
+                return True
+            state = None if state.parent is None else attempt.read(attempt.worker.store.here.load, state.parent)
+    return False
 
 
 def _cleanup_us(attempt: Attempt) -> int:
@@ -127,7 +137,7 @@ async def wait_for(attempt: Attempt, branch: Branch, straggler: Straggler) -> No
 
 async def wait_before_end(attempt: Attempt, root: Branch) -> None:
     """Wait for the stragglers whose successor is in another run: the next in line, or the parent's cleanup."""
-    is_awaited = attempt.state.parent is not None and attempt.cancel_delivered
+    is_awaited = attempt.cancel_delivered and (attempt.state.parent is not None or has_concurrency_limit(attempt))
     while straggler := next((one for one in attempt.stragglers if one.keeps_slot or is_awaited), None):
         try:
             await wait_for(attempt, root, straggler)
@@ -138,15 +148,14 @@ async def wait_before_end(attempt: Attempt, root: Branch) -> None:
 
 async def outlast_threads(attempt: Attempt) -> None:
     """Before a run under a concurrency limit times out, start nothing more, and wait until its threads have ended."""
-    attempt.stopping = True
-    attempt.busy += 1  # or it would be parked
+    attempt.out.require_format(STABLE_REPLAY)
+    attempt.out.send(c.PassTimeout(attempt.epoch))
     for step in attempt.worker.running.of(attempt.key):
         step.cancelled.set()
     known = {one.position for one in attempt.stragglers}
-    for ended, (name, position) in attempt.limited_threads.items():
+    for ended, (name, position) in attempt.threads.items():
         if position not in known:
             add_thread(attempt, position, name, ended)
-    attempt.out.send(c.PassTimeout(attempt.epoch))  # or its timer would stay due
     root = None if attempt.root is None else attempt.root.task
-    while attempt.limited_threads and root is not None and not root.done():
-        await asyncio.wait((*attempt.limited_threads, root), return_when=asyncio.FIRST_COMPLETED)
+    while attempt.threads and root is not None and not root.done():
+        await asyncio.wait((*attempt.threads, root), return_when=asyncio.FIRST_COMPLETED)

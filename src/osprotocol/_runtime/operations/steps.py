@@ -425,10 +425,9 @@ async def _in_thread(
 
     has_django = DJANGO in sys.modules
     future = attempt.loop.run_in_executor(attempt.worker.threads, run_and_release if has_django else run)
-    keeps_slot = attempt.state.line is not None and stragglers.has_concurrency_limit(attempt)
-    if keeps_slot:
-        attempt.limited_threads[future] = call.name, call.position
-        future.add_done_callback(attempt.limited_threads.pop)
+    if attempt.state.line is not None or attempt.state.parent is not None:
+        attempt.threads[future] = call.name, call.position
+        future.add_done_callback(attempt.threads.pop)
     try:
         value = await asyncio.shield(future)
     except asyncio.CancelledError:
@@ -436,7 +435,7 @@ async def _in_thread(
         attempt.worker.threads.abandon(future, attempt.id, call.name)
         future.add_done_callback(lambda done: _record_late(call, done, started_at))
         is_stopped = call.branch.is_withdrawn or (attempt.cancel_delivered and not is_cleanup)  # else it timed out
-        if not attempt.unwinding and (keeps_slot or is_stopped):
+        if not attempt.unwinding and (is_stopped or stragglers.has_concurrency_limit(attempt)):
             stragglers.add_thread(attempt, call.position, call.name, future)
         raise
     return await released_async(variables, value) if isinstance(value, Coroutine) else value
