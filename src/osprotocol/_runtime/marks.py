@@ -13,6 +13,8 @@ from typing import Any, NamedTuple, TypeAlias
 from osprotocol._values.content import Content, as_json
 
 SEPARATOR = "@"
+LOST = f"{SEPARATOR}lost"
+"""Follows the digest of a step or child run that ended after another branch had won its race."""
 _CHARACTERS = 10
 _DAYS = "Monday Tuesday Wednesday Thursday Friday Saturday Sunday"
 _MONTHS = "January February March April May June July August September October November December"

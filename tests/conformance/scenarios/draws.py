@@ -1,7 +1,7 @@
 """Section 7: what the context supplies is the same in a retry, or the retry asks before it repeats a call."""
 
 from osprotocol.errors import RunFailedError, StepFailedError
-from tests.conformance.scenarios.harness import CLOCK, CRASH, Shaky
+from tests.conformance.scenarios.harness import CLOCK, CRASH, Latch, Shaky
 from tests.conformance.scenarios.scenario import scenario
 
 
@@ -186,3 +186,52 @@ async def an_answer_stays_with_its_item_when_a_retry_moves_it(h):
     await h.status(execution)
     await execution.respond(1)
     assert (await h.status(execution), _paid(h)) == ("completed", ["ann:1", "bo:2", "cy:3"])
+
+
+@scenario(7, CLOCK)
+async def what_lost_a_race_loses_it_again_in_a_retry(h):
+    """A step and a child run that lost against a sleep after the failure neither win nor run again in the retry."""
+    shaky, latch = Shaky(h, 1), Latch()
+
+    @h.workflow
+    async def child(ctx):
+        await ctx.step(h.note, "child")
+        await ctx.sleep(600)
+
+    @h.workflow
+    async def flow(ctx):
+        try:
+            await ctx.step(shaky.step)
+        finally:
+            winner, _ = await ctx.first(ctx.step(latch.step), ctx.run(child), ctx.sleep(60))
+        return winner
+
+    execution = await h.start(flow)
+    await h.advance(61)
+    latch.opened.set()
+    await h.error(execution, RunFailedError)
+    execution = await execution.retry()
+    await h.advance(61)
+    assert (await h.result(execution), h.ledger.count("child"), latch.passes) == (2, 1, 1)
+
+
+@scenario(7, CRASH)
+async def a_retry_does_not_take_a_patch_for_what_it_has_done(h):
+    """A patch that replaces a step is false in the retry of a run that completed this step after its failure."""
+    shaky = Shaky(h, 1)
+
+    async def before(ctx):
+        try:
+            await ctx.step(shaky.step)
+        finally:
+            await ctx.step(h.note, "pay old")
+
+    async def after(ctx):
+        try:
+            await ctx.step(shaky.step)
+        finally:
+            await ctx.step(h.note, "pay new" if ctx.patched("new") else "pay old")
+
+    execution = await h.redeploy(await h.start(h.define(before)), after)
+    await h.result(await execution.retry())
+    assert _paid(h) == ["old"]

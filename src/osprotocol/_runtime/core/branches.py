@@ -105,6 +105,19 @@ class Branch:
         """In a `ctx.first`, when the wait ended that its current operation directly follows."""
         return self.last_wait[1] if self.last_wait is not None and self.last_wait[0] == self.count - 1 else None
 
+    def hold_back(self) -> bool:
+        """Note that it will not win its races. Return False, and note nothing, if no other branch can win one."""
+        entries, branch = [], self
+        while branch.group is not None and branch.parent is not None and not branch.cancelled_at:
+            entries += [(branch.group, branch.prefix)] if branch.group.is_race else []
+            branch = branch.parent
+        for count, (group, prefix) in enumerate(entries, 1):
+            if len(group.held_back | {prefix}) < len(group.outcomes):
+                for inner, its in entries[:count]:
+                    inner.held_back |= {its}
+                return True
+        return False
+
     def works_in(self, race: BranchGroup) -> bool:
         """Return whether it is part of that race, and waits neither for an outcome nor for other branches."""
         return not self.is_joining and (self.wait is None or self.wait.position is None) and self.race is race
@@ -138,6 +151,11 @@ class Branch:
     def has_lost(self) -> bool:
         """Whether another branch won a race, so that what this one waits for is withdrawn."""
         return any(group.is_stopped and group.is_race for group in self._groups())
+
+    @property
+    def is_beaten(self) -> bool:
+        """Whether another branch has won a `ctx.first` with a result, and not with an error."""
+        return any(group.winner is not None for group in self._groups())
 
     @property
     def may_be_stopped(self) -> bool:

@@ -33,6 +33,7 @@ class BranchGroup:
         is_interrupted: one of its branches was stopped before its end.
         stops: after the first failure, the other branches start nothing new.
         is_race: after the first outcome of any kind, what the other branches wait for is withdrawn.
+        held_back: in a retry, the prefixes of the branches that wait to lose this race again.
         winner: the number of the branch with that outcome.
         lag: in a race, how late the last outcome was delivered, in microseconds.
         event: the number of the event that recorded that outcome.
@@ -50,6 +51,7 @@ class BranchGroup:
         self.lag = self.event = 0
         self.map_progress = map_progress
         self.position = ""
+        self.held_back: frozenset[str] = frozenset()
         self.is_stopped = self.cleans_up = self.is_interrupted = False
         self.has_code = False
         self.is_closed = False

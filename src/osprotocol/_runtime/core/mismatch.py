@@ -117,8 +117,8 @@ class OperationCall:
         return {}
 
     def mentions(self, text: str) -> bool:
-        """Return whether its data contains a text."""
-        return text in repr(self.show())
+        """Return whether its data contains a lowercase text, in any case."""
+        return text in repr(self.show()).lower()
 
     def load(self, outcome: str) -> object:
         """Return the recorded outcome as the code would receive it.

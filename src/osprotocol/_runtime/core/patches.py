@@ -51,13 +51,16 @@ class Patch:
         replay, position, line = attempt.replay, f"{branch.prefix}{branch.count + 1}", _calling_line()
         is_recorded = (position, self._name) in replay.patches
         answer = is_recorded or not replay.has_passed(position)
-        first = self._first or line
+        first, declined = self._first or line, (position, f"osprotocol declined {self._name}")
         if line[0] is first[0] and line[1] <= first[1]:
             self._first = line
+            if answer and not is_recorded and self._may_have_passed_before_retry(attempt):
+                take_own_patch(attempt, *declined)
+                answer = False
             for prefix in (branch.prefix, None):
                 self._answers[prefix].append(answer)
         elif (earlier := self._unread(line, branch)) != {answer}:
-            declined = position, f"osprotocol declined {self._name}"  # the next iteration may take it at this position
+            # The next iteration may have taken the patch at the position at which this line declined it.
             if is_recorded and declined not in replay.patches:
                 return True  # as a release up to 0.2.0 has answered
             if True in earlier:
@@ -68,6 +71,14 @@ class Patch:
             replay.note_patch(position, self._name)
             attempt.out.record(c.Entry(PATCH, position, self._name), critical=False)  # lost only with all later records
         return answer
+
+    def _may_have_passed_before_retry(self, attempt: Attempt) -> bool:
+        """Return whether code without this patch got beyond the failure, and completed calls that are still ahead."""
+        replay = attempt.replay
+        if self._name in replay.earlier_patches or not (attempt.has_new_outcome or replay.is_past_retry):
+            return False
+        calls = (one for one in replay.reusable if one.kind in ("step", "child") and one.completed is not None)
+        return any(one.code != attempt.workflow.code for one in calls)
 
     def _unread(self, line: _Line, branch: Branch | None) -> set[bool]:
         """Return the answers that another line has to agree with."""

@@ -22,6 +22,7 @@ from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.lookups import find
 from osprotocol._runtime.core.mismatch import OperationCall, check_recorded, load
 from osprotocol._runtime.core.spans import cause_here
+from osprotocol._runtime.marks import LOST
 from osprotocol._runtime.operations import first_release
 from osprotocol._runtime.operations.doubts import ask_before_start
 from osprotocol._runtime.operations.large import fetch, fetched
@@ -98,7 +99,9 @@ class _ChildCall(OperationCall):
         return decode(outcome)["status"] != "completed" or self.workflow.output.load(value_in(outcome, "result"))
 
     def entry(self, type: str, value: str) -> c.Entry:
-        return c.Entry(type, self.position, self.name, f"{self.digest}{self.draws}", None, value)
+        return c.Entry(
+            type, self.position, self.name, f"{self.digest}{LOST * self.branch.is_beaten}{self.draws}", None, value
+        )
 
     def ended(self, changes: Mapping[int, Change]) -> None:
         """Deliver the outcome if the child run has ended, in one of these changes or earlier."""
@@ -272,14 +275,14 @@ async def run_child(
 
 
 async def _drop_withdrawn(child: _ChildCall, branch: Branch) -> None:
-    """Discard the outcome of a child run that lost a race in an earlier attempt.
+    """Discard the outcome of a child run whose race a failure ended in an earlier attempt.
 
     Unless the call loses again, a new child run starts.
     """
     attempt = child.attempt
     for reusable in attempt.replay.reusable.at(child.position) if branch.race is not None else ():
         ended = reusable.completed
-        if reusable.kind == "child" and ended is not None and _is_withdrawn(ended):
+        if reusable.kind == "child" and ended is not None and _is_withdrawn(ended) and LOST not in reusable.marks:
             await attempt.pass_boundary(branch, durable=False)
             await attempt.agenda.await_old_turn(branch, ended)
             attempt.replay.reusable.take(child.position, "child", reusable.name, reusable.digest)

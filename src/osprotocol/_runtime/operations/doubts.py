@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from osprotocol._values.codec import Codec
 
 _SHIFTED = "its arguments may differ only because ctx.uuid(), ctx.random() or ctx.now() give other values in this retry"
-_ID_ENDING = 6
+_ID_START, _ID_END = 8, 6
 _ROUNDS = 25
 """A branch or a task gets from one reused outcome to the next within so many iterations of the event loop."""
 
@@ -34,13 +34,16 @@ async def find_doubt(attempt: Attempt, branch: Branch, call: OperationCall) -> M
     while (found := _suspects(attempt, call)) and branch.group is not None and count != len(attempt.replay.reusable):
         count = len(attempt.replay.reusable)
         await _let_others_claim(attempt, branch)
+    if not found and attempt.replay.has_read_new_id and any(attempt.replay.reusable.with_name(call.kind, call.name)):
+        text = f"{call.description} has other data than in the earlier run, and is repeated if that derives from ctx.id"
+        attempt.worker.warn_once(attempt, f"{text}; {NEW_ID}")
     return min(found, key=lambda one: len(call.differing(one.recorded) or ()), default=None)
 
 
 def _suspects(attempt: Attempt, call: OperationCall) -> list[Match]:
     draws, replay = attempt.draws, attempt.replay
     records = (one for one in replay.reusable.with_name(call.kind, call.name) if _may_have_effect(one))
-    if replay.has_read_new_id and call.mentions(attempt.id[-_ID_ENDING:]):
+    if replay.has_read_new_id and any(map(call.mentions, (attempt.id[:_ID_START], attempt.id[-_ID_END:]))):
         return [Match(one, Likeness.CHANGED, f"it has the id of this run: {NEW_ID}") for one in records]
     if draws is None or not draws.are_in_doubt:
         return []

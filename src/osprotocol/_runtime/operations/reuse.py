@@ -7,15 +7,19 @@ their positions. But if the code repeats such a call, its effect has already hap
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.positions import host_of, is_beside, parts
+from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.mismatch import SHOWN_CHARACTERS
+from osprotocol._runtime.marks import LOST
 from osprotocol._runtime.operations.identity import Identity, Likeness
 from osprotocol._runtime.operations.large import fetched_event
+from osprotocol._runtime.signals import BranchStopped
 from osprotocol._values.json import encode
 from osprotocol.protocol.large import preview
 
@@ -171,5 +175,8 @@ async def record_reused(attempt: Attempt, branch: Branch, position: str, reused:
     # No start time, so that a reader of the journal knows that nothing was executed here.
     last = reused.completed
     entry = c.Entry(last.type, position, reused.name, reused.marked_digest, None, last.value, title=last.title)
+    if LOST in reused.marks and not branch.is_stopped and branch.hold_back():
+        with suppress(BranchStopped):  # it loses again, even against a sleep that begins anew
+            await attempt.wait_on(branch, Wait(loop=attempt.loop))
     await attempt.agenda.await_old_turn(branch, last)
     await attempt.conclude(branch, entry)

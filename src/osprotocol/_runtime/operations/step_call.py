@@ -11,6 +11,7 @@ from osprotocol._runtime.arguments import MARK, Arguments, excerpt, named, shown
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.mismatch import OperationCall
+from osprotocol._runtime.marks import LOST
 from osprotocol._runtime.operations.identity import Identity, identify
 from osprotocol._runtime.operations.reuse import find_undone
 from osprotocol._runtime.operations.single_use import Bookmarks
@@ -72,6 +73,8 @@ class StepCall(OperationCall):
     def entry(self, type: str, value: str | None = None, started_at: int | None = None) -> c.Entry:
         marks = self.branch.marks
         digest = "".join([self.digest or "", *(mark() for mark in marks)]) if marks else self.digest
+        if self.branch.group is not None and self.branch.is_beaten:
+            digest = f"{digest}{LOST}"
         if self.attempt.draws is not None:
             digest = f"{digest}{self.attempt.draws.mark}"
         return c.Entry(type, self.position, self.name, digest, started_at, value, None, self.title)
