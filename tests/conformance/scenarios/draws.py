@@ -235,3 +235,27 @@ async def a_retry_does_not_take_a_patch_for_what_it_has_done(h):
     execution = await h.redeploy(await h.start(h.define(before)), after)
     await h.result(await execution.retry())
     assert _paid(h) == ["old"]
+
+
+@scenario(7)
+async def a_retry_reuses_results_in_their_order(h):
+    """The branches of a gather after the failure get their results in the same order in a retry."""
+    shaky, latch = Shaky(h, 1), Latch()
+
+    @h.workflow
+    async def flow(ctx):
+        names = []
+
+        async def collect(function, name):
+            names.append(await ctx.step(function, name))
+
+        try:
+            await ctx.step(shaky.step)
+        finally:
+            await ctx.gather(collect(latch.step, "slow"), collect(h.note, "quick"))
+        return names
+
+    execution = await h.start(flow)
+    latch.opened.set()
+    await h.error(execution, RunFailedError)
+    assert await h.result(await execution.retry()) == ["quick", "slow"]

@@ -124,8 +124,8 @@ class Agenda:
             raise
 
     async def await_old_turn(self, branch: Branch, outcome: Event) -> None:
-        """Before a retry reuses an outcome in a `ctx.first`, wait for those that originally preceded it."""
-        if branch.race is not None:
+        """Before a retry reuses an outcome where the order matters, wait for those that originally preceded it."""
+        if branch.code is not None or branch.race is not None:
             await self._await(Moment(outcome.at, outcome.number, is_early=True), branch)
 
     async def _await(self, moment: Moment, branch: Branch) -> None:
@@ -173,7 +173,7 @@ class Agenda:
             heapq.heappop(self._arrived if self._arrived and self._arrived[0] is item else self._timers)
             self._deliver(item, race)
             has_moved, left = True, left - 1
-            if race is not None or attempt.unwinding or not left:
+            if race is not None or item.wait in self._steps or attempt.unwinding or not left:
                 return True
         self._set_alarm(None if attempt.pending_lookups else self.wake_at)
         return has_moved

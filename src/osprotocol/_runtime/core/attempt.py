@@ -735,8 +735,9 @@ class Attempt:
                 replay.note_large(value)
             if event.type in PAUSES:
                 replay.note_pause(event)
-            elif event.type in ANSWERS and (position := replay.note_answer(event)) is not None:
-                self._answer(position, changes)
+            elif event.type in ANSWERS and (handler := self.answers.get(replay.note_answer(event) or "")):
+                with contextlib.suppress(Unwind):  # the run was stopped meanwhile
+                    handler(changes)
         if state.paused_us != self._paused_us:
             self._paused_us = state.paused_us
             if self._agenda is not None:
@@ -745,9 +746,3 @@ class Attempt:
             self.worker.judge_cancel(self)
         if self.runnable == 0:
             self.pump()
-
-    def _answer(self, position: str, changes: Mapping[int, Change]) -> None:
-        handler = self.answers.get(position)
-        if handler is not None:
-            with contextlib.suppress(Unwind):  # the run was stopped meanwhile
-                handler(changes)

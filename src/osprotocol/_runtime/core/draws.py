@@ -11,11 +11,11 @@ from collections import Counter
 from contextvars import ContextVar
 from typing import TYPE_CHECKING
 
-from osprotocol._lifecycle.positions import groups_around
+from osprotocol._lifecycle.positions import after, groups_around, host_of, parts
 from osprotocol._runtime.core.patches import take_own_patch
 from osprotocol._runtime.marks import SEPARATOR, short_digest
 from osprotocol._runtime.records import Recorded
-from osprotocol._runtime.replay import COUNTED_DRAWS
+from osprotocol._runtime.replay import COUNTED_DRAWS, Replay
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
@@ -41,6 +41,7 @@ class Draws:
         self.are_counted = replay.counts_draws(attempt.state)
         if self.are_counted:
             take_own_patch(attempt, *COUNTED_DRAWS)
+        self._unmarked = _UNSURE if not self.are_counted and _has_room_for_draws(replay) else ""
         calls = (one for one in (*replay.reusable, *replay.undone) if one.kind in ("step", "child"))
         self.unconfirmed = set(map(self._checksum_of, calls)) - {""}
         self._confirmed = {""}
@@ -100,7 +101,19 @@ class Draws:
         return checksum in self.unconfirmed and (checksum != _checksum() or self._has_late_uuid)
 
     def _checksum_of(self, recorded: Recorded) -> str:
-        return recorded.marks.partition(_MARK)[2] or ("" if self.are_counted else _UNSURE)
+        return recorded.marks.partition(_MARK)[2] or self._unmarked
+
+
+def _has_room_for_draws(replay: Replay) -> bool:
+    """Return whether code may have drawn after the failure. Each draw leaves a gap between the recorded positions."""
+    records = (*replay.reusable, *replay.undone, *replay.displaced.values())
+    positions = {one.position for one in records if one.kind != "value"}
+    failure = min(positions, key=parts, default="")
+    if failure not in replay.displaced or any(one.position == failure for one in replay.reusable):
+        return True  # what failed was no step, so its position is not known
+    taken = {at for position in positions for at in (position, *groups_around(position))}
+    unexplained = taken - {failure, *groups_around(failure), *map(after, taken)}
+    return any(map(host_of, positions)) or any(not at.endswith(".1") for at in unexplained)
 
 
 def _checksum() -> str:

@@ -43,11 +43,19 @@ async def find_doubt(attempt: Attempt, branch: Branch, call: OperationCall) -> M
 def _suspects(attempt: Attempt, call: OperationCall) -> list[Match]:
     draws, replay = attempt.draws, attempt.replay
     records = (one for one in replay.reusable.with_name(call.kind, call.name) if _may_have_effect(one))
-    if replay.has_read_new_id and any(map(call.mentions, (attempt.id[:_ID_START], attempt.id[-_ID_END:]))):
-        return [Match(one, Likeness.CHANGED, f"it has the id of this run: {NEW_ID}") for one in records]
+    ends = attempt.id[:_ID_START], attempt.id[-_ID_END:]
+    if replay.has_read_new_id and any(map(call.mentions, ends)):
+        has_shifted = draws is not None and draws.are_in_doubt
+        alike = (one for one in records if has_shifted or _differs_only_in(ends, call, one))
+        return [Match(one, Likeness.CHANGED, f"it has the id of this run: {NEW_ID}") for one in alike]
     if draws is None or not draws.are_in_doubt:
         return []
     return [Match(one, Likeness.CHANGED, _SHIFTED) for one in records if draws.may_have_shifted(one)]
+
+
+def _differs_only_in(texts: tuple[str, ...], call: OperationCall, recorded: Recorded) -> bool:
+    parts = (repr(part).lower() for part in (call.differing(recorded) or {}).values())
+    return all(any(text in part for text in texts) for part in parts)
 
 
 def _may_have_effect(recorded: Recorded) -> bool:
