@@ -13,15 +13,14 @@ _NAME = re.compile(
     r"(?i)(^_*|(access|api|auth|bearer|refresh)[_-]?)token$|(api[_-]?key|authorization|jwt|password|secret)$"
 )
 """Narrower than what is redacted: a `page_token` is data."""
+_LIFETIME = re.compile(r"(?i)auth|deadline|exp(ir|$)|issued|logged|refresh|renew|signed|token|ttl|until|valid")
+"""Replayed without its credential, such an attribute would keep the client from getting a new one."""
 _TOKEN_CHARACTERS = 16
 """A shorter `token` is more likely a word or a currency."""
 
 
 def without_renewals(differences: list[Difference], may_be_client: Callable[[Any], bool]) -> list[Difference]:
-    """Leave out new credentials, and the attributes of their client that changed with them, such as their expiry.
-
-    If a credential is in a private attribute, the public ones stay.
-    """
+    """Leave out new credentials, with their expiry and the private attributes of their client."""
     clients, omitted = set[tuple[int, str]](), set[tuple[int, str]]()
     for one in differences:
         # A credential is in an attribute of its client, or in what that holds, such as its headers.
@@ -31,15 +30,24 @@ def without_renewals(differences: list[Difference], may_be_client: Callable[[Any
         for key in one.keys:
             if _has_credential(key, one.after.get(key) or one.before.get(key)):
                 is_own = client is one.node and one.part == "attributes"
-                is_private = str(f".{key}" if is_own else one.node.step).startswith("._")
-                (clients if is_private else omitted).add((id(client.holder), "attributes"))
+                clients.add((id(client.holder), "attributes"))
                 omitted |= set() if is_own else {(id(one.node.holder), one.part)}
     kept = []
     for one in differences:
         if (place := (id(one.node.holder), one.part)) not in omitted:
-            rest = one._replace(before=public_in(one.before), after=public_in(one.after)) if place in clients else one
+            rest = _without_renewal(one) if place in clients else one
             kept += [rest] if rest is one or rest.keys else []
     return kept
+
+
+def _without_renewal(change: Difference) -> Difference:
+    before, after = public_in(change.before), public_in(change.after)
+    secret = {name for one in (before, after) for name, value in one.items() if _has_credential(name, value)}
+
+    def data_in(attributes: dict[str, Any]) -> dict[str, Any]:
+        return {name: value for name, value in attributes.items() if name not in secret and not _LIFETIME.search(name)}
+
+    return change._replace(before=data_in(before), after=data_in(after))
 
 
 def _has_credential(name: Any, value: Any) -> bool:

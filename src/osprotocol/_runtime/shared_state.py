@@ -196,7 +196,7 @@ class SharedState:
         differences = without_renewals(found, self._may_be_client)
         kept = set(map(id, differences))
         for path in (one.node.name for one in found if id(one) not in kept):
-            self._warn(f"step {name!r} has changed {path} along with a credential, which a replay will not do")
+            self._warn(f"step {name!r} has changed a credential of {path}, which a replay will not do")
         self.has_new_changes |= any(self._is_newly_tracked(one.node) for one in differences)
         for _ in range(_READ_TRIES - 1):
             with suppress(RuntimeError):  # the thread of another step has changed a dict that was being read

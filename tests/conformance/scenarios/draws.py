@@ -193,6 +193,9 @@ async def what_lost_a_race_loses_it_again_in_a_retry(h):
     """A step and a child run that lost against a sleep after the failure neither win nor run again in the retry."""
     shaky, latch = Shaky(h, 1), Latch()
 
+    async def slow():
+        return await latch.step()
+
     @h.workflow
     async def child(ctx):
         await ctx.step(h.note, "child")
@@ -203,7 +206,7 @@ async def what_lost_a_race_loses_it_again_in_a_retry(h):
         try:
             await ctx.step(shaky.step)
         finally:
-            winner, _ = await ctx.first(ctx.step(latch.step), ctx.run(child), ctx.sleep(60))
+            winner, _ = await ctx.first(ctx.step(slow), ctx.run(child), ctx.sleep(60))
         return winner
 
     execution = await h.start(flow)
@@ -242,6 +245,9 @@ async def a_retry_reuses_results_in_their_order(h):
     """The branches of a gather after the failure get their results in the same order in a retry."""
     shaky, latch = Shaky(h, 1), Latch()
 
+    async def slow(name):
+        return await latch.step(name)
+
     @h.workflow
     async def flow(ctx):
         names = []
@@ -252,7 +258,7 @@ async def a_retry_reuses_results_in_their_order(h):
         try:
             await ctx.step(shaky.step)
         finally:
-            await ctx.gather(collect(latch.step, "slow"), collect(h.note, "quick"))
+            await ctx.gather(collect(slow, "slow"), collect(h.note, "quick"))
         return names
 
     execution = await h.start(flow)

@@ -523,6 +523,12 @@ async def test_the_new_credential_of_an_installed_client_is_not_stored(shop, cod
     assert bool(logs) == ("page_token" not in kept)
 
 
+async def test_public_data_that_changes_with_a_credential_is_replayed(shop):
+    change = does("c = deps[0]; c.access_token = 'new'; c.total = 40")
+    (cart,), _ = await replayed(lambda deps: tool(deps, change), lambda: [shop.Cart({})])
+    assert (cart.total, hasattr(cart, "access_token")) == (40, False)
+
+
 async def test_an_installed_client_that_connects_on_first_use_connects_again(shop):
     change = does("deps[0].client = threading.Lock(); deps[0]._count += 1")
     (cart,), _ = await replayed(lambda deps: tool(deps, change), lambda: [shop.Cart(None)], strict=True)
