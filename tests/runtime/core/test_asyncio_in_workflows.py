@@ -70,3 +70,20 @@ async def test_waits_whose_deadline_has_passed_end_at_once():
 
     async with testing.connect():
         assert await (await overdue.start()).result == "expired"
+
+
+@pytest.mark.filterwarnings("ignore:.*not from its context:RuntimeWarning")
+async def test_a_run_whose_worker_stops_during_a_foreign_await_continues(tmp_path):
+    reached, opened = asyncio.Event(), asyncio.Event()
+
+    @workflow
+    async def gated(ctx: Context) -> None:
+        reached.set()
+        await opened.wait()
+
+    async with testing.connect(path=tmp_path / "runs.db"):
+        execution = await gated.start()
+        await reached.wait()
+    opened.set()
+    async with testing.connect(path=tmp_path / "runs.db") as client:
+        assert await (await client.get(execution.id)).wait() == "completed"

@@ -629,7 +629,7 @@ class Attempt:
 
     def _release(self) -> c.Yield:
         is_caught_up = not (self.runnable or self._deliveries) and self.replay.is_over
-        more = bool(self.busy or self._has_more or not is_caught_up)
+        more = bool(self.busy or self._foreign or self._has_more or not is_caught_up)
         wake_at = None if more else self._wake_at
         return c.Yield(self.epoch, self.seen, wake_at, release=True, runnable=more, is_caught_up=is_caught_up)
 
