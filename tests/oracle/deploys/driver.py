@@ -62,8 +62,10 @@ class Outcome:
         text: of that request, or of the error.
         answered: the requests that got an answer or a message.
         checked: what the replay check said at the deploy. None if it had no run to check.
+        answers_checked: how many answers came before it.
         is_check_outdated: a cancel came after it, and may have withdrawn the wait that it objected to.
         retried_ms: when the run was retried.
+        seen_before_retry: the labels of the operations that had returned by then.
         failed_draws: the labels of the draws of the run that failed.
         open_at_deploy: the ids of requests.
         stopped_run: the id of the run that asks for attention.
@@ -76,8 +78,10 @@ class Outcome:
     requests: list[Asked] = field(default_factory=list)
     answered: list[Asked] = field(default_factory=list)
     checked: list[ReplayResult] | None = None
+    answers_checked: int = 0
     is_check_outdated: bool = False
     retried_ms: int | None = None
+    seen_before_retry: set[str] = field(default_factory=set)
     failed_draws: list[str] = field(default_factory=list)
     open_at_deploy: set[str] = field(default_factory=set)
     stopped_run: str = ""
@@ -116,12 +120,14 @@ class _Play:
             await live(self._process(), self._before)
         if outcome.status not in ("", "failed"):
             return
+        outcome.seen_before_retry = {label for label, _ in self._world.seen}
         outcome.open_at_deploy = {one.id for one in self._open()}
         with self._deployed(new, folder / "new"):
             if self._story.is_late or self._is_cancel_next:
                 await live(self._process(worker=False), self._between)
             if "://" not in self._database and not outcome.status:
                 outcome.checked = [result async for result in check_replays(Path(self._database), None)]
+                outcome.answers_checked = len(outcome.answered)
             self._world.seen.clear()
             await live(self._process(), self._after)
 
@@ -171,6 +177,7 @@ class _Play:
     async def _retry(self, process: Process) -> None:
         world, outcome = self._world, self.outcome
         outcome.status, outcome.text, outcome.retried_ms = "", "", world.now_ms()
+        outcome.seen_before_retry |= {label for label, _ in world.seen | world.seen_by_children}
         outcome.failed_draws, world.draws, world.seen, world.is_down = list(world.draws), {}, set(), False
         self._run_id = (await (await process.client.get(self._run_id)).retry()).id
 

@@ -71,7 +71,8 @@ def _of_answers(story: Story, outcome: Outcome) -> Iterator[Fault]:
         if one.label not in seen and not is_after_failure:
             yield Fault("message dropped" if one.kind == "message" else "answer dropped", one.label)
         is_asked_again = any(other.label == one.label and other.due_ms > one.due_ms for other in kept)
-        if is_asked_again and not (is_after_failure and _may_ask_again(story, one)):
+        is_overtaken = one.due_ms == failed_ms and one.label not in outcome.seen_before_retry  # by a sibling's failure
+        if is_asked_again and not is_overtaken and not (is_after_failure and _may_ask_again(story, one)):
             yield Fault("answered twice", one.label)
 
 
@@ -84,7 +85,7 @@ def _may_ask_again(story: Story, request: Asked) -> bool:
     number = int(re.split(r"\D", request.label)[0])
     places = list(walk(story.old))
     index = next((index for index, (node, _) in enumerate(places) if node.number == number), None)
-    if index is None or not story.is_safe or not answer_to(request.kind, request.label):
+    if index is None or not story.is_safe or _is_rejected(request):
         return True
     deleted = story.edit.target if story.edit.kind == "patched delete" else None
     may_skip = any(node.kind in ("if errors", "on cancel") or node.number == deleted for node, _ in places[:index])
@@ -93,9 +94,13 @@ def _may_ask_again(story: Story, request: Asked) -> bool:
 
 def _is_replaced(request: Asked, outcome: Outcome) -> bool:
     """Whether the new code has asked again, in place of a request that was open at the deploy."""
-    place = request.run, request.position, request.kind
-    others = (one for one in outcome.requests if one.id != request.id)
-    return request.id in outcome.open_at_deploy and any((one.run, one.position, one.kind) == place for one in others)
+    kinds = {request.kind} if request.kind == "message" or _is_rejected(request) else {"approval", "input"}
+    others = {(one.run, one.position) for one in outcome.requests if one.id != request.id and one.kind in kinds}
+    return request.id in outcome.open_at_deploy and (request.run, request.position) in others
+
+
+def _is_rejected(request: Asked) -> bool:
+    return request.kind == "approval" and not answer_to(request.kind, request.label)
 
 
 def expected_of(story: Story, outcome: Outcome) -> Plain | None:
@@ -156,7 +161,11 @@ def _of_check(story: Story, outcome: Outcome) -> Iterator[Fault]:
         return
     problems = [result.problem for result in outcome.checked if result.problem]
     stops = outcome.status == "attention" and outcome.stopped_run in {result.run_id for result in outcome.checked}
+    # The check cannot know that a person will reject the open approval, which an input then no longer replaces.
+    is_rejected_since = any(result.replaces_request for result in outcome.checked) and any(
+        _is_rejected(one) and one.id in outcome.open_at_deploy for one in outcome.answered[outcome.answers_checked :]
+    )
     if problems and not stops and not outcome.is_check_outdated:
         yield Fault("check stops, worker continues", problems[0])
-    elif stops and outcome.reason == "mismatch" and not problems:
+    elif stops and outcome.reason == "mismatch" and not problems and not is_rejected_since:
         yield Fault("check continues, worker stops", outcome.text)
