@@ -124,6 +124,13 @@ async def test_it_is_the_exception_that_plain_python_raises(fail, facts, parks):
     assert (seen(error), warnings) == (seen(plain.value), [])
 
 
+async def test_a_frozen_one_is_kept_in_a_program_with_django():
+    import django.db  # noqa: F401
+
+    error, _ = await caught(FAILURES["frozen"][0])
+    assert isinstance(error, Frozen)
+
+
 async def test_it_keeps_its_text_without_a_part_that_cannot_be_stored():
     error, _ = await caught(lambda: throw(Connected()))
     assert (isinstance(error, Connected), str(error), error.code) == (True, "locked: False", 7)

@@ -11,9 +11,9 @@ import logging
 import os
 import sys
 import threading
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable
 from concurrent.futures import Executor, Future
-from contextlib import contextmanager
+from contextlib import ExitStack
 from typing import Any, Final, ParamSpec, TypeVar
 
 from osprotocol import _limits
@@ -68,15 +68,13 @@ def step_threads(concurrency: int) -> int:
     return min(most)
 
 
-@contextmanager
-def released() -> Iterator[None]:
+def released() -> ExitStack:
     """Close the connections of this thread after the block."""
+    stack = ExitStack()  # `contextmanager` would assign to the block's exception, which may be frozen
     pools.hold()
-    try:
-        yield
-    finally:
-        close()
-        pools.release()
+    stack.callback(pools.release)
+    stack.callback(close)
+    return stack
 
 
 async def released_async(variables: contextvars.Context, awaitable: Awaitable[T]) -> T:
