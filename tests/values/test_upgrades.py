@@ -69,7 +69,7 @@ TIMES = pd.to_datetime(["2026-01-01 12:00:00.5", None])
 ALIKE = {
     "strings": [pd.Series(["a", None], dtype=one) for one in (object, "string[python]", "string[pyarrow]")],
     "bare strings": [np.array(["a"]), np.array(["a"], "U9"), np.array(["a"], object), pd.array(["a"], "string")],
-    "integers": [pd.Series([1, 2], dtype=one) for one in ("int32", "int64", "Int64", "int64[pyarrow]", object)],
+    "integers": [pd.Series([1, 2], dtype=one) for one in ("int64", "Int64", "int64[pyarrow]", object)],
     "gaps": [pd.Series([1.5, None], dtype=one) for one in ("float64", "Float64", object)],
     "instants": [TIMES.as_unit(one) for one in ("ms", "us", "ns")],
     "zoned instants": [TIMES.tz_localize("Asia/Tokyo").as_unit(one) for one in ("us", "ns")],
@@ -92,6 +92,12 @@ def test_other_cells_are_a_difference():
     cells = [[1], [1.0], [True], ["1"], [None], [1, None], [None, 1], TIMES, TIMES + pd.Timedelta(1, "ns")]
     cells += [TIMES.tz_localize(zone) for zone in ("UTC", "Europe/London", "Asia/Tokyo")]
     assert len({Arguments((pd.Series(one),), {}).digest for one in cells}) == len(cells)
+
+
+@pytest.mark.parametrize("column", [pd.Series, pl.Series, pa.array], ids=["pandas", "polars", "arrow"])
+def test_the_width_of_numbers_is_a_difference(column):
+    """It decides where arithmetic overflows."""
+    assert len({Arguments((column(np.array([1], one)),), {}).digest for one in ("i1", "i8")}) == 2
 
 
 def test_an_array_of_numbers_keeps_its_released_digest():

@@ -69,7 +69,7 @@ def _column(column: Any) -> list[Any]:
         present = present if is_mixed else present.astype(object).infer_objects()
     kind = present.dtype.kind if len(present) else "O"
     if kind in _WIDEST:
-        return [gaps, kind, digest(present.to_numpy(_WIDEST[kind]).tobytes())]
+        return [gaps, kind, getattr(present.dtype, "itemsize", 8), digest(present.to_numpy(_WIDEST[kind]).tobytes())]
     if isinstance(present.dtype, pandas.DatetimeTZDtype):
         local, utc = present.dt.tz_localize(None), present.dt.tz_convert(None)
         return [gaps, zone_of(present.dt.tz), local.to_numpy(), utc.to_numpy()]
@@ -84,7 +84,8 @@ def _polars(value: Any) -> list[Any]:
         return [value.name, zone, _nanoseconds(value.to_physical().to_list(), unit)]
     if value.dtype.is_temporal():
         return [value.name, value.dtype.base_type().__name__, value.to_physical().to_list()]
-    return [value.name, value.to_list()]
+    is_number = value.dtype.is_integer() or value.dtype.is_float()
+    return [value.name, value.dtype.base_type().__name__ if is_number else "", value.to_list()]
 
 
 def _arrow(value: Any) -> list[Any]:
@@ -92,7 +93,9 @@ def _arrow(value: Any) -> list[Any]:
         return [value.column_names, *value.columns]
     if isinstance(value.type, (sys.modules["pyarrow"].TimestampType, sys.modules["pyarrow"].DurationType)):
         return [getattr(value.type, "tz", "duration"), _nanoseconds(value.cast("int64").to_pylist(), value.type.unit)]
-    return [value.to_pylist()]
+    types = sys.modules["pyarrow"].types
+    is_number = types.is_integer(value.type) or types.is_floating(value.type)
+    return [str(value.type) if is_number else "", value.to_pylist()]
 
 
 def _nanoseconds(counts: list[int | None], unit: str) -> list[int | None]:

@@ -48,14 +48,15 @@ class Content:
         live: the parts that are not data.
         private: the private attributes of models, which are state and not content.
         left: how many more parts it may read.
+        has_array: it has read an array or a frame.
         has_secret: the content of a secret is never read.
         is_cut: the value is too deep to be read to its end.
         is_restated: `is_portable` has made a difference. Release 0.2.0 read every value without it.
     """
 
     __slots__ = (
-        "_for_people", "_open", "_records", "has_secret", "is_cut", "is_portable", "is_restated", "keys", "left",
-        "live", "private", "types",
+        "_for_people", "_open", "_records", "has_array", "has_secret", "is_cut", "is_portable", "is_restated",
+        "keys", "left", "live", "private", "types",
     )  # fmt: skip
 
     def __init__(self, limit: float = float("inf"), *, for_people: bool = False, is_portable: bool = False) -> None:
@@ -63,7 +64,7 @@ class Content:
         self.keys: list[tuple[Path, str]] = []
         self.live: list[tuple[Path, Any]] = []
         self.private: list[tuple[Path, dict[str, Any]]] = []
-        self.has_secret = self.is_cut = self.is_restated = False
+        self.has_array = self.has_secret = self.is_cut = self.is_restated = False
         self.left = limit
         self._for_people, self.is_portable = for_people, is_portable
         self._open: set[int] = set()
@@ -162,6 +163,7 @@ class Content:
     def _array(self, array: Any, path: Path) -> Any:
         if self._for_people:
             return f"<{type(array).__name__} of shape {array.shape if hasattr(array, 'shape') else (len(array),)}>"
+        self.has_array = True
         if self.is_portable and (parts := cells_in(array)) is not None:
             self.is_restated = True
             self.types[-1] = (path, "cells")  # in place of its class

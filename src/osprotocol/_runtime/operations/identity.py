@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 _DIGEST_CHARACTERS = 12
 _OPAQUE, _UNKNOWN, _CUT, _ITERATORS = "o", "u", "x", "i"
 _PORTABLE = "p"
-"""The flag of a digest that release 0.2.0 made of bytecode or of a library's storage, and that has neither."""
+"""The flag of a digest that release 0.2.0 may have made of bytecode or of a library's storage, and that has neither."""
 _LAYOUTS = 16
 """In how many ways at most a call's packages are assumed to have moved."""
 
@@ -115,7 +115,8 @@ class Identity:
             or surroundings.attributes
             or surroundings.kinds
         )
-        flags += _PORTABLE * (self.is_restated and is_portable and not surroundings.has_bytecode)
+        may_be_old = self.is_restated or (content is not None and content.has_array)
+        flags += _PORTABLE * (may_be_old and is_portable and not surroundings.has_bytecode)
         name, _, module = origin.partition("/")
         self._digests = _Digests(
             name + _digest(surroundings.kinds, content.type_lines if content else ()),
