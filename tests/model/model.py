@@ -11,7 +11,7 @@ from copy import copy
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
-PERIOD_S, TICK_S, CLEANUP_S = 100, 60, 5
+PERIOD_S, TICK_S, CLEANUP_S, GRACE_S = 100, 60, 5, 10
 ENDED = ("completed", "failed", "cancelled")
 _MOST_WORLDS = 600
 _MOST_NESTED = 15
@@ -333,9 +333,14 @@ class World:
                 raise UndecidedError
             run.status, run.cleanup_until = "cancelling", self.now + CLEANUP_S * (run.doing == "wait")
             if run.doing == "await":
+                if run.parent is not None or self.rule_of(run).runs is not None:  # another run waits for its end
+                    run.cleanup_until = self.now + GRACE_S
                 self.cancel(self.child_of(run).name)
         elif run.status in ("delayed", "queued", "admitted"):
             self.end(name, "cancelled")
+
+    def has_cleaned_up(self, run: Run) -> bool:
+        return run.cleanup_until <= self.now or (run.doing == "await" and not self.child_of(run).is_active)
 
     def end(self, name: Name, status: str) -> None:
         run = self.find(name)
@@ -413,7 +418,7 @@ class World:
                 yield "wake", run.name
             elif run.status == "admitted" or (run.status == "running" and not self.is_at_rest(run)):
                 yield "proceed", run.name
-            elif run.status == "cancelling" and run.cleanup_until <= self.now:
+            elif run.status == "cancelling" and self.has_cleaned_up(run):
                 yield "end", run.name, "cancelled"
 
     def next_command(self) -> None:
