@@ -15,7 +15,9 @@ from osprotocol._runtime.operations.context import EmbeddedContext
 from tests.releases import describe
 from tests.releases.catalog import RECORDED, environment_of
 
-FRAMEWORK_MODULES = tuple(f"osprotocol.agents.{name}" for name in ("claude", "langchain", "openai", "pydantic_ai"))
+FRAMEWORK_MODULES = tuple(
+    f"osprotocol.agents.{name}" for name in ("claude", "langchain", "langgraph", "openai", "pydantic_ai")
+)
 _IMPLEMENTATIONS = {Context: EmbeddedContext, CurrentStep: RunningStep}
 _members_of = cache(describe.members_of)
 

@@ -4,7 +4,7 @@ import logging
 import threading
 from functools import cached_property
 
-import httpx
+import httpx2
 import pytest
 
 from osprotocol import testing, workflow
@@ -24,8 +24,8 @@ class Cart:
 
 class Service:
     def __init__(self):
-        answer = httpx.MockTransport(lambda _: httpx.Response(200, headers={"set-cookie": "a=b"}))
-        self.http, self.log = httpx.Client(transport=answer), logging.getLogger("service")
+        answer = httpx2.MockTransport(lambda _: httpx2.Response(200, headers={"set-cookie": "a=b"}))
+        self.http, self.log = httpx2.Client(transport=answer), logging.getLogger("service")
         self.cart, self.connection, self._token = SHARED, None, None
 
     def call(self):

@@ -15,7 +15,7 @@ from types import ModuleType
 from typing import Any
 
 import fastapi
-import httpx
+import httpx2
 import numpy
 import pandas
 import pytest
@@ -537,8 +537,8 @@ async def test_an_installed_client_that_connects_on_first_use_connects_again(sho
 
 async def test_real_clients_in_an_object_of_an_installed_class_are_left_alone(shop):
     def make():
-        answer = httpx.MockTransport(lambda _: httpx.Response(200, headers={"set-cookie": "a=b"}))
-        clients = httpx.Client(transport=answer), sqlalchemy.create_engine("sqlite://"), logging.getLogger("shop")
+        answer = httpx2.MockTransport(lambda _: httpx2.Response(200, headers={"set-cookie": "a=b"}))
+        clients = httpx2.Client(transport=answer), sqlalchemy.create_engine("sqlite://"), logging.getLogger("shop")
         return [shop.Cart(clients)]
 
     def use(deps):
