@@ -41,6 +41,7 @@ NAMES = (
     "parked",
     "permutations",
     "oracle",
+    "deploys",
     "golden",
     "clock_cases",
     "migrations",

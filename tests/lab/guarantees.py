@@ -25,6 +25,7 @@ HARNESSES = {
     "real_histories": ("the same, with real processes", "histories"),
     "permutations": ("parallel branches complete in every order", "orders"),
     "oracle": ("generated workflows do what plain Python does, on both engines", "seeds"),
+    "deploys": ("generated workflows are edited under a waiting or failed run", "programs"),
     "golden": ("journals of earlier versions are replayed", "replays"),
     "clock_cases": ("clocks are set while something waits", "clock changes"),
     "parked": ("ten thousand parked runs survive the death of their process", "fleets"),
@@ -60,7 +61,7 @@ HELD = {
         ("crash/test_every_commit.py::test_a_death_at_any_commit_costs_no_result",),
     ),
     "G2": Held(
-        ("power_loss", "forked_kills", "named_points", "simulation", "io_faults"),
+        ("power_loss", "forked_kills", "named_points", "simulation", "io_faults", "deploys"),
         ("crash/test_every_commit.py::test_a_death_at_any_commit_costs_no_result",),
     ),
     "G3": Held(
@@ -78,7 +79,7 @@ HELD = {
         ),
     ),
     "G5": Held(
-        ("permutations", "golden"),
+        ("permutations", "golden", "deploys"),
         (
             "runtime/test_code_changed.py::test_a_mismatch_is_named_and_nothing_happens",
             "runtime/test_changed_types.py::test_what_no_longer_loads_stops_the_run_and_does_not_end_it",

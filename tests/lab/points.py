@@ -29,6 +29,7 @@ from osprotocol._runtime.core import child_outcomes
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.write_buffer import WriteBuffer
 from osprotocol._runtime.operations import children, steps
+from osprotocol._runtime.replay import Replay
 from osprotocol._sqlite import backup, store
 from osprotocol._sqlite.locks import FileLocks
 from osprotocol._sqlite.store import Store
@@ -83,7 +84,7 @@ CALLS = (
     Call("a timeout is judged", Completer, "judge_timeout"),
     Call("a cancel is judged", Completer, "judge_cancel"),
     Call("a run leaves memory", Attempt, "leave"),
-    Call("an answer is handed out", Attempt, "_answer"),
+    Call("an answer is handed out", Replay, "note_answer"),
     # Callers and callbacks
     Call("a start is acknowledged", EmbeddedEngine, "start"),
     Call("a command is acknowledged", EmbeddedEngine, "execute"),

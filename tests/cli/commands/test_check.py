@@ -60,9 +60,17 @@ def test_a_renamed_workflow_is_told_how_to_keep_its_runs(osp: Osp, folder: Path,
 
 def test_code_that_would_end_a_run_failed_is_told(osp: Osp, folder: Path, waiting: str) -> None:
     """An error in the new code is no disagreement with the journal, and worse."""
-    said = osp("check", _change(folder, "    ctx.report_progress(1, 3", "    1 / 0\n    ctx.report_progress(1, 3"))
+    osp("approve", waiting)
+    said = osp("check", _change(folder, "    if not approval.approved", "    1 / 0\n    if not approval.approved"))
     assert said.code == 1
     assert "It would fail: it raised ZeroDivisionError" in said.out
+
+
+def test_code_that_raises_before_an_open_request_is_told(osp: Osp, folder: Path, waiting: str) -> None:
+    """The request is unclaimed, so a worker would stop the run."""
+    said = osp("check", _change(folder, "    ctx.report_progress(1, 3", "    1 / 0\n    ctx.report_progress(1, 3"))
+    assert said.code == 1
+    assert "but the code does not: it raised ZeroDivisionError" in said.out
 
 
 @pytest.mark.parametrize("backup", [False, True], ids=["the database", "a backup"])

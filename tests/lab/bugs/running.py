@@ -174,9 +174,9 @@ BUGS = (
     Bug(
         "a cancelled gather drains nothing",
         "a cancelled run ends while a branch of it is still at its cleanup",
-        _BODY,
-        "                for other in group.branches:\n                    attempt.cancel_branch(other)\n",
-        "                break\n",
+        "_runtime/operations/fan_out.py",
+        "            for other in group.branches:\n                attempt.cancel_branch(other)\n",
+        "            break\n",
         Node(_SENTENCE.format("every_branch_gets_the_cancellation", "parking")),
         r"\[\] == \['a', 'b'\]",
     ),
