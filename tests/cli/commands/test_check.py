@@ -58,10 +58,12 @@ def test_a_renamed_workflow_is_told_how_to_keep_its_runs(osp: Osp, folder: Path,
     assert "@workflow(name='publish')" in said.out
 
 
-def test_code_that_would_end_a_run_failed_is_told(osp: Osp, folder: Path, waiting: str) -> None:
+def test_code_that_would_end_a_run_failed_is_told(osp: Osp, folder: Path) -> None:
     """An error in the new code is no disagreement with the journal, and worse."""
-    osp("approve", waiting)
-    said = osp("check", _change(folder, "    if not approval.approved", "    1 / 0\n    if not approval.approved"))
+    osp("run", "flow.py:publish", "Kyoto", "--detach")
+    said = osp(
+        "check", _change(folder, "    text = await ctx.step(write", "    1 / 0\n    text = await ctx.step(write")
+    )
     assert said.code == 1
     assert "It would fail: it raised ZeroDivisionError" in said.out
 
