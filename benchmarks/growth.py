@@ -28,6 +28,7 @@ from osprotocol._postgres.address import read_address
 from osprotocol._postgres.connection import Connection
 from osprotocol._postgres.queries import DIALECT, Queries
 from osprotocol._postgres.reader import PostgresReader
+from osprotocol._postgres.replication import Replication
 from osprotocol._postgres.watermark import Watermark
 from osprotocol.engine import Filter, RequestFilter
 from osprotocol.protocol.run import RunStatus
@@ -125,7 +126,7 @@ class _Explaining(PostgresReader):
 def _explain(url: str) -> None:
     address = read_address(url)
     queries = Queries(address.schema)
-    reading = _Explaining(address.shown, lambda: Connection(address, queries), Watermark(), lambda: None)
+    reading = _Explaining(address.shown, lambda: Connection(address, queries), Watermark(), Replication(), lambda: None)
     print("\nclaim:\n")
     reading.rows("ready_runs", ('["quick"]', 0, 0, "[]", 100))
     pages: dict[str, RunPage | RequestPage] = {

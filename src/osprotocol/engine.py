@@ -270,14 +270,16 @@ class Update(ABC):
         event: number of the last event that this includes.
         result: JSON of the result, when the run is completed and this update is about that; see `_values.large`.
         reply: what a command answered: the request, for those about one.
+        may_rewind: it replaces an update with a higher `event`, which a failover may have lost.
     """
 
-    __slots__ = ("event", "reply", "result", "run_id", "status")
+    __slots__ = ("event", "may_rewind", "reply", "result", "run_id", "status")
     run_id: str
     status: RunStatus
     event: int
     result: str | None
     reply: Any
+    may_rewind: bool
 
     @abstractmethod
     def read(self) -> RunSnapshot:

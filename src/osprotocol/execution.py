@@ -109,10 +109,14 @@ class Execution(Generic[R_co]):
         if update is None:
             self._is_gone = True
             self._wake()
+            for queue in self._interested:
+                queue.put_nowait(self._update)
             return
         self._is_gone = False
         if self._update is not _NOT_YET and update.event < self._update.event:
-            return  # it was on its way while a newer one came
+            is_rewound = not self.status.is_final and (update.may_rewind or update.status.is_final)
+            if not is_rewound:
+                return  # it was on its way while a newer one came
         self._update = update
         if update.result is not None:
             self._value = update.result

@@ -11,10 +11,10 @@ import argparse
 import asyncio
 import contextlib
 import json
+import logging
 import random
 import signal
 import sys
-import tempfile
 import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
@@ -38,6 +38,7 @@ _RUNS = 300
 _SLOWNESS = 20
 _VOTES_AT_ONCE = 3
 _CUT = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'osprotocol'"
+_log = logging.getLogger("chaos")
 
 
 class Person(People):
@@ -83,7 +84,9 @@ class Trouble:
         """One strike after the other."""
         while goes_on():
             strike = self._chance.choice(strikes)
+            _log.info("begins: %s", strike.__name__)
             await strike()
+            _log.info("is over: %s", strike.__name__)
             self.done[strike.__name__.replace("_", " ")] += 1
             await asyncio.sleep(self._chance.uniform(0, 2 * pause_s))
 
@@ -152,16 +155,15 @@ async def _token(client: Client, name: str) -> str:
     return secret
 
 
-async def torment(seconds: float, seed: int) -> list[str]:
+async def torment(seconds: float, seed: int, folder: Path) -> list[str]:
     """Do all that; gives what is wrong."""
     chance = random.Random(seed)
     with (
-        tempfile.TemporaryDirectory(prefix="osp-chaos-") as folder,
-        contextlib.closing(Cluster()) as cluster,
+        contextlib.closing(Cluster(folder)) as cluster,
         Nursery() as nursery,
     ):
         await asyncio.to_thread(cluster.start)
-        ledger = Ledger(Path(folder) / "ledger")
+        ledger = Ledger(folder / "ledger")
         async with connect(cluster.url, worker=False) as direct:
             secret = await _token(direct, "ann")
             trouble = Trouble(cluster, nursery, ledger, chance)
@@ -183,8 +185,8 @@ async def torment(seconds: float, seed: int) -> list[str]:
                 await asyncio.gather(*acting)
                 await asyncio.gather(*(person.see_all_end() for person in people))
                 keeping.cancel()
-            await direct.backup(Path(folder) / "end.db")
-        return _judged(Path(folder) / "end.db", ledger, people, trouble)
+            await direct.backup(folder / "end.db")
+        return _judged(folder / "end.db", ledger, people, trouble)
 
 
 def _judged(path: Path, ledger: Ledger, people: Sequence[Person], trouble: Trouble) -> list[str]:
@@ -205,6 +207,7 @@ def _judged(path: Path, ledger: Ledger, people: Sequence[Person], trouble: Troub
         **dict(sorted(trouble.done.items())),
     }
     print(json.dumps(figures, indent=2), flush=True)
+    _log.info("%s; people were told: %s", figures, told)
     wrong = [f"two people were told that they had decided about {run}" for run, count in decided.items() if count > 1]
     log = Path(f"{ledger.path}.log").read_text(encoding="utf-8")
     if "Traceback" in log:
@@ -217,12 +220,20 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--seconds", type=float, default=300, help="how long there is trouble")
     parser.add_argument("--seed", type=int, default=int(time.time()))
+    parser.add_argument("--logs", type=Path, default=Path(".lab/chaos"), help="each run keeps its logs in there")
     chosen = parser.parse_args()
     if missing := missing_packages():
         sys.exit(f"Debian packages are missing: apt-get install --no-install-recommends {' '.join(missing)}")
-    print(f"seed {chosen.seed}", flush=True)
-    wrong = asyncio.run(torment(chosen.seconds, chosen.seed))
-    print("\n".join(wrong) or "ledger, people and database agree")
+    folder = chosen.logs.resolve() / time.strftime("%Y%m%d-%H%M%S")
+    folder.mkdir(parents=True)
+    logging.basicConfig(filename=folder / "chaos.log", format="%(asctime)s %(name)s %(message)s")
+    _log.setLevel(logging.INFO)
+    _log.info("seed %s", chosen.seed)
+    print(f"seed {chosen.seed}, logs in {folder}", flush=True)
+    wrong = asyncio.run(torment(chosen.seconds, chosen.seed, folder))
+    verdict = "\n".join(wrong) or "ledger, people and database agree"
+    _log.info(verdict)
+    print(verdict)
     return min(1, len(wrong))
 
 

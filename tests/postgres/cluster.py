@@ -41,11 +41,11 @@ def _as_postgres() -> dict[str, Any]:
 class Node:
     """A machine of the cluster: Patroni and the server that it looks after."""
 
-    def __init__(self, name: str, folder: Path, etcd: int) -> None:
+    def __init__(self, name: str, folder: Path, logs: Path, etcd: int) -> None:
         self.name = name
         self.port, self._rest = free_port(), free_port()
         self._data = folder / name
-        self._log = folder / f"{name}.log"
+        self._log = logs / f"{name}.log"
         self._settings = folder / f"{name}.json"
         self._settings.write_text(json.dumps(self._configuration(folder, etcd)), encoding="utf-8")
         self._patroni: subprocess.Popen[bytes] | None = None
@@ -65,6 +65,7 @@ class Node:
                     "retry_timeout": 5,
                     "synchronous_mode": True,
                     "synchronous_mode_strict": True,  # what is acknowledged is on two nodes
+                    "check_timeline": True,  # a node that has missed a promotion must not lead
                     "postgresql": {"parameters": _SERVER, "use_pg_rewind": True},
                 },
                 "initdb": [{"encoding": "UTF8"}, {"locale": "C.UTF-8"}, {"auth": "trust"}],
@@ -129,15 +130,20 @@ class Node:
 
 
 class Cluster:
-    """Three nodes, of which two have every commit that was acknowledged. `close` it, started or not."""
+    """Three nodes, of which two have every commit that was acknowledged. `close` it, started or not.
 
-    def __init__(self) -> None:
+    Args:
+        logs: the folder for the logs of etcd, and of Patroni and PostgreSQL on each node.
+    """
+
+    def __init__(self, logs: Path) -> None:
+        self._logs = logs
         self._folder = Path(tempfile.mkdtemp(prefix="osp-cluster-"))
         if os.geteuid() == 0:
             shutil.chown(self._folder, "postgres", "postgres")
         self._etcd_port = free_port()
         self._etcd: subprocess.Popen[bytes] | None = None
-        self.nodes = [Node(name, self._folder, self._etcd_port) for name in ("ada", "bob", "cyd")]
+        self.nodes = [Node(name, self._folder, logs, self._etcd_port) for name in ("ada", "bob", "cyd")]
         places = ",".join(f"127.0.0.1:{node.port}" for node in self.nodes)
         self.url = f"postgresql://osp@{places}/postgres?target_session_attrs=read-write"
         self.pooler = Pooler(self.nodes[0].port)
@@ -154,7 +160,7 @@ class Cluster:
             "initial-cluster": f"default={peer}",
         }
         command = [str(shutil.which("etcd")), *(f"--{name}={value}" for name, value in options.items())]
-        with (self._folder / "etcd.log").open("ab") as log:
+        with (self._logs / "etcd.log").open("ab") as log:
             self._etcd = subprocess.Popen(command, cwd=self._folder, stdout=log, stderr=log, **_as_postgres())
         wait_for_port(self._etcd_port)
         for node in self.nodes:

@@ -26,6 +26,7 @@ from tests.patience import PATIENCE_S
 _SETTINGS = {
     "listen_addresses": "127.0.0.1",
     "max_connections": "200",
+    "max_prepared_transactions": "8",
     "shared_buffers": "64MB",
     "max_wal_size": "256MB",
     "log_min_messages": "error",

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import random
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 import psycopg
 import pytest
@@ -11,6 +14,8 @@ import pytest
 from osprotocol._postgres.listener import NotificationListener
 from osprotocol._postgres.store import Store
 from osprotocol._postgres.transaction import PostgresTransaction
+from osprotocol._postgres.watermark import UNKNOWN
+from osprotocol._store.queries import ALL_ROWS
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.postgres.stores import commit, noting, start, stores
@@ -48,6 +53,67 @@ def test_what_comes_after_a_commit_under_way_waits_for_it(server: Server, store:
         start(store, "second")
         assert told(store) == before
     assert len(told(store)) == 2
+
+
+@pytest.mark.parametrize("sql", ["CREATE TEMPORARY TABLE imported AS SELECT 1", "SELECT * FROM pg_sequences"])
+def test_an_unrelated_transaction_holds_nothing_back(server: Server, store: Store, sql: str) -> None:
+    with psycopg.connect(server.url) as unrelated:
+        unrelated.execute(sql)
+        start(store, "run")
+        assert told(store) == [1]
+
+
+def test_a_prepared_transaction_is_waited_for(server: Server, store: Store) -> None:
+    with psycopg.connect(server.url) as slow:
+        slow.tpc_begin(store.address.schema)
+        take_number(store, slow)
+        start(store, "run")
+        before = told(store)
+        slow.tpc_prepare()
+        prepared = told(store)
+        slow.tpc_commit()
+    assert (before, prepared, told(store)) == ([], [], [2])
+
+
+def test_a_scan_goes_back_only_when_an_open_start_has_ended(server: Server, store: Store) -> None:
+    with closing(store._new_connection()) as connection:
+        start(store, "first")
+        before = UNKNOWN.next(connection)
+        with psycopg.connect(server.url) as slow:
+            take_number(store, slow)
+            start(store, "second")
+            scanned = before.next(connection)
+            assert scanned.unchanged_until(scanned.next(connection)) == 3
+        assert scanned.unchanged_until(scanned.next(connection)) == 1
+
+
+@pytest.mark.parametrize("rounds", [60, pytest.param(10_000, marks=pytest.mark.long)])
+def test_no_event_is_skipped_however_commits_overlap(server: Server, store: Store, rounds: int) -> None:
+    schema = store.address.schema
+    insert = f"""INSERT INTO {schema}.journal (id, run, number, at, type, checksum)
+    SELECT nextval('{schema}.journal_ids'), 0, %s, 0, 'runs.deleted', 0 FROM pg_current_xact_id()"""
+
+    def write(writer: int) -> None:
+        chance, name = random.Random(writer), f"'{schema} {writer}'"
+        ends = [["COMMIT"], ["ROLLBACK"], [f"PREPARE TRANSACTION {name}", f"COMMIT PREPARED {name}"]]
+        with psycopg.connect(server.url, autocommit=True) as connection:
+            for number in range(1, rounds + 1):
+                connection.execute(chance.choice(["BEGIN", "BEGIN; SAVEPOINT nested"]))
+                connection.execute(insert, [writer * rounds + number])
+                for sql in ["SELECT 1"] * chance.randrange(4) + chance.choice(ends):
+                    connection.execute(sql)
+
+    read, is_over = [0], False
+    reader = store.open_reader(lambda: False)
+    with ThreadPoolExecutor(6) as threads:
+        writers = [threads.submit(write, writer) for writer in range(6)]
+        while not is_over:
+            is_over = all(one.done() for one in writers)
+            with reader.snapshot():
+                reader.rows("all_webhooks")
+                read += [row[0] for row in reader.rows("heads_since", (read[-1], ALL_ROWS))]
+    assert [one.exception() for one in writers] == [None] * 6
+    assert read[1:] == [row[0] for row in reader.rows("visible_heads_since", (0, ALL_ROWS))]
 
 
 def test_numbers_that_a_crash_took_back_are_waited_for_again(server: Server, store: Store) -> None:

@@ -16,6 +16,7 @@ from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 from tests.receiving import Receiving
 from tests.server.outbound.test_webhooks import quick, serving
+from tests.services.opening import services_of
 
 pytestmark = pytest.mark.postgres
 
@@ -42,6 +43,16 @@ async def test_an_event_that_is_committed_late_is_told(server: Server, monkeypat
         told = [json.loads((await ci.next()).body)["data"]["runId"] for _ in range(2)]
         assert sent == [late.id, early.id]
         assert sorted(told) == sorted(sent)
+
+
+async def test_an_event_that_an_open_start_holds_back_counts_as_waiting(server: Server) -> None:
+    async with connect(f"{server.url}?schema={new_schema()}", worker=False) as client:
+        webhooks = services_of(client).webhooks
+        await webhooks.set("ci", "https://ci.example.org", ["run.started"], private=False, by="ann")
+        with psycopg.connect(server.url) as own:
+            await client.start(quick.with_options(connection=own))
+            held_back = await client.start(quick)
+            assert (await webhooks.info("ci")).oldest_at == held_back.snapshot.created_at
 
 
 async def test_two_servers_tell_each_run_in_order(server: Server) -> None:

@@ -10,6 +10,7 @@ from osprotocol._engine.views.snapshots import StoredUpdate
 from osprotocol._engine.worker.membership import Membership
 from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
+from osprotocol._lifecycle.state import RunState
 from osprotocol._store.change_feed import ChangeFeed
 from osprotocol._store.interface import Reader, Store, WriteWatcher
 from osprotocol._store.reader_pool import ReaderPool
@@ -48,7 +49,9 @@ class ChangeRouter:
         self._timers = timers
         self._on_deleted = on_deleted
         self._subscribers: dict[asyncio.Event, None] = {}
-        self._deletions = self._external_commits = 0
+        self._deletions = self._external_commits = self._failovers = self._losses = 0
+        self._outdated: set[int] = set()
+        self._is_reloading = False
         self.listeners = Listeners()
         self.membership: Membership | None = None
         self.feed = ChangeFeed(store, self._is_interested, lambda: writer.is_settled, self.distribute, watch)
@@ -84,6 +87,10 @@ class ChangeRouter:
 
     def distribute(self, changes: dict[int, Change]) -> None:
         """Pass committed changes, from this process or another, to everything here that depends on them."""
+        if self._store.failovers != self._failovers:
+            self._on_failover()
+        if self._outdated and not self._is_reloading:
+            self._reload()
         if self._store.deletions != self._deletions:
             self._deletions = self._store.deletions
             self.notify_deleted()
@@ -100,9 +107,42 @@ class ChangeRouter:
             if change.state.due_at is not None and self._worker.accepts:
                 self._timers.note(change.state.due_at)
             if key in self.listeners:
-                self.listeners.tell(key, StoredUpdate(self._store.here, change.state, change.events))
+                self._tell(key, change)
         self.wake_subscribers()
         self._worker.callbacks.on_changes(changes)
+
+    def _tell(self, key: int, change: Change) -> None:
+        update = StoredUpdate(self._store.here, change.state, change.events)
+        update.may_rewind = key in self._outdated
+        self._outdated.discard(key)
+        self.listeners.tell(key, update)
+
+    def _on_failover(self) -> None:
+        """Distrust what this process knows of runs: the new server may lack their last events."""
+        self._failovers, self._outdated = self._store.failovers, set(self.listeners)
+        self._on_deleted()
+        if self._store.losses != self._losses and self.membership is not None:
+            self._losses = self._store.losses
+            self.membership.start_over()  # the worker may own runs again that it has parked or completed
+
+    def _reload(self) -> None:
+        """Tell the listeners of the outdated runs where these stand. After an error, `distribute` tries again."""
+        keys, self._is_reloading = list(self._outdated), True
+
+        def load(reader: Reader) -> dict[int, RunState | None]:
+            reader.require_durable()
+            return {key: reader.load(key) for key in keys}
+
+        def tell(states: dict[int, RunState | None] | None, error: BaseException | None) -> None:
+            self._is_reloading = False
+            for key, state in (states or {}).items():
+                if state is None:
+                    self._outdated.discard(key)
+                    self.listeners.end(key)
+                elif key in self._outdated:
+                    self._tell(key, Change(state, []))
+
+        self._readers.read_later(load, tell)
 
     def _pick_up_work(self) -> None:
         """Act on the timers and ready runs that other processes have reported."""

@@ -113,10 +113,6 @@ def _read_part(digest: str, number: int, reader: Reader) -> bytes | None:
     return part
 
 
-def _events_after(key: int | None, after: int, ids: dict[int, str], reader: Reader) -> list[Event]:
-    return listing.events_after(reader, key, after, _EVENTS_AT_ONCE, ids)
-
-
 class EmbeddedEngine:
     """Runs in a SQLite file or a PostgreSQL database. Create it on the event loop that will use it."""
 
@@ -499,6 +495,8 @@ class EmbeddedEngine:
 
     def _read_update(self, run_id: str, reader: Reader) -> Update:
         update = whole_update(reader, find_run(reader, run_id))
+        if update.status.is_final:
+            reader.require_durable()
         if reader is not self.store.here:
             update.keep(self.store.here)
         return update
@@ -536,15 +534,14 @@ class EmbeddedEngine:
 
     async def events(self, run_id: str | None, after: int) -> AsyncIterator[Event]:
         key = None if run_id is None else (await self.find(run_id)).key
-        ids: dict[int, str] = {}
+        cursor = listing.EventCursor(key, after)
         waiting = asyncio.Event()
         stop = self.router.subscribe(waiting)
         try:
             while True:
                 waiting.clear()
-                found = await self.readers.read_small(partial(_events_after, key, after, ids))
+                found = await self.readers.read_small(partial(cursor.read, limit=_EVENTS_AT_ONCE))
                 for event in found:
-                    after = event.cursor if key is None else event.number
                     yield event
                 if len(found) == _EVENTS_AT_ONCE:
                     await asyncio.sleep(0)  # or reading a long history would block the event loop
@@ -552,7 +549,7 @@ class EmbeddedEngine:
                     state = await self.readers.read_small(partial(_load, key))
                     if state is None:
                         raise RunNotFoundError(run_id or "")
-                    if state.is_final and after >= state.event:
+                    if state.is_final and cursor.after >= state.event:
                         return
                 if not found:
                     await waiting.wait()

@@ -46,6 +46,7 @@ from osprotocol.errors import (
     InvalidValueError,
     NotPermittedError,
     NotSupportedError,
+    StoreError,
     UnknownWorkflowError,
     UnreachableError,
     WorkerNotFoundError,
@@ -370,7 +371,7 @@ class HttpEngine:
         self._check_open()
         if run_id is not None:
             run_id = ReceivedUpdate(await self.calls.get(bodies.run_path(run_id))).run_id
-        bell = asyncio.Event()
+        bell, first = asyncio.Event(), after
         self._bells[bell] = run_id
         self.stream.ensure()
         try:
@@ -379,7 +380,7 @@ class HttpEngine:
                 found: list[Event] = []
                 try:
                     found = await self._next_events(run_id, after)
-                    if not found and run_id is not None and await self._has_ended(run_id, after):
+                    if not found and run_id is not None and await self._has_ended(run_id, after, first):
                         return
                 except UnreachableError:
                     pass  # the stream rings when there is a server again
@@ -403,8 +404,10 @@ class HttpEngine:
             after = page["nextCursor"]
 
     @_asking
-    async def _has_ended(self, run_id: str, after: int) -> bool:
+    async def _has_ended(self, run_id: str, after: int, first: int) -> bool:
         update = ReceivedUpdate(await self.calls.get(bodies.run_path(run_id)))
+        if after > max(first, update.event):
+            raise StoreError("the database", "a failover has lost events of this stream; read them again")
         return update.status.is_final and after >= update.event
 
     @_asking

@@ -27,6 +27,8 @@ async def parts_of(calls: Calls, run_id: str) -> AsyncIterator[Part]:
                 async for message in messages:
                     if message.event == "end":
                         return
+                    if message.event == "reset":  # the position may be gone
+                        update = ReceivedUpdate(await calls.get(run_path(update.run_id)))
                     if message.event == "part":
                         with as_promised():
                             part = load(Part, from_json(message.data))

@@ -49,6 +49,7 @@ class ReceivedUpdate(Update):
 
     def __init__(self, detail: dict[str, Any], events: Sequence[Event] = (), reply: Any = None) -> None:
         self._detail, self._events, self.reply = detail, events, reply
+        self.may_rewind = False
         self._snapshot: RunSnapshot | None = None
         self._requests: list[Request] | None = None
         with as_promised():

@@ -120,7 +120,8 @@ class Watches:
     def ask_all(self) -> None:
         """Ask where every watched run stands: nobody told for a while."""
         self._forgotten += 1  # nor of those that are being read now, and watched next
-        for run_id in self._watch_by_run:
+        for run_id, watch in self._watch_by_run.items():
+            watch.told = 0  # a failover of the database may have lost events
             self.ask(run_id)
 
     def ask(self, run_id: str) -> None:
@@ -173,8 +174,8 @@ class Watches:
             return
         happened = [event for event in watch.events if event.number <= number]
         watch.events = watch.events[len(happened) :]
-        watch.told = number
         update = ReceivedUpdate(detail, happened)
+        update.may_rewind, watch.told = watch.told == 0, number
         if update.status.is_final:
             self._end(run_id, watch, update)
         else:

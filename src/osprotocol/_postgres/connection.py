@@ -46,12 +46,17 @@ _SETTINGS: dict[str, Any] = {
 }
 """Unless the URL says something else."""
 _COMMIT = Call("COMMIT")
-_WHO = """
-SELECT pg_backend_pid(), pg_postmaster_start_time()::text, pg_is_in_recovery(),
+_SERVER = "extract(epoch FROM pg_catalog.pg_postmaster_start_time())::pg_catalog.text"
+_OTHER_SERVER = "osprotocol.the_server_has_changed"
+"""No such setting exists, so reading it fails the transaction."""
+_WHO = f"""
+SELECT pg_backend_pid(), {_SERVER}, pg_is_in_recovery(),
        current_setting('default_transaction_read_only')::boolean
 """
 CANCELLED = (errors.QueryCanceled, errors.LockNotAvailable)
 """By ``statement_timeout``, ``lock_timeout`` or ``pg_cancel_backend``. The transaction has had no effect."""
+_STANDBY_WAIT = "SyncRepWaitForLSN"
+"""The server's function that warns of a cancelled wait. The warning has no code, and its text is translated."""
 _ONLY_READS = "the server is read-only; connect to the primary server"
 _numbers = itertools.count(1)
 _log = logging.getLogger("osprotocol")
@@ -79,6 +84,9 @@ class Connection:
     Every statement runs under the settings of `settings.py`. A session of our own gets them once. Behind a pooler each
     transaction gets them, in the same round trip: there a session's settings would be lost, and reach other clients.
 
+    It never changes its server: if a pooler leads it to another one, it is lost. A commit on it returns only when the
+    synchronous standby has it, even if the server's own wait is cancelled.
+
     Args:
         address: of the database.
         queries: what may be asked by name.
@@ -100,8 +108,11 @@ class Connection:
         self._queries = queries
         self._mode = "READ COMMITTED"
         self._unsent: list[Dumped] = []
-        self._keeps_plans = False
+        self._keeps_plans = self._waits_for_standby = False
         self.session = _connect(address, url or address.url)
+        self._server_check = ""
+        warned_by = self._warned_by = set[str | None]()
+        self.session.add_notice_handler(lambda notice: warned_by.add(notice.source_function))
         adapters = self.session.adapters
         adapters.register_dumper(int, Int8Dumper)
         adapters.register_dumper(bool, _TruthDumper)
@@ -133,7 +144,11 @@ class Connection:
         if not self.is_pooled:
             self.execute(set_config(REQUIRED | TRANSACTION_DEFAULTS, is_local=False))
             self._pipeline.prepares = True
-        elif is_read_only:  # only then: a standby rejects it, and a pooler may lead to one during a failover
+            return
+        self._server_check = (
+            f", pg_catalog.current_setting(CASE WHEN {_SERVER} <> '{server}' THEN '{_OTHER_SERVER}' END)"
+        )
+        if is_read_only:  # only then: a standby rejects it, and a pooler may lead to one during a failover
             self._mode += " READ WRITE"
 
     def keep_plans(self) -> None:
@@ -173,9 +188,34 @@ class Connection:
             results, error = self._pipeline.exchange(deferred + dumped)
         finally:
             self.asked_at = inf
+        if isinstance(error, errors.UndefinedObject) and _OTHER_SERVER in str(error):
+            self.close()
+            raise psycopg.OperationalError("the pooler leads to another server now")
+        if _STANDBY_WAIT in self._warned_by and not self._waits_for_standby:
+            self.wait_for_standby()
         if error is not None and len(results) < len(deferred) + len(calls) - optional:
             raise error
         return results[len(deferred) :]
+
+    def wait_for_standby(self) -> bool:
+        """Wait until the synchronous standby has all visible commits. Return False if there is none.
+
+        Raises:
+            psycopg.OperationalError: the connection is lost, so those commits are in doubt.
+        """
+        self._waits_for_standby = True
+        try:
+            while True:
+                self._warned_by.clear()
+                with contextlib.suppress(*CANCELLED):
+                    has_standby = bool(self.rows("wait_for_standby"))
+                    if _STANDBY_WAIT not in self._warned_by:
+                        return has_standby
+        except psycopg.Error as error:  # any other error would say that the commit before has had no effect
+            self.close()
+            raise psycopg.OperationalError(str(error)) from error
+        finally:
+            self._waits_for_standby = False
 
     def _alone(self, calls: Sequence[Call], settings: dict[str, str]) -> list[Result]:
         """Execute statements in a transaction with these settings, in one round trip."""
@@ -214,7 +254,9 @@ class Connection:
     def _opening(self, mode: str, settings: dict[str, str]) -> list[Dumped]:
         """The statements that begin a transaction with these settings, besides the required ones."""
         local = REQUIRED | settings if self.is_pooled else settings
-        opening = [f"BEGIN ISOLATION LEVEL {mode}", *([set_config(local, is_local=True)] if local else [])]
+        opening = [f"BEGIN ISOLATION LEVEL {mode}"]
+        if local:
+            opening.append(set_config(local, is_local=True) + self._server_check)
         return [self._pipeline.dump(Call(sql)) for sql in opening]
 
     def rows(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:

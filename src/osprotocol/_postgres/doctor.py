@@ -15,6 +15,8 @@ from osprotocol.errors import EngineError
 
 _LONG_S = 60
 """A transaction that is open for longer is named."""
+_MANY_TRANSACTIONS = 10_000
+"""Where its age is hidden, it is named once so many others have begun."""
 _FEW = 10
 
 
@@ -50,6 +52,10 @@ def _schema(connection: Connection, address: Address) -> Finding:
 
 def _durability(connection: Connection) -> Finding:
     off = [name for name in ("synchronous_commit", "fsync", "full_page_writes") if _setting(connection, name) == "off"]
+    if not off and _setting(connection, "synchronous_commit") == "local":
+        problem = "synchronous_commit is local, so commits wait for no standby and a failover loses the last results"
+        text = f"{problem}; set it to on for the server, this database and this role"
+        return Finding("durability", "bad" if _setting(connection, "synchronous_standby_names") else "note", text)
     if not off:
         return Finding("durability", "good", "committed results survive a power cut")
     advice = f"run ALTER SYSTEM SET {off[0]} = on, and remove the setting from this database and role"
@@ -65,10 +71,11 @@ def _connections(connection: Connection) -> Finding:
 
 
 def _transactions(connection: Connection) -> Finding:
-    """Who holds back what is told of all runs, and keeps dead rows from being cleaned up."""
-    open_long = connection.rows("old_transactions", (_LONG_S,))
+    """Name the oldest transaction or snapshot that keeps vacuum from removing dead rows."""
+    open_long = connection.rows("old_transactions", (_LONG_S, _MANY_TRANSACTIONS))
     if not open_long:
         return Finding("transactions", "good", f"no transaction has been open for more than {_LONG_S} s")
-    process, user, seconds = open_long[0]
-    problem = f"process {process} of {user} has had a transaction open for {seconds} s, which delays live events"
+    process, user, seconds, behind = open_long[0]
+    age = f"{behind} transactions" if seconds is None else f"{seconds} s"
+    problem = f"process {process} of {user} has had a transaction open for {age}; its old snapshot slows every run"
     return Finding("transactions", "bad", f"{problem}; to end it: SELECT pg_terminate_backend({process})")

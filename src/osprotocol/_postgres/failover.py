@@ -10,7 +10,7 @@ from typing import Final
 
 from osprotocol._clock import monotonic_s
 from osprotocol._error_log import ErrorLog
-from osprotocol._postgres.connection import Connection
+from osprotocol._postgres.connection import Connection, translated
 from osprotocol.errors import EngineError, StoreError
 
 _RETRY_WINDOW_S: Final = 60.0
@@ -29,13 +29,18 @@ class Failover:
     Args:
         connect: opens a connection to the current primary.
         is_behind: returns whether the server of a connection lacks commits that this process has seen.
-
-    Attributes:
-        losses: how many connections were accepted although their server lacks such commits.
+        on_new_server: called with the first connection after a failover or restart, before any other is used.
     """
 
-    def __init__(self, connect: Callable[[], Connection], is_behind: Callable[[Connection], bool]) -> None:
-        self.losses = 0
+    def __init__(
+        self,
+        connect: Callable[[], Connection],
+        is_behind: Callable[[Connection], bool],
+        on_new_server: Callable[[Connection], None],
+    ) -> None:
+        self._on_new_server = on_new_server
+        self._server: str | None = None
+        self._switching = threading.Lock()
         self._connect = connect
         self._is_behind = is_behind
         self._behind_since = inf
@@ -53,24 +58,29 @@ class Failover:
         Raises:
             StoreError: the connection's own server lacks the newest commits.
         """
-        self._check_current(connection)
+        with translated(connection.shown):
+            is_current = self._check_current(connection)
         with self._lock:
             others = [one for one in self._connections if not one.is_lost]
             self._connections = [*others, connection]
         for one in others:
             if one.server != connection.server:
                 one.cut()
+        with self._switching, translated(connection.shown):
+            if not is_current or self._server not in (None, connection.server):
+                self._on_new_server(connection)
+            self._server = connection.server
         return connection
 
-    def _check_current(self, connection: Connection) -> None:
+    def _check_current(self, connection: Connection) -> bool:
         if not self._is_behind(connection):
             self._behind_since = inf
-            return
+            return True
         self._behind_since = min(self._behind_since, monotonic_s())
         if monotonic_s() - self._behind_since < _BEHIND_S:
             connection.close()
             raise StoreError(connection.shown, "the server lacks the newest commits; another one is taking its place")
-        self.losses += 1
+        return False
 
     def connect(self) -> Connection:
         """Return a watched connection, or raise at once if none can be opened."""

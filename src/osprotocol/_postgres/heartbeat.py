@@ -10,6 +10,7 @@ from osprotocol._clock import Clock, monotonic_s
 from osprotocol._postgres.arrays import numbers
 from osprotocol._postgres.clock import ServerClock
 from osprotocol._postgres.connection import Connection
+from osprotocol._postgres.replication import Replication
 from osprotocol._runtime.versions import silent_since
 
 BEAT_S: Final = 1.5
@@ -34,7 +35,8 @@ class Heartbeat:
 
     ends_with_process = False
 
-    def __init__(self) -> None:
+    def __init__(self, replication: Replication) -> None:
+        self._replication = replication
         self._lock = threading.Lock()
         self._own: set[int] = set()
         self._leaving: dict[int, int] = {}
@@ -86,7 +88,8 @@ class Heartbeat:
             connection.change("stop_beating", (count, [worker]))
         sent_at = clock.own() if isinstance(clock, ServerClock) else 0
         rows = connection.rows("beat", (numbers(own),))
-        server_time, updated, has_orphans, *_ = rows[0]  # the same in every row
+        server_time, updated, has_orphans, has_standby, *_ = rows[0]  # the same in every row
+        self._replication.note(connection, has_standby)
         if isinstance(clock, ServerClock):
             clock.correct(sent_at, server_time, clock.own())
         workers = [(key, count, at, digest) for *_, key, count, at, digest in rows if key is not None]

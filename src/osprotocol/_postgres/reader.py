@@ -12,6 +12,7 @@ import psycopg
 from osprotocol._clock import monotonic_s
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RequestState, RunState
 from osprotocol._postgres.connection import Connection, translated
+from osprotocol._postgres.replication import Replication
 from osprotocol._postgres.watermark import Watermark
 from osprotocol._store.reader import Reader
 from osprotocol._store.transaction import RUN_KEY, RUN_OPEN_REQUESTS, run_of_row
@@ -30,16 +31,24 @@ class PostgresReader(Reader):
         rows_for_display: the database, for errors.
         connect: returns a connection; called for the first query, and again after the connection was lost.
         watermark: of all events.
+        replication: of the server.
         check: called before each query; raises if it is already known that the query cannot succeed.
     """
 
     def __init__(
-        self, shown: str, connect: Callable[[], Connection], watermark: Watermark, check: Callable[[], None]
+        self,
+        shown: str,
+        connect: Callable[[], Connection],
+        watermark: Watermark,
+        replication: Replication,
+        check: Callable[[], None],
     ) -> None:
         self._shown = shown
         self._connect = connect
         self._watermark = watermark
+        self._replication = replication
         self._check = check
+        self._in_snapshot = self._has_read = self._must_confirm = False
         self._reader: Connection | None = None
         self._as_of: int | None = None
         self._in_use = threading.RLock()
@@ -49,7 +58,19 @@ class PostgresReader(Reader):
     def _connected(self) -> Connection:
         if self._reader is None or self._reader.is_lost:
             self._reader = self._connect()
+            self.server = self._reader.server
         return self._reader
+
+    def _begun(self) -> Connection:
+        """Return the connection, in the transaction of the snapshot if there is one."""
+        reader = self._connected()
+        if self._in_snapshot and not reader.in_transaction:
+            reader.begin_long(is_snapshot=True)
+        return reader
+
+    def require_durable(self) -> None:
+        assert self._in_snapshot, "the event loop must not wait for a standby"
+        self._must_confirm = True
 
     def rows(self, query: str, arguments: Iterable[object] = ()) -> list[tuple[Any, ...]]:
         """Return the rows of a named query, or of SQL that a list view built."""
@@ -68,19 +89,25 @@ class PostgresReader(Reader):
         try:
             return run_query()
         except psycopg.OperationalError:
-            if self._as_of is not None or self._reader is None or not self._reader.is_lost:
+            if self._has_read or self._reader is None or not self._reader.is_lost:
                 raise
             return run_query()
 
     def _query(self, query: str, arguments: tuple[object, ...]) -> list[tuple[Any, ...]]:
-        reader = self._connected()
         if query in _IN_ORDER:
-            arguments = (*arguments, self._watermark.advance(reader) if self._as_of is None else self._as_of)
-        return reader.rows(query, arguments)
+            if self._as_of is None or not self._has_read:
+                # Only a snapshot that is taken after the watermark has all events up to it.
+                self._connected().end("ROLLBACK")
+                self._cache.clear()
+                self._as_of = self._watermark.advance(self._connected())
+            arguments = (*arguments, self._as_of)
+        rows = self._begun().rows(query, arguments)
+        self._has_read = self._in_snapshot
+        return rows
 
     def rows_for_display(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
         """Like `rows`, since PostgreSQL stores no invalid text. Within a snapshot, results are cached."""
-        if self._as_of is None:
+        if not self._in_snapshot:
             return self.rows(query, arguments)
         cache_key = query, tuple(arguments)
         if cache_key not in self._cache:
@@ -95,25 +122,25 @@ class PostgresReader(Reader):
 
     def each(self, query: str) -> Iterator[tuple[Any, ...]]:
         """Stream the rows of a named query, however many there are; only in `snapshot`."""
-        self._check()
-        with translated(self._shown), self._connected().stream(query, _ROWS_AT_ONCE) as rows:
+        self.rows("SELECT 1")  # replaces a connection that was lost while idle
+        with translated(self._shown), self._begun().stream(query, _ROWS_AT_ONCE) as rows:
             yield from rows
 
     @contextlib.contextmanager
     def snapshot(self) -> Iterator[None]:
+        """Run the queries in the block against one snapshot. The first of `_IN_ORDER` moves on to a newer one."""
         self._check()
         with self._in_use, translated(self._shown):
-            # Read before the snapshot is taken, which then has all events up to the watermark.
-            [(self._as_of,)] = self._retry_if_lost(lambda: [(self._watermark.advance(self._connected()),)])
-            reader = self._connected()
+            self._in_snapshot, self._must_confirm, self._as_of = True, False, None
             try:
-                reader.begin_long(is_snapshot=True)
                 yield
             finally:
-                self._as_of, self.used_at = None, monotonic_s()
+                self._in_snapshot, self._has_read, self.used_at = False, False, monotonic_s()
                 self._cache.clear()
-                if not reader.is_lost:
-                    reader.end("ROLLBACK")
+                if self._reader is not None and not self._reader.is_lost:
+                    self._reader.end("ROLLBACK")
+            if self._must_confirm and self._reader is not None:
+                self._replication.confirm(self._reader)
 
     def release_if_idle(self) -> None:
         """Close the connection if it has been idle for a while; the next query opens another. Safe from any thread."""

@@ -14,6 +14,7 @@ REQUIRED: Final = {
     "transform_null_equals": "off",
     "bytea_output": "hex",
     "extra_float_digits": "1",
+    "client_min_messages": "warning",  # only a warning says that a commit has not waited for the standby
 }
 TRANSACTION_DEFAULTS: Final = {
     # A statement that follows a lock must see what the previous holder committed.

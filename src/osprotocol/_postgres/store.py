@@ -31,8 +31,9 @@ from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._postgres.pipeline import Call, Result
 from osprotocol._postgres.queries import DIALECT, Queries
 from osprotocol._postgres.reader import PostgresReader, with_requests
+from osprotocol._postgres.replication import Replication
 from osprotocol._postgres.transaction import OutdatedError, PostgresTransaction, WrongAssumptionError
-from osprotocol._postgres.watermark import Watermark, newest_event
+from osprotocol._postgres.watermark import Horizon, Watermark
 from osprotocol._store.fork_guard import ForkGuard
 from osprotocol._store.interface import CommitBatch, merge_changes
 from osprotocol._store.transaction import Change, Operation, Transaction, event_of_row
@@ -76,8 +77,9 @@ class Store:
         self.has_external_commits = True
         self.ready = 0
         self.due_at: int | None = None
-        self.external_commits = self.deletions = self.commits = 0
-        self.heartbeat = Heartbeat()
+        self.external_commits = self.deletions = self.commits = self.failovers = self.losses = 0
+        self._replication = Replication()
+        self.heartbeat = Heartbeat(self._replication)
         self.watermark = Watermark()
         self.change_queue = ChangeQueue()
         self._is_synced = durability != "off"
@@ -88,20 +90,22 @@ class Store:
         self._closed = False
         self._seen_event_by_run: dict[int, int] = {}
         self._newest_seen = 0, 0
-        self._known_losses = 0
+        self._newest_written = 0, 0, 0
         self._readings: list[PostgresReader] = []
         self._writer: Connection | None = self._new_connection()
         try:
             migrate(self._writer, address)
             self._keys = Keys(self._writer.backend)
             self.heartbeat.beat(self._writer, clock)  # so a joining worker can claim orphaned runs at once
-            self._scanned_to = newest_event(self._writer)  # changes before LISTEN are scanned from here
+            self.watermark.advance(self._writer)
+            horizon = self.watermark.horizon
+            self._scanned = horizon.above(horizon.last)  # changes before LISTEN are scanned from here
             if address.listen not in ("", "off"):
                 self._new_listener_connection().close()  # report a wrong URL now
         except BaseException:
             self._writer.close()
             raise
-        self._failover = Failover(self._new_connection, self._is_behind)
+        self._failover = Failover(self._new_connection, self._is_behind, self._on_new_server)
         self._failover.watched(self._writer)
         self.here = self._new_reader(self._failover.connect)
         self._listener = NotificationListener(
@@ -128,6 +132,20 @@ class Store:
         """Return whether a server lacks the last event that this process has seen, and so is no longer the primary."""
         run, event = self._newest_seen
         return event > 0 and dict(connection.rows("latest_events", ([run],))).get(run, 0) < event
+
+    def _on_new_server(self, connection: Connection) -> None:
+        """Forget the events that a failover has lost: their runs will use the same numbers again."""
+        connection.rows("skip_event_ids", (self.watermark.horizon.last,))  # cursors that we gave out stay valid
+        seen = self._seen_event_by_run.copy()
+        lost = {run: last for run, last in connection.rows("latest_events", (numbers(list(seen)),)) if last < seen[run]}
+        self._seen_event_by_run.update(lost)
+        self._newest_seen = 0, 0
+        self.owned.clear()
+        self.has_external_commits = True
+        run, number, at = self._newest_written  # another process may have used its number already
+        self.losses += bool(lost or connection.rows("is_other_event", (run, number, at)))
+        self.failovers += 1
+        self.wake_readers()
 
     def set_close_timeout(self, seconds: float) -> None:
         """Stop waiting for an unresponsive server `seconds` from now."""
@@ -222,6 +240,8 @@ class Store:
                         gaps = self._read_gaps(connection, transaction)
                         is_sent = True
                         unsent = self._send(connection, transaction)
+                    if committed is not None or transaction.rests_on_reads(operations):
+                        self._replication.confirm(connection)
                 except WrongAssumptionError:
                     may_assume = False
                 except (*_COLLISIONS, *CANCELLED) as error:
@@ -311,6 +331,8 @@ class Store:
                 self.owned[key] = state
             else:
                 self.owned.pop(key, None)
+            if events:
+                self._newest_written = key, events[-1].number, events[-1].at
             if events or key in group.external_changes:
                 self._remember(state)
         if transaction.has_deleted:
@@ -371,11 +393,8 @@ class Store:
             payload: their notification; None to scan for changes that were not notified.
             is_polling: no notification reaches this process.
         """
-        settled = self._scanned_to if payload is not None else self.watermark.advance(connection)
-        touched = self._missed(connection) if payload is None else payload.first_by_run
-        known_losses, self._known_losses = self._known_losses, self._failover.losses
-        # A run that was lost in a failover is gone, like a deleted one.
-        has_deleted = (payload is not None and payload.has_deleted) or self._known_losses > known_losses
+        scanned, touched = self._missed(connection) if payload is None else (self._scanned, payload.first_by_run)
+        has_deleted = payload is not None and payload.has_deleted
         if has_deleted:
             self._newest_seen = 0, 0  # that run may be deleted
         wanted = self.watched_among(set(touched)) | (touched.keys() & self.owned.keys())
@@ -392,7 +411,7 @@ class Store:
             self.due_at = min((at for at in (self.due_at, due) if at is not None), default=None)
             self.deletions += has_deleted or len(states) < len(wanted)
             self.has_external_commits = self.has_external_commits or payload is None or payload.has_workers
-        self._scanned_to = max(settled, self._scanned_to)
+        self._scanned = scanned
         self.wake_readers()
 
     def _read_since(
@@ -405,12 +424,17 @@ class Store:
         runs, events = connection.execute_all(
             connection.call("states", keys), connection.call("events_beyond", keys, numbers(list(known.values())))
         )
-        return with_requests(connection, runs.rows), _by_run(events.rows)
+        states = with_requests(connection, runs.rows)
+        if events.rows:
+            self._replication.confirm(connection)
+        return states, _by_run(events.rows)
 
-    def _missed(self, connection: Connection) -> dict[int, int]:
-        """Return the runs with unseen changes since the last scan, each with its first new event."""
-        rows = connection.rows("runs_changed_after", (self._scanned_to,))
-        return {run: first for run, first, last in rows if self._seen_event_by_run.get(run, 0) < last}
+    def _missed(self, connection: Connection) -> tuple[Horizon, dict[int, int]]:
+        """Scan the journal. Return how far, and the runs with unseen changes, each with its first new event."""
+        self.watermark.advance(connection)
+        horizon = self.watermark.horizon.above(self._scanned.settled)
+        rows = connection.rows("runs_changed_after", (self._scanned.unchanged_until(horizon),))
+        return horizon, {run: first for run, first, last in rows if self._seen_event_by_run.get(run, 0) < last}
 
     def _queue_change(self, state: RunState, events: list[Event]) -> None:
         """Queue another process's change of a run, unless it was seen already."""
@@ -464,7 +488,7 @@ class Store:
         return self._new_reader(self._failover.reconnect)
 
     def _new_reader(self, connect: Callable[[], Connection]) -> PostgresReader:
-        reader = PostgresReader(self.address.shown, connect, self.watermark, self.check_usable)
+        reader = PostgresReader(self.address.shown, connect, self.watermark, self._replication, self.check_usable)
         self._readings.append(reader)
         return reader
 

@@ -33,7 +33,8 @@ class IdempotencyKeys:
 
     async def find_response(self, key: str) -> StoredResponse | None:
         """Return what is stored for a key; None if it is unknown or expired."""
-        rows = await self._database.rows("find_reply", key, self._database.clock.now() - REPLY_KEPT_US)
+        since = self._database.clock.now() - REPLY_KEPT_US
+        rows = await self._database.read_small(lambda reader: reader.durable(reader.query("find_reply", key, since)))
         return StoredResponse._make(rows[0]) if rows else None
 
     async def store_response(self, key: str, digest: str, status: int, body: str | None) -> None:

@@ -54,7 +54,7 @@ class JournalCursor:
     def __init__(self) -> None:
         self.has_more = False
         self._position = 0
-        self._valid_for: tuple[int, Container[str]] | None = None
+        self._valid_for: tuple[int, Container[str], str] | None = None
 
     def read(
         self,
@@ -69,12 +69,12 @@ class JournalCursor:
 
         Args:
             reader: the database.
-            cursor: the stored cursor. When it or `types` has changed, reading restarts there.
+            cursor: the stored cursor. When it, `types` or the server has changed, reading restarts there.
             types: the event types that the consumer handles.
             items_of: returns the items for an event of these types.
             max_items: stop once there are this many.
         """
-        position = self._position if self._valid_for == (cursor, types) else cursor
+        position = self._position if self._valid_for == (cursor, types, reader.server) else cursor
         headers, items = _read_page(reader, position), list[T]()
         self.has_more = len(headers) == _PAGE_EVENTS
         for header in headers:
@@ -85,18 +85,19 @@ class JournalCursor:
                     self.has_more = True
                     break
         if items or position - cursor >= _MAX_UNSTORED_EVENTS:
+            reader.require_durable()
             return Batch(cursor, position, items)
-        self._valid_for, self._position = (cursor, types), position
+        self._valid_for, self._position = (cursor, types, reader.server), position
         return None
 
 
-def peek(reader: Reader, cursor: int, types: Container[str]) -> tuple[int, int | None]:
+def peek(reader: Reader, cursor: int, types: Container[str], query: str = "heads_since") -> tuple[int, int | None]:
     """Return how far a cursor can move without passing an event of some types, and the instant of that event.
 
     The instant is None if there is no such event among the next `_MAX_UNSTORED_EVENTS`.
     """
     for _ in range(0, _MAX_UNSTORED_EVENTS, _PAGE_EVENTS):
-        headers = _read_page(reader, cursor)
+        headers = _read_page(reader, cursor, query)
         for header in headers:
             if header.type in types:
                 return cursor, header.at
@@ -104,6 +105,11 @@ def peek(reader: Reader, cursor: int, types: Container[str]) -> tuple[int, int |
         if len(headers) < _PAGE_EVENTS:
             break
     return cursor, None
+
+
+def oldest_unread_at(reader: Reader, cursor: int, types: Container[str]) -> int | None:
+    """Return the instant of the next event of some types, even if an open transaction holds it back."""
+    return peek(reader, cursor, types, "visible_heads_since")[1]
 
 
 def read_event(reader: Reader, header: EventHeader) -> Event | None:
@@ -122,5 +128,5 @@ def end_of_journal(transaction: Transaction) -> int:
     return int(event_id)
 
 
-def _read_page(reader: Reader, after: int) -> list[EventHeader]:
-    return list(map(EventHeader._make, reader.rows("heads_since", (after, _PAGE_EVENTS))))
+def _read_page(reader: Reader, after: int, query: str = "heads_since") -> list[EventHeader]:
+    return list(map(EventHeader._make, reader.rows(query, (after, _PAGE_EVENTS))))

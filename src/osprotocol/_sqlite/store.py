@@ -110,7 +110,7 @@ class Store:
         self.external_commits = 0
         self.watched_among: Callable[[set[int]], set[int]] = lambda runs: runs
         self.commits = 0
-        self.deletions = 0
+        self.deletions = self.failovers = self.losses = 0
         self.owner: int | None = None
         self.readings: list[SqliteReader] = []
         self.after: Callable[[Transaction], None] = lambda transaction: None

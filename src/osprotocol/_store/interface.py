@@ -87,6 +87,7 @@ class Store(Protocol):
         ready: about how many runs other processes have left unclaimed since this was set to 0.
         due_at: the earliest due instant among the runs that other processes changed since this was set to None.
         external_commits, deletions, commits: count commits of other processes, deletions of runs, and own commits
+        failovers, losses: count changes of the server, and those that lost events which this process has seen.
     """
 
     dialect: Dialect
@@ -100,6 +101,8 @@ class Store(Protocol):
     due_at: int | None
     external_commits: int
     deletions: int
+    failovers: int
+    losses: int
     commits: int
 
     @property

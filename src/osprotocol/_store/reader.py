@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
-from typing import Any
+from typing import Any, TypeVar
 
 from osprotocol._lifecycle.state import RUN_COLUMNS, Event, RequestState, RunState
 from osprotocol._store.transaction import checksum, event_in_journal_row, event_of_row, run_of_row
@@ -18,9 +18,23 @@ from osprotocol.protocol.run import RunStatus
 Rows = Callable[[str, tuple[Any, ...]], list[tuple[Any, ...]]]
 """Returns the rows of a named query."""
 
+T = TypeVar("T")
+
 
 class Reader(ABC):
     """A read-only connection that runs named queries, for one thread at a time. Each store has its own subclass."""
+
+    server = ""
+    """Identifies the server that answered the last query. After a failover, events may be gone and their ids reused."""
+
+    def require_durable(self) -> None:  # noqa: B027 - a file has no standby
+        """Let this snapshot end only when its rows would survive a failover: an answer or an effect rests on them."""
+
+    def durable(self, found: T) -> T:
+        """Return what was read, and `require_durable` unless that is nothing."""
+        if found:
+            self.require_durable()
+        return found
 
     @abstractmethod
     def rows(self, query: str, arguments: Iterable[object] = ()) -> list[tuple[Any, ...]]:

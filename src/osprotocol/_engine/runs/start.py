@@ -235,7 +235,8 @@ async def add_starters_within(
 
     If others can see that run, this commits at once: a lock in the caller's transaction would block its worker.
     """
-    stored = await readers.read_small(lambda reader: reader.load(key))
+    # The caller's transaction may write nothing, and then its commit waits for no standby.
+    stored = await readers.read_small(lambda reader: reader.durable(reader.load(key)))
     if stored is None:
         await store.add_starters_within(options.connection, key, parse_policy(start.policy).starters)
     elif (command := add_starters_command(start, stored)) is not None:

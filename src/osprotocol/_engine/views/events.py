@@ -13,7 +13,7 @@ from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import STATUSES, event_of_row, run_of_row
 from osprotocol._values.json import decode_or, encode, reads_stored
 from osprotocol.engine import EventHead
-from osprotocol.errors import CorruptDatabaseError
+from osprotocol.errors import CorruptDatabaseError, StoreError
 from osprotocol.protocol import events as wire
 from osprotocol.protocol.large import preview
 from osprotocol.protocol.snapshot import Waiting
@@ -47,9 +47,37 @@ _KEPT = 1_000
 def events_after(reader: Reader, key: int | None, after: int, limit: int, ids: dict[int, str]) -> list[wire.Event]:
     """Return one run's events above a number, or all runs' events above a cursor. `ids` caches run ids by key."""
     if key is None:
-        return _wire_events(reader, reader.rows_for_display("events_since", (after, limit)), ids)
-    rows = reader.rows_for_display("events_of_run", (key, after, limit))
+        return _wire_events(reader, reader.durable(reader.rows_for_display("events_since", (after, limit))), ids)
+    rows = reader.durable(reader.rows_for_display("events_of_run", (key, after, limit)))
     return _wire_events(reader, [columns for *columns, _checksum in rows], ids)
+
+
+class EventCursor:
+    """The position of a stream in the events of one run, or of all runs if `key` is None."""
+
+    def __init__(self, key: int | None, after: int) -> None:
+        self.after = after
+        self._key = key
+        self._ids: dict[int, str] = {}
+        self._last: tuple[str, wire.Event] | None = None
+
+    def read(self, reader: Reader, limit: int) -> list[wire.Event]:
+        """Return the next events, and move past them.
+
+        Raises:
+            StoreError: a failover has lost the last event that was returned.
+        """
+        found = events_after(reader, self._key, self.after, limit, self._ids)
+        if self._last is not None and self._last[0] != reader.server:
+            last = self._last[1]
+            stored = reader.rows("visible_heads_since", (last.cursor - 1, 1))
+            if [(cursor, to_datetime(at)) for cursor, _, _, at, _ in stored] != [(last.cursor, last.at)]:
+                raise StoreError("the database", "a failover has lost events of this stream; read them again")
+            self._last = reader.server, last
+        if found:
+            self._last = reader.server, found[-1]
+            self.after = found[-1].cursor if self._key is None else found[-1].number
+        return found
 
 
 def event_heads(reader: Reader, key: int, after: int, limit: int) -> list[EventHead]:

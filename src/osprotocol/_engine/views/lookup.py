@@ -40,5 +40,8 @@ def find_request(reader: Reader, request_id: str) -> Request:
         rows = reader.rows_for_display("request_with_run", matches) if matches else []
     for *columns, run_id, workflow in rows:
         if workflow is not None:  # None if the request has lost its run
-            return wire_request(RequestState._make(columns), run_id, workflow)
+            request = RequestState._make(columns)
+            if request.status != "open":
+                reader.require_durable()
+            return wire_request(request, run_id, workflow)
     raise RequestNotFoundError(request_id.rpartition("-")[0], request_id)

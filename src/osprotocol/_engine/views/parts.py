@@ -65,7 +65,8 @@ class PartsReader:
         if state is None or state.id != self._run_id:
             raise RunNotFoundError(self._run_id)
         held_since = (state.epoch + (state.owner is None)) * NUMBERS
-        if self._ended_before is None:
+        is_rewound = self._last >= (state.epoch + 1) * NUMBERS  # a failover has lost the claim
+        if self._ended_before is None or is_rewound:
             self._last = held_since - 1
             self._ended_before = dict(reader.rows("ended_parts", (self._key,)))
         rows = reader.rows("parts_of_run", (self._key, self._last, _ROWS_AT_ONCE))

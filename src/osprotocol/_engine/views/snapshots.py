@@ -40,7 +40,7 @@ class StoredUpdate(Update):
         self._reader, self._state, self._events = reader, state, events
         self.run_id, self.status, self.event, self.reply = state.id, state.status, state.event, reply
         self.result = None
-        self.is_damaged = False
+        self.is_damaged = self.may_rewind = False
         self._kept: RunSnapshot | None = None
         if state.status is RunStatus.COMPLETED:
             for event in reversed(events):

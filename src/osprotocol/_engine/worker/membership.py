@@ -188,6 +188,13 @@ class Membership:
             self._publish_workflows()
             self._limits.publish(self._worker.key)
 
+    def start_over(self) -> None:
+        """Give up all runs, so that they continue from what is stored, and register again as a new worker."""
+        if self._worker.accepts:
+            self._worker.accepts = False
+            self._worker.warm.clear()
+            self._evicted()
+
     def _evicted(self) -> None:
         """Fence all attempts, because another process took their runs, and register again as a new worker."""
         for attempt in list(self._worker.attempts.values()):

@@ -13,7 +13,8 @@ CREATE: Final = """CREATE TABLE IF NOT EXISTS osp_receipts (
     created_at TIMESTAMP WITH TIME ZONE NOT NULL DEFAULT CURRENT_TIMESTAMP
 )"""
 _INSERT: Final = "INSERT INTO osp_receipts (key) VALUES (:key) ON CONFLICT DO NOTHING RETURNING key"
-_SELECT: Final = "SELECT result FROM osp_receipts WHERE key = :key"
+_REWRITE: Final = "UPDATE osp_receipts SET result = result WHERE key = :key RETURNING result"
+"""A visible receipt may not be replicated yet, and only a commit that has written waits for the standby."""
 _UPDATE: Final = "UPDATE osp_receipts SET result = :result WHERE key = :key RETURNING key"
 _UNDEFINED_TABLE: Final = "42P01"
 
@@ -56,7 +57,7 @@ class Receipt(NamedTuple):
             if _is_missing_table(error):
                 raise MissingTableError from error
             raise
-        [(result,)] = execute(_SELECT, {"key": self.key})
+        [(result,)] = execute(_REWRITE, {"key": self.key})
         if result is None:
             raise self.misuse("an earlier try committed a part of its work; check its rows, then fork the run")
         return str(result)

@@ -52,6 +52,7 @@ def call(factory: Callable[[], Any], receipt: Receipt, function: Callable[[Any],
     with new_session(receipt.step, factory, is_async=False) as session:
         stored = _claim(session, receipt)
         if stored is not None:
+            session.commit()
             return receipt.load(stored)
         with _without_commits(session, receipt):
             value = function(session)
@@ -63,6 +64,7 @@ async def call_async(factory: Callable[[], Any], receipt: Receipt, function: Cal
     async with new_session(receipt.step, factory, is_async=True) as session:
         stored = await session.run_sync(_claim, receipt)
         if stored is not None:
+            await session.commit()
             return receipt.load(stored)
         with _without_commits(session.sync_session, receipt):
             value = await function(session)

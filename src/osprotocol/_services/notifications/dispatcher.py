@@ -37,10 +37,11 @@ _log = logging.getLogger("osprotocol.server")
 
 
 class _Checkpoint(NamedTuple):
-    """Up to which event the outbox matches the open requests, and for which `Recipients.snapshot`."""
+    """Up to which event the outbox matches the open requests, and for which `Recipients.snapshot` and server."""
 
     event: int
     recipients: tuple[object, ...]
+    server: str
 
 
 class _Work(NamedTuple):
@@ -120,7 +121,7 @@ class NotificationDispatcher(BackgroundService):
         now = self._database.clock.now()
         recipients = Recipients(reader, now, errors=self._errors)
         newest_event = next((event_id for event_id, *_ in reader.rows_for_display("newest_events", (1,))), 0)
-        checkpoint: _Checkpoint | None = _Checkpoint(newest_event, recipients.snapshot)
+        checkpoint: _Checkpoint | None = _Checkpoint(newest_event, recipients.snapshot, reader.server)
         stored, requests = self._read_changed(reader, recipients)
         stored_revisions = {(row.request, row.address): row.revision for row in stored}
         new, open_keys = list[Notification](), {0}
@@ -156,7 +157,10 @@ class NotificationDispatcher(BackgroundService):
     def _read_changed(self, reader: Reader, recipients: Recipients) -> tuple[list[Notification], list[OpenRequestRow]]:
         """Return the notifications and open requests of the runs changed since the checkpoint; all if users changed."""
         checkpoint, changed = self._checkpoint, None
-        if checkpoint is not None and checkpoint.recipients == recipients.snapshot:
+        if checkpoint is not None and (checkpoint.recipients, checkpoint.server) == (
+            recipients.snapshot,
+            reader.server,
+        ):
             runs = [run for (run,) in reader.rows("runs_of_events_after", (checkpoint.event, _MAX_INCREMENTAL_EVENTS))]
             if len(runs) < _MAX_INCREMENTAL_EVENTS and 0 not in runs:  # an event of no run means that runs were deleted
                 changed = (encode(sorted(set(runs))),)

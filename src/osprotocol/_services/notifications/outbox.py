@@ -186,6 +186,7 @@ def read_digest(
     reader: Reader, destination: Destination, now: int, *, strict: bool, errors: ErrorLog
 ) -> tuple[Digest, list[Settlement]]:
     """Return the digest of what is due at a destination and still concerns its owner, with the settlements."""
+    reader.require_durable()
     rows = list(map(_due_row, reader.rows("due_notifications", (destination.id, now, MAX_DIGEST_SIZE))))
     requests = {row.request_key: row.request for row in rows if row.request is not None}
     recipients = Recipients(reader, now, strict=strict, requests=tuple(requests.values()), errors=errors)

@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 from osprotocol import _limits
 from osprotocol._clock import US_PER_S, from_datetime, to_datetime
 from osprotocol._ids import Ids, check_name
-from osprotocol._services.journal_cursor import end_of_journal, peek
+from osprotocol._services.journal_cursor import end_of_journal, oldest_unread_at, peek
 from osprotocol._services.webhooks import outbox
 from osprotocol._services.webhooks.outbox import Delivery
 from osprotocol._store.consumers import Webhook, types_matching
@@ -242,7 +242,7 @@ def _info(reader: Reader, webhook: Webhook) -> WebhookInfo:
     [(pending, oldest_at)] = reader.rows("count_deliveries", (webhook.name,))
     failed = [Delivery._make(row) for row in reader.rows("failed_deliveries", (webhook.name, _SHOWN_FAILURES))]
     if oldest_at is None:
-        _, oldest_at = peek(reader, webhook.cursor, webhook.event_types)
+        oldest_at = oldest_unread_at(reader, webhook.cursor, webhook.event_types)
     instants = {"off_at": webhook.off_at, "failing_since": webhook.failing_since, "oldest_at": oldest_at}
     return WebhookInfo(
         name=webhook.name,

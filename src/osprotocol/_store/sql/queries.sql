@@ -603,6 +603,10 @@ SELECT payload FROM requests WHERE run = ?1 AND replace(payload, '"$file":', '')
 -- name: heads_since
 SELECT id, run, number, at, type FROM journal WHERE id > ? ORDER BY id LIMIT ?;
 
+-- Also those that `heads_since` holds back, because an event before them may still be committed.
+-- name: visible_heads_since
+SELECT id, run, number, at, type FROM journal WHERE id > ? ORDER BY id LIMIT ?;
+
 -- name: types_of_run_since
 SELECT DISTINCT type FROM journal WHERE run = ? AND id > ? AND number < ?;
 

@@ -115,6 +115,7 @@ class _RedactedUpdate(Update):
 
     def __init__(self, update: Update, *, fully: bool, run: RunSnapshot | None = None) -> None:
         self._update, self._fully, self._run = update, fully, run
+        self.may_rewind = update.may_rewind
         self.run_id, self.status, self.event, self.result = update.run_id, update.status, update.event, update.result
         if fully and self.result is not None:
             schema = _schemas(update.read().workflow)[1]

@@ -15,7 +15,7 @@ from typing import TypeVar, cast
 from osprotocol._clock import monotonic_s
 from osprotocol._error_log import ErrorLog
 from osprotocol.engine import Engine
-from osprotocol.errors import EngineClosedError, RunNotFoundError, TooManyRequestsError
+from osprotocol.errors import EngineClosedError, RunNotFoundError, StoreError, TooManyRequestsError
 from osprotocol.protocol.events import Event
 from osprotocol.server.auth.permissions import Principal
 from osprotocol.server.auth.scope import Scope
@@ -145,15 +145,19 @@ class Hub:
     async def _read_loop(self) -> None:
         while True:
             try:
-                events = cast(AsyncGenerator[Event, None], self._engine.events(None, self._head))
+                # The head is read again, so that the engine notices if a failover loses it.
+                events = cast(AsyncGenerator[Event, None], self._engine.events(None, max(0, self._head - 1)))
                 async with aclosing(events):
                     async for event in events:
-                        self._enqueue(event)
+                        if event.cursor > self._head:
+                            self._enqueue(event)
             except EngineClosedError:
                 self._finish_all()
                 return
             except Exception as error:  # noqa: BLE001 - no error may end the reader
                 self.errors.report("cannot read events, trying again", error)
+                if isinstance(error, StoreError):
+                    self._finish_all()  # events may be lost; the position of a client is checked when it reconnects
                 await asyncio.sleep(_READ_RETRY_S)
 
     def _enqueue(self, event: Event) -> None:

@@ -1,0 +1,33 @@
+"""`Replication`: waits until the synchronous standby has the rows that were read.
+
+A commit is visible without being replicated if its wait for the standby was cancelled or terminated, or if the primary
+has restarted. The log is replicated in order, so any later commit that does wait covers it. Code that acts on rows
+without committing anything must call `Replication.confirm`.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from osprotocol._clock import monotonic_s
+from osprotocol._postgres.connection import Connection
+
+_TRUSTED_S: Final = 3.0
+"""How long we rely on having seen no synchronous standby: a reload can add one. Each heartbeat looks again."""
+
+
+class Replication:
+    """Remembers that a server has no synchronous standby, so that `confirm` costs nothing there."""
+
+    def __init__(self) -> None:
+        self._without_standby = "", 0.0
+
+    def note(self, connection: Connection, has_standby: bool) -> None:
+        """Record whether the server of a connection has a synchronous standby now."""
+        self._without_standby = "" if has_standby else connection.server, monotonic_s()
+
+    def confirm(self, connection: Connection) -> None:
+        """Wait until all that a connection has read is as durable as a commit. It must not be in a transaction."""
+        server, seen_at = self._without_standby
+        if server != connection.server or monotonic_s() - seen_at > _TRUSTED_S:
+            self.note(connection, connection.wait_for_standby())
