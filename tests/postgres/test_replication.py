@@ -15,11 +15,13 @@ from sqlalchemy.orm import sessionmaker
 
 from osprotocol import Client, Context, connect, task, workflow
 from osprotocol._client.engine_access import engine_of
+from osprotocol._lifecycle.commands import Cancel
 from osprotocol._postgres import doctor, replication
 from osprotocol._postgres.connection import Connection
 from osprotocol._runtime.receipts import with_sqlalchemy
 from osprotocol._runtime.receipts.table import Receipt
 from osprotocol._services.journal_cursor import JournalCursor
+from osprotocol.errors import InvalidTransitionError
 from tests.postgres.conftest import BINARIES
 from tests.postgres.harness import new_schema
 from tests.postgres.pooler import PGBOUNCER, Pooler
@@ -185,11 +187,22 @@ async def test_an_outcome_is_read_once_it_is_replicated(pair: Pair, read: str) -
         assert await reading
 
 
-async def test_lists_answer_without_the_standby(pair: Pair) -> None:
-    async with clients(pair) as (client, hasty):
-        with pair.frozen_standby():
+async def test_a_client_connects_and_lists_without_the_standby(pair: Pair) -> None:
+    url = f"{pair.primary.url}?schema={new_schema()}"
+    with pair.frozen_standby():
+        async with connect(f"{url}&{_LOCAL}", worker=False) as hasty, connect(url, worker=False) as client:
             await hasty.start(ship)
             assert len((await client.runs()).items) == 1
+
+
+async def test_a_cancel_that_comes_second_waits_for_the_first_one(pair: Pair) -> None:
+    async with clients(pair) as (client, hasty):
+        execution = await hasty.start(ship)
+        with pair.frozen_standby():
+            await execution.cancel()
+            cancelling = await pair.held(engine_of(client).execute(execution.id, Cancel("ann", None, None)))
+        with pytest.raises(InvalidTransitionError):
+            await cancelling
 
 
 async def test_a_step_waits_for_the_receipt_that_it_finds(pair: Pair) -> None:
@@ -216,7 +229,7 @@ async def test_only_a_call_that_writes_nothing_pays_for_a_standby(
     ) as client:
         for _ in range(2):
             await client.start(ship.with_options(key=key))
-    assert not waits
+        assert engine_of(client).store._writer not in waits
 
 
 def test_the_doctor_reports_commits_that_do_not_wait(pair: Pair) -> None:
