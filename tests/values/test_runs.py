@@ -144,6 +144,19 @@ async def test_a_key_does_not_depend_on_which_defaults_were_set() -> None:
         assert (await flow.start(Change(name="a"))).id == (await flow.start(Change(name="a", phone=None))).id
 
 
+async def test_the_keys_of_start_many_compare_inputs_as_a_single_key_does() -> None:
+    flow = through_a_run(Any, int, []).with_options(key="one")
+    async with testing.connect() as client:
+        assert await client.start_many(flow, [1]) == await client.start_many(flow, [1.0])
+
+
+async def test_a_key_compares_the_inputs_of_two_starts_in_one_commit() -> None:
+    flow = through_a_run(Any, int, []).with_options(key="one")
+    async with testing.connect():
+        first, same, other = await asyncio.gather(*map(flow.start, (1, 1.0, 2)), return_exceptions=True)
+        assert (same.id, type(other)) == (first.id, IdempotencyConflictError)
+
+
 async def test_a_key_compares_iterators_by_their_items() -> None:
     flow = through_a_run(Iterable[int], list, []).with_options(key="one")
     async with testing.connect():

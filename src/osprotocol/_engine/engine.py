@@ -20,13 +20,7 @@ from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.runs import overflow, retention, retry_fork, schedules
 from osprotocol._engine.runs.request_files import read_file, writes_files
 from osprotocol._engine.runs.spans import RunSpans
-from osprotocol._engine.runs.start import (
-    accept_many,
-    accept_within,
-    add_starters_command,
-    add_starters_within,
-    check_same_input,
-)
+from osprotocol._engine.runs.start import accept, accept_many, accept_within
 from osprotocol._engine.views import events as listing
 from osprotocol._engine.views import failures as endings
 from osprotocol._engine.views import schedules as schedule_views
@@ -46,7 +40,7 @@ from osprotocol._engine.worker.shutdown import Shutdown
 from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._exit import process_exit
-from osprotocol._ids import Ids, derived_id
+from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.schedules import Schedule
 from osprotocol._lifecycle.state import RequestState, RunState
@@ -56,7 +50,7 @@ from osprotocol._store.database import Database
 from osprotocol._store.interface import CommitBatch, Reader
 from osprotocol._store.queries import scalar
 from osprotocol._store.reader_pool import ReaderPool
-from osprotocol._store.transaction import Change, Transaction, run_of_row
+from osprotocol._store.transaction import Change, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.provider import API
@@ -283,27 +277,30 @@ class EmbeddedEngine:
                 reject_functions(options, defined.queue)
         who = acting.get()
         start = self.worker.starts.build(defined, data, options, None if who is None else who.person, self.person)
-        if start.idempotency_key is not None:
-            start = start._replace(id=derived_id(defined.name, start.idempotency_key))
-
         if options is not None and options.connection is not None:
             if len(data) > _limits.PAYLOAD_BYTES:
                 what = f"input of workflow {defined.name!r} in your own transaction"
                 raise LimitExceededError(what, len(data), "PAYLOAD_BYTES", _limits.PAYLOAD_BYTES)
             start = start._replace(input=data.decode())  # all of it in the one statement
-            return await self._start_within(options, defined, start, listener)
+            state = await accept_within(
+                self.store, self.readers, self.writer, defined, start, options, self.clock.now()
+            )
+            self.router.watch(state.key, listener)  # awaiting the run checks whether the caller has committed
+            return StoredUpdate(self.store.here, self._cache_key(state), reply=state.id)
+
+        def store(transaction: Transaction) -> tuple[RunState, bool]:
+            claim_for = self.worker.claimer.claim_for_new_run
+            state, is_new = accept(transaction, defined, start, options, who, claim_for=claim_for)
+            if is_new:  # before the commit, because the first callback follows it
+                self.callbacks.remember_options(state.id, options)
+            return state, is_new
+
         # Add the listener as soon as the run is stored, so that it misses no change.
         state, is_new = await self.writer.execute(
-            lambda transaction: self.worker.accept(transaction, start, options, who),
-            force_sync=True,
-            at_once=lambda stored: self.router.watch(stored[0].key, listener),
+            store, force_sync=True, at_once=lambda stored: self.router.watch(stored[0].key, listener)
         )
         if not is_new:
             state = await self.find(state.id)  # it may have ended in the same commit
-        if not is_new and start.idempotency_key is not None:
-            await check_same_input(self.readers, defined, start, state)
-        if not is_new and (command := add_starters_command(start, state)) is not None:
-            state = (await self.writer.execute(lambda one: one.apply(state.key, command), force_sync=True)).state
         self._cache_key(state)
         return StoredUpdate(self.store.here, self.store.owned.get(state.key, state), reply=state.id)
 
@@ -319,25 +316,6 @@ class EmbeddedEngine:
         for data in inputs:
             self.worker.starts.build(workflow, data, options)  # calls the key function of a limit
 
-    async def _start_within(
-        self, options: RunOptions, workflow: Workflow[Any, Any], start: c.Start, listener: Listener | None
-    ) -> Update:
-        """Start a run in the caller's transaction. Awaiting the run checks whether that was committed."""
-        known = None
-        if start.idempotency_key is not None:
-            keyed = (start.workflow, start.idempotency_key)
-            rows = await self.readers.read_small(lambda reader: reader.rows("load_run_by_key", keyed))
-            known = run_of_row(rows[0]) if rows else None
-        if known is not None:
-            await check_same_input(self.readers, workflow, start, known)
-        state, is_new = (
-            (known, False) if known else await accept_within(self.store, self.readers, start, options, self.clock.now())
-        )
-        if not is_new:
-            await add_starters_within(self.store, self.readers, self.writer, start, state.key, options)
-        self.router.watch(state.key, listener)
-        return StoredUpdate(self.store.here, self._cache_key(state), reply=state.id)
-
     async def start_many(
         self, workflow: Workflow[..., Any], inputs: Sequence[bytes], options: RunOptions | None, first: int = 0
     ) -> list[str]:
@@ -351,12 +329,9 @@ class EmbeddedEngine:
             given, by = inputs[at : at + _STARTS_AT_ONCE], None if who is None else who.person
             some = [self.worker.starts.build(workflow, data, options, by, self.person) for data in given]
             if key is not None:
-                keys = [f"{key}/{number}" for number in range(first + at, first + at + len(some))]
-                some = [
-                    start._replace(id=derived_id(workflow.name, one), idempotency_key=one)
-                    for start, one in zip(some, keys, strict=True)
-                ]
-            ids += await self.writer.execute(partial(accept_many, starts=some, who=who), force_sync=True)
+                some = [one._replace(idempotency_key=f"{key}/{number}") for number, one in enumerate(some, first + at)]
+            store = partial(accept_many, workflow=workflow, starts=some, who=who)
+            ids += await self.writer.execute(store, force_sync=True)
         return ids
 
     async def _commit(

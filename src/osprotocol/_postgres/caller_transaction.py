@@ -16,12 +16,12 @@ from osprotocol._clock import US_PER_MS
 from osprotocol._engine.runs.admission import SIDE
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.policy import Quota, parse_policy, with_starters
-from osprotocol._lifecycle.state import RUN_COLUMNS, Decision, Event, row_of
+from osprotocol._lifecycle.state import RUN_COLUMNS, Decision, Event, RunState, row_of
 from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._store.queries import read_queries, scalar
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import checksum
-from osprotocol.errors import IdempotencyConflictError, InvalidOptionError
+from osprotocol.errors import InvalidOptionError
 
 _SQL = read_queries("_postgres", "start.sql")
 _EVENT_COLUMNS = ("run", *Event._fields, "checksum")
@@ -117,13 +117,10 @@ async def _awaited(outcome: Any) -> Any:
     return await outcome if inspect.isawaitable(outcome) else outcome
 
 
-async def store_start(query: Query, decision: Decision, channel: str) -> int | None:
+async def store_start(query: Query, decision: Decision, channel: str) -> RunState | None:
     """Store the decision of a start, with a notification that is sent when the caller commits.
 
-    Return the key of the run, which may already have existed; None if the new key belongs to another run.
-
-    Raises:
-        IdempotencyConflictError: this transaction, or one that it has waited for, used the key with another input.
+    Return the run, with the key and input digest of the existing one if its id is taken; None if its key is taken.
     """
     state, payload = decision.state, NotifyPayload()
     payload.note(state, 1)
@@ -135,24 +132,24 @@ async def store_start(query: Query, decision: Decision, channel: str) -> int | N
         "channel": channel,
         "news": next(iter(payload.texts())),
     }
-    inserted = await query("start", values)
-    if inserted is not None:
-        return int(inserted)
-    key = await query("known", {"id": json.dumps([state.id])})
-    if key is not None and not await query("has_input", {"given": json.dumps([int(key), state.input_digest])}):
-        raise IdempotencyConflictError(state.id, state.workflow, state.idempotency_key or "", "")
-    return None if key is None else int(key)
+    if await query("start", values) is not None:
+        return state
+    known = _key_and_text(await query("known", {"id": json.dumps([state.id])}))
+    return None if known is None else state.but(key=known[0], input_digest=known[1])
 
 
 async def find_joined(query: Query, start: Start, quota: Quota, now: int) -> tuple[int, str] | None:
     """Return key and id of the run that a start with ``when_full="join"`` joins; None if it must start one."""
     given = {"line": start.line, "side": f"{start.line}{SIDE}", "workflow": start.workflow, "now": now}
     numbers = {"runs": quota.runs, "starts": quota.starts, "since": now - quota.per_ms * US_PER_MS}
-    found = await query("joined", {"given": json.dumps(given | numbers)})
+    return _key_and_text(await query("joined", {"given": json.dumps(given | numbers)}))
+
+
+def _key_and_text(found: str | bytes | None) -> tuple[int, str] | None:
     if found is None:
         return None
-    key, run_id = (found.decode() if isinstance(found, bytes) else found).split(" ", 1)  # bytes with SQL_ASCII
-    return int(key), run_id
+    key, text = (found.decode() if isinstance(found, bytes) else found).split(" ", 1)  # bytes with SQL_ASCII
+    return int(key), text
 
 
 async def add_starters(query: Query, key: int, names: tuple[str, ...]) -> None:

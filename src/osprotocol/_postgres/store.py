@@ -375,9 +375,9 @@ class Store:
         while True:
             now = self.clock.now()
             decision = decide(None, start._replace(key=self._keys.next(now, 0)), now)
-            key = await store_start(query, decision, self._channel)
-            if key is not None:
-                return decision.state.but(key=key), key == decision.state.key
+            state = await store_start(query, decision, self._channel)
+            if state is not None:
+                return state, state.key == decision.state.key
 
     async def add_starters_within(self, connection: Any, key: int, names: tuple[str, ...]) -> None:
         """Add starters to a run that exists only in the caller's transaction so far."""

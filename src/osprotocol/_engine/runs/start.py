@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -12,16 +12,16 @@ from osprotocol._definition.parameters import digest_of_input
 from osprotocol._definition.queues import DEFAULT_QUEUE
 from osprotocol._engine.runs import admission, overflow
 from osprotocol._engine.runs.retry_fork import retry_child
-from osprotocol._ids import Ids
+from osprotocol._ids import Ids, derived_id
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle import spending
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.policy import parse_policy, policy_text, with_starters
-from osprotocol._lifecycle.state import OWN_LIMIT, QUEUE, TITLE, RunState
+from osprotocol._lifecycle.state import OWN_LIMIT, QUEUE, TITLE, Event, RunState
 from osprotocol._store.interface import Store
-from osprotocol._store.reader import Rows, read_input
+from osprotocol._store.reader import Rows, input_in, read_input
 from osprotocol._store.reader_pool import ReaderPool
-from osprotocol._store.transaction import RUN_KEY, Transaction
+from osprotocol._store.transaction import RUN_KEY, Transaction, run_of_row
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.contexts import given_context, under
 from osprotocol._tracing.provider import API, caller_context
@@ -30,7 +30,7 @@ from osprotocol._values.large import LARGE_BYTES, expanded, placeholder_for
 from osprotocol.engine import Acting, callback_starters, inherited_starters
 from osprotocol.errors import IdempotencyConflictError, InvalidValueError
 from osprotocol.protocol.run import RunOptions, no_options
-from osprotocol.workflow import Workflow, known_workflows, running
+from osprotocol.workflow import Workflow, running
 
 _US = timedelta(microseconds=1)
 
@@ -129,26 +129,69 @@ def labels_of(workflow: Workflow[..., Any], data: bytes, options: RunOptions) ->
     return encode(labels)
 
 
-def add_starters_command(start: c.Start, existing: RunState) -> c.AddStarters | None:
+def _add_starters_command(start: c.Start, existing: RunState) -> c.AddStarters | None:
     """Return the command that adds a start's starters to the existing run that it joined; None if none is needed."""
     names = parse_policy(start.policy).starters
     is_needless = existing.is_final or set(names) <= set(parse_policy(existing.policy).starters)
     return None if is_needless else c.AddStarters(names)
 
 
-def when_full_of(start: c.Start, options: RunOptions | None) -> str:
-    """Return the ``when_full`` policy of a start."""
-    workflow, limit = known_workflows().get(start.workflow), None if options is None else options.limit
-    if limit is None and workflow is not None:
-        limit = workflow.options.limit
+def _when_full_of(workflow: Workflow[..., Any], options: RunOptions | None) -> str:
+    limit = (None if options is None else options.limit) or workflow.options.limit
     return "wait" if limit is None else limit.when_full
 
 
-def existing_run(transaction: Transaction, start: c.Start, options: RunOptions | None) -> RunState | None:
+def accept(
+    transaction: Transaction,
+    workflow: Workflow[..., Any],
+    start: c.Start,
+    options: RunOptions | None,
+    who: Acting | None = None,
+    *,
+    when_full: str | None = None,
+    claim_for: Callable[[Transaction, str], c.Claim | None] | None = None,
+) -> tuple[RunState, bool]:
+    """Store a run, and return it with True. An idempotency key or ``when_full`` may yield an existing run, with False.
+
+    `when_full` overrides that of the limit. With `claim_for`, a worker may claim the run in the same commit.
+
+    Raises:
+        IdempotencyConflictError: the key was used with another input.
+    """
+    if start.idempotency_key is not None:
+        start = start._replace(id=derived_id(start.workflow, start.idempotency_key))
+    if start.idempotency_key is not None or start.line is not None:  # most starts have neither
+        existing = _existing_run(transaction, workflow, start, when_full or _when_full_of(workflow, options))
+        if existing is not None:
+            command = _add_starters_command(start, existing)
+            return existing if command is None else transaction.apply(existing.key, command).state, False
+        if start.line is not None and overflow.is_due(start, transaction.now):
+            start = start._replace(start_at=None)
+    begins_at_once = start.line is None and start.start_at is None
+    claim = claim_for(transaction, start.workflow) if claim_for is not None and begins_at_once else None
+    decision = transaction.apply(None, start if claim is None else start._replace(claim=claim), who=who)
+    if claim is not None:
+        transaction.claimed.append((decision.state, decision.events))
+    return decision.state, True
+
+
+def accept_many(
+    transaction: Transaction, workflow: Workflow[..., Any], starts: Sequence[c.Start], who: Acting | None
+) -> list[str]:
+    """Store all runs of a batch or none. Return their ids, including those that already existed under their keys."""
+    keyed = ((start.workflow, start.idempotency_key) for start in starts if start.idempotency_key is not None)
+    transaction.preload(row[RUN_KEY] for row in transaction.prefetch("load_run_by_key", keyed))
+    return [accept(transaction, workflow, start, None, who, when_full="wait")[0].id for start in starts]
+
+
+def _existing_run(
+    transaction: Transaction, workflow: Workflow[..., Any], start: c.Start, when_full: str
+) -> RunState | None:
     """Apply a start's idempotency key and ``when_full``. Return the existing run that it joins, if any."""
-    when_full = "wait" if start.line is None else when_full_of(start, options)
     existing = _find_by_key(transaction, start, may_join=when_full == "join")
     if existing is not None:
+        unstored = (one.events[0] for one in transaction.altered if one.is_new and one.state.key == existing.key)
+        _check_same_input(admission.rows_in(transaction), workflow, start, existing, unstored)
         return existing
     joined = overflow.apply_when_full(transaction, start, when_full)
     if joined is not None and start.idempotency_key is not None:
@@ -169,30 +212,21 @@ def _find_by_key(transaction: Transaction, start: c.Start, *, may_join: bool) ->
     return transaction.state_if_any(joined[0]) if joined else existing
 
 
-def digest_under_key(rows: Rows, start: c.Start, existing: RunState) -> str:
-    """Return the digest of the input with which a start's idempotency key first created or joined a run."""
-    if existing.idempotency_key == start.idempotency_key:
-        return existing.input_digest
-    joined = rows("find_joined_key", (start.workflow, start.idempotency_key))
-    return next((str(digest) for _run, digest in joined), start.input_digest)
-
-
-async def check_same_input(
-    readers: ReaderPool, workflow: Workflow[..., Any], start: c.Start, existing: RunState
+def _check_same_input(
+    rows: Rows, workflow: Workflow[..., Any], start: c.Start, existing: RunState, unstored: Iterable[Event] = ()
 ) -> None:
-    """Reject a key that was used with another input. The current type decodes both, so a new default is no conflict."""
-    digest = existing.input_digest
+    """Reject a key that was used with another input. The current type decodes both, so a new default is no conflict.
+
+    `unstored` has the first event of the existing run if that is part of the same commit.
+    """
+    digest, first = existing.input_digest, None
     if existing.idempotency_key != start.idempotency_key:
-        digest = await readers.read_small(lambda reader: digest_under_key(reader.rows, start, existing))
-    if digest != start.input_digest:
-        # For a start that joined a run with another input, only the digest is stored.
-        is_stored = digest == existing.input_digest
-        first = await readers.read(lambda reader: read_input(reader.rows, existing.key)) if is_stored else None
-        compare_inputs(workflow, start, existing, first)
-
-
-def compare_inputs(workflow: Workflow[..., Any], start: c.Start, existing: RunState, first: bytes | None) -> None:
-    """Reject a start whose input has another digest than the `first` one of its key, unless they decode alike."""
+        joined = rows("find_joined_key", (start.workflow, start.idempotency_key))
+        digest = next((str(digest) for _run, digest in joined), start.input_digest)
+    if digest == start.input_digest:
+        return
+    if digest == existing.input_digest:  # of a start that joined a run with another input, only the digest is stored
+        first = next((input_in(rows, event) for event in unstored), None) or read_input(rows, existing.key)
     given, problem = expanded(start.input or ""), ""
     try:
         data = given if isinstance(given, bytes) else given.encode()
@@ -204,7 +238,42 @@ def compare_inputs(workflow: Workflow[..., Any], start: c.Start, existing: RunSt
 
 
 async def accept_within(
-    store: Store, readers: ReaderPool, start: c.Start, options: RunOptions, now: int
+    store: Store,
+    readers: ReaderPool,
+    writer: Writer,
+    workflow: Workflow[..., Any],
+    start: c.Start,
+    options: RunOptions,
+    now: int,
+) -> RunState:
+    """As `accept`, but in the caller's transaction.
+
+    Starters of an existing run that others can see are committed at once: the caller's lock would block its worker.
+    """
+    rows = []
+    if (key := start.idempotency_key) is not None:
+        start = start._replace(id=derived_id(start.workflow, key))
+        rows = await readers.read_small(lambda reader: reader.rows("load_run_by_key", (start.workflow, key)))
+    if rows:
+        state = run_of_row(rows[0])
+    else:
+        when_full = _when_full_of(workflow, options)
+        state, is_new = await _store_within(store, readers, start, options.connection, when_full, now)
+        if is_new:
+            return state
+    # The caller's transaction may write nothing, and then its commit waits for no standby.
+    stored = await readers.read_small(lambda reader: reader.durable(reader.load(state.key)))
+    if key is not None:
+        await readers.read(lambda reader: _check_same_input(reader.rows, workflow, start, state))
+    if stored is None:
+        await store.add_starters_within(options.connection, state.key, parse_policy(start.policy).starters)
+    elif (command := _add_starters_command(start, stored)) is not None:
+        await writer.execute(lambda transaction: transaction.apply(state.key, command), force_sync=True)
+    return state
+
+
+async def _store_within(
+    store: Store, readers: ReaderPool, start: c.Start, connection: Any, when_full: str, now: int
 ) -> tuple[RunState, bool]:
     """Store a run in the caller's transaction, and return it with True; or return an existing run with False.
 
@@ -212,11 +281,10 @@ async def accept_within(
     after the commit queues it, and applies ``cancel`` and ``replace``.
     """
     if start.line is None or not overflow.is_due(start, now):
-        return await store.start_within(options.connection, start)
-    when_full = when_full_of(start, options)
+        return await store.start_within(connection, start)
     if when_full == "join":
         quota = await readers.read_small(lambda reader: admission.Quotas(reader.rows).of(start))
-        found = await store.join_within(options.connection, start, quota)
+        found = await store.join_within(connection, start, quota)
         if found is not None:
             key, run_id = found
             stored = await readers.read_small(lambda reader: reader.load(key))
@@ -225,40 +293,4 @@ async def accept_within(
             if not stored.is_final and stored.cancel == "none":  # the caller may see an old snapshot
                 return stored, False
     later = when_full if when_full in ("cancel", "replace") else None
-    return await store.start_within(options.connection, start._replace(start_at=now, when_full=later))
-
-
-async def add_starters_within(
-    store: Store, readers: ReaderPool, writer: Writer, start: c.Start, key: int, options: RunOptions
-) -> None:
-    """Add the starters of a start in the caller's transaction to the existing run that it joined.
-
-    If others can see that run, this commits at once: a lock in the caller's transaction would block its worker.
-    """
-    # The caller's transaction may write nothing, and then its commit waits for no standby.
-    stored = await readers.read_small(lambda reader: reader.durable(reader.load(key)))
-    if stored is None:
-        await store.add_starters_within(options.connection, key, parse_policy(start.policy).starters)
-    elif (command := add_starters_command(start, stored)) is not None:
-        await writer.execute(lambda transaction: transaction.apply(key, command), force_sync=True)
-
-
-def accept_many(transaction: Transaction, starts: Sequence[c.Start], who: Acting | None) -> list[str]:
-    """Store one batch of runs. Return their ids, including those that already existed under their keys.
-
-    Raises:
-        IdempotencyConflictError: a key was used with another input; nothing of the batch is stored.
-    """
-    ids, rows = [], admission.rows_in(transaction)
-    keyed = ((start.workflow, start.idempotency_key) for start in starts if start.idempotency_key is not None)
-    transaction.preload(row[RUN_KEY] for row in transaction.prefetch("load_run_by_key", keyed))
-    for start in starts:
-        existing = None
-        if start.idempotency_key is not None:
-            existing = transaction.find_keyed(start.workflow, start.idempotency_key)
-            if existing is not None and digest_under_key(rows, start, existing) != start.input_digest:
-                raise IdempotencyConflictError(existing.id, start.workflow, start.idempotency_key, "")
-            if existing is not None and (command := add_starters_command(start, existing)) is not None:
-                transaction.apply(existing.key, command)
-        ids.append(transaction.apply(None, start, who=who).state.id if existing is None else existing.id)
-    return ids
+    return await store.start_within(connection, start._replace(start_at=now, when_full=later))

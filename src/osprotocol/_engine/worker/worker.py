@@ -12,9 +12,7 @@ from typing import Any
 
 from osprotocol import _limits
 from osprotocol._clock import Clock
-from osprotocol._engine.runs import overflow
-from osprotocol._engine.runs.detached import store_detached
-from osprotocol._engine.runs.start import StartCommands, existing_run, start_child
+from osprotocol._engine.runs.start import StartCommands, accept, start_child
 from osprotocol._engine.worker.callbacks import Callbacks, reject_functions
 from osprotocol._engine.worker.catch_up import catch_up
 from osprotocol._engine.worker.claimer import Claimer
@@ -26,6 +24,7 @@ from osprotocol._engine.worker.warm_runs import WarmRuns
 from osprotocol._error_log import describe
 from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.policy import parse_policy, with_starters
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._lifecycle.transition import is_overdue
 from osprotocol._runtime.core.attempt import Attempt
@@ -41,7 +40,6 @@ from osprotocol._store.interface import Store
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, FunctionOperation, Operation, Transaction
 from osprotocol._store.writer import Writer
-from osprotocol.engine import Acting
 from osprotocol.errors import (
     StoreError,
     UnknownWorkflowError,
@@ -137,29 +135,6 @@ class Worker:
         return self.queues is None or workflow.queue in self.queues
 
     # ----------------------------------------------------------------- claiming
-
-    def accept(
-        self, transaction: Transaction, start: c.Start, options: RunOptions | None, who: Acting | None
-    ) -> tuple[RunState, bool]:
-        """Store a new run, and claim it in the same commit if possible.
-
-        Returns:
-            The run, and whether it is new. An idempotency key or ``when_full`` may yield an existing run instead.
-        """
-        if start.idempotency_key is not None or start.line is not None:  # most starts have neither, and save the call
-            existing = existing_run(transaction, start, options)
-            if existing is not None:
-                return existing, False
-            if start.line is not None and overflow.is_due(start, transaction.now):
-                start = start._replace(start_at=None)
-        begins_at_once = start.line is None and start.start_at is None
-        claim = self.claimer.claim_for_new_run(transaction, start.workflow) if begins_at_once else None
-        decision = transaction.apply(None, start if claim is None else start._replace(claim=claim), who=who)
-        # Before the commit, because the first callback follows it, and only for a new run.
-        self.callbacks.remember_options(start.id, options)
-        if claim is not None:
-            transaction.claimed.append((decision.state, decision.events))
-        return decision.state, True
 
     def begin(self, claimed: list[tuple[RunState, list[Event]]]) -> None:
         """Start the attempts of runs whose claim is committed."""
@@ -351,10 +326,12 @@ class Worker:
         self, transaction: Transaction, workflow: Workflow[..., Any], start: c.Start, starter: RunState
     ) -> str:
         """Start a run without a parent for the code of `starter`, and return its id."""
-        run_id, is_new = store_detached(transaction, workflow, start, starter)
+        starters = (*parse_policy(start.policy).starters, *parse_policy(starter.policy).starters)
+        start = start._replace(policy=with_starters(start.policy, starters))
+        state, is_new = accept(transaction, workflow, start, workflow.run_options)
         if is_new:
-            self.callbacks.remember_options(run_id, workflow.run_options)
-        return run_id
+            self.callbacks.remember_options(state.id, workflow.run_options)
+        return state.id
 
     def check_options(self, workflow: Workflow[..., Any]) -> None:
         """Reject the functions in a start's options that only a worker of another queue could call."""

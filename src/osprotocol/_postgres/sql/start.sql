@@ -17,11 +17,7 @@ WITH made AS (
 SELECT key, pg_catalog.pg_notify({channel}, {news}) FROM made;
 
 -- name: known
-SELECT key FROM {schema}.runs WHERE id = CAST({id} AS json) ->> 0;
-
--- name: has_input
-SELECT input_digest = g.given ->> 1 FROM {schema}.runs, (SELECT CAST({given} AS json) AS given) AS g
-WHERE key = CAST(g.given ->> 0 AS bigint);
+SELECT pg_catalog.concat(key, ' ', input_digest) FROM {schema}.runs WHERE id = CAST({id} AS json) ->> 0;
 
 -- Tells one database from all others, also from its copies. No setting of the session changes it.
 -- name: identity
