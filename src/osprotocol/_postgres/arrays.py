@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Sequence
+from typing import Any
 
 from psycopg.adapt import Buffer, Dumper
 from psycopg.pq import Format
@@ -50,6 +51,14 @@ def texts(column: Sequence[str | None]) -> Texts:
                 data = data.replace(b"\0", NO_NUL.encode())
             cells += (pack(len(data)), data)
     return Texts(b"".join(cells))
+
+
+def cells(row: Sequence[Any], are_numbers: Sequence[bool]) -> list[bytes | None]:
+    """The values of a single row, which cost the server less than arrays of one."""
+    return [
+        None if value is None else value.to_bytes(8, signed=True) if is_number else value.replace("\0", NO_NUL).encode()
+        for value, is_number in zip(row, are_numbers, strict=True)
+    ]
 
 
 class NumbersDumper(Dumper):

@@ -28,6 +28,10 @@ class Call(NamedTuple):
     arguments: Sequence[object] = ()
 
 
+class Binary(list[bytes | None]):
+    """Arguments that need no conversion: they are in the binary form of the types that the SQL casts them to."""
+
+
 Dumped = tuple[_Form, Sequence[Any], Sequence[int] | None]
 """A statement as it is sent: with the bytes of its arguments, and their formats."""
 
@@ -82,8 +86,8 @@ class Pipeline:
 
     def dump(self, call: Call) -> Dumped:
         """Convert the arguments of a statement."""
-        if not call.arguments:
-            return (call.sql, ()), (), None
+        if isinstance(call.arguments, Binary) or not call.arguments:
+            return (call.sql, ()), call.arguments, [1] * len(call.arguments)
         converter = self._converter
         values = converter.dump_sequence(call.arguments, [PyFormat.AUTO] * len(call.arguments))
         return (call.sql, converter.types or ()), values, converter.formats
@@ -98,12 +102,12 @@ class Pipeline:
         if form in self._names:
             self._prepared += 1
             name = self._names[form] = b"osp%d" % self._prepared
-            self._wire.send_prepare(name, sql.encode(), types)
+            self._wire.send_prepare(name, sql.encode(), types or None)
             self._wire.send_query_prepared(name, values, formats)
             return form, None
         if self.prepares and len(self._names) < _MOST_PREPARED:
             self._names[form] = None
-        self._wire.send_query_params(sql.encode(), values, types, formats)
+        self._wire.send_query_params(sql.encode(), values, types or None, formats)
         return (None,)
 
     def _receive(self) -> list[pq.abc.PGresult]:

@@ -16,8 +16,8 @@ from osprotocol._lifecycle.state import (
     RunState,
     reader_of,
 )
-from osprotocol._postgres.arrays import numbers, texts
-from osprotocol._postgres.pipeline import Call
+from osprotocol._postgres.arrays import cells, numbers, texts
+from osprotocol._postgres.pipeline import Binary, Call
 from osprotocol._postgres.queries import QUERIES, with_schema
 from osprotocol._store.queries import read_queries
 from osprotocol._store.transaction import Altered, LogRow
@@ -88,7 +88,7 @@ class Statement:
     """
 
     def __init__(self, runs: Iterable[Altered]) -> None:
-        self._parts: list[_Part] = []
+        self._parts: list[tuple[_Part, bool]] = []  # each with whether it has only one row
         self._arguments: list[Any] = []
         made: list[RunState] = []
         changed: list[RunState] = []
@@ -119,8 +119,11 @@ class Statement:
         self._add(_OTHERS[name], rows)
 
     def _add(self, part: _Part, rows: Sequence[Sequence[Any]]) -> None:
-        if rows:
-            self._parts.append(part)
+        if len(rows) == 1:
+            self._parts.append((part, True))
+            self._arguments += cells(rows[0], part.are_numbers)
+        elif rows:
+            self._parts.append((part, False))
             kinds = zip(zip(*rows, strict=True), part.are_numbers, strict=True)
             self._arguments += [numbers(column) if is_number else texts(column) for column, is_number in kinds]
 
@@ -137,22 +140,27 @@ class Statement:
             unless: a query and its argument. If that finds a row, nothing is written.
             is_synced: whether the commit waits until it is on the disk.
         """
-        sql = _sql_of(tuple(self._parts), schema, unless and unless[0], is_synced)
-        return Call(sql, [*(unless or ())[1:], *self._arguments, numbers(self._still), self._known])
+        sql = _sql_of(tuple(self._parts), schema, unless and unless[0], is_synced, bool(self._still))
+        first = [unless[1].encode()] if unless else []
+        still = [numbers(self._still)] if self._still else []
+        return Call(sql, Binary([*first, *self._arguments, *cells([self._known], [True]), *still]))
 
 
 @cache
-def _sql_of(chosen: tuple[_Part, ...], schema: str, unless: str | None, is_synced: bool) -> str:
+def _sql_of(
+    chosen: tuple[tuple[_Part, bool], ...], schema: str, unless: str | None, is_synced: bool, has_still: bool
+) -> str:
     parts, used, condition = [], 0, ""
     if unless is not None:
-        parts, used = [f"obstacles AS MATERIALIZED ({QUERIES[unless].replace('?', '$1')})"], 1
+        parts, used = [f"obstacles AS MATERIALIZED ({QUERIES[unless].replace('?', '$1::text')})"], 1
         condition = " WHERE NOT EXISTS (SELECT FROM obstacles)"
-    for part in chosen:
+    for part, is_single in chosen:
         name, columns, kinds = part.name, part.columns, enumerate(part.are_numbers, used + 1)
-        # Not in FROM, where the server would first copy each array into a table.
-        arrays = (f"unnest(${number}::{'bigint' if is_number else 'text'}[])" for number, is_number in kinds)
+        # `unnest` is not in FROM, where the server would first copy each array into a table.
+        form = "${}::{}" if is_single else "unnest(${}::{}[])"
+        values = (form.format(number, "bigint" if is_number else "text") for number, is_number in kinds)
         marks = {
-            "{rows}": f"(SELECT {', '.join(arrays)}{condition}) AS d ({', '.join(columns)})",
+            "{rows}": f"(SELECT {', '.join(values)}{condition}) AS d ({', '.join(columns)})",
             "{columns}": ", ".join(columns),
             "{schema}": f'"{schema}"',
             "{runs_taken}": ", ".join(f"{column} = d.{column}" for column in columns if column != "key"),
@@ -160,8 +168,9 @@ def _sql_of(chosen: tuple[_Part, ...], schema: str, unless: str | None, is_synce
         }
         parts.append(f"{name} AS ({_filled(name, marks)})")
         used += len(columns)
-    changed = "(SELECT count(*) FROM changed)" if chosen[0].name == "changed" else "0"
-    only_if = {"{changed}": changed, "{still}": f"${used + 1}", "{meant}": f"${used + 2}"}
+    changed = "(SELECT count(*) FROM changed)" if chosen[0][0].name == "changed" else "0"
+    still = _filled("count_still", {"{keys}": f"${used + 2}"}) if has_still else "0"
+    only_if = {"{changed}": changed, "{still}": still, "{meant}": f"${used + 1}"}
     durable = "" if is_synced else ", set_config('synchronous_commit', 'off', true)"
     sql = f"WITH {', '.join(parts)} {_filled('only_if_all_are_there', only_if)}{durable}{condition}"
     return with_schema(sql, schema)

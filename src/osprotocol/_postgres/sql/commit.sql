@@ -1,5 +1,6 @@
 -- The parts of the one statement that a commit is; `statement.py` puts those together that have rows.
--- {rows} are arrays, taken apart as `d`. {runs_taken} and {requests_taken} set each column to what was sent.
+-- {rows} are arrays, taken apart as `d`, or the values of one row. {runs_taken} and {requests_taken} set each column to
+-- what was sent.
 
 -- Whoever changes the same runs waits here, at their rows, which all lock in the order of their keys.
 -- name: changed
@@ -27,4 +28,7 @@ ON CONFLICT (key) DO UPDATE SET digest = excluded.digest, run = excluded.run, at
 -- A run that was deleted has no events left to collide with. Then fewer rows are there than were meant, this divides by
 -- zero, and nothing of the statement is done.
 -- name: only_if_all_are_there
-SELECT 1 / ({changed} + (SELECT count(*) FROM runs WHERE key = ANY({still})) = {meant})::int;
+SELECT 1 / ({changed} + ({still}) = {meant}::bigint)::int;
+
+-- name: count_still
+SELECT count((SELECT 1 FROM runs WHERE key = one)) FROM unnest({keys}::bigint[]) AS one;
