@@ -126,7 +126,7 @@ serve: setup ## Start the console with sample runs: make serve [PORT=8321]
 expenses: setup ## Start the Django example, with a worker and sample users: make expenses [PORT=8000]
 	@exec $(BIN)/python examples/expenses/manage.py demo $(if $(filter file,$(origin PORT)),,--port $(PORT))
 
-bench: setup ## Measure beside peers and at two sizes (13 minutes), and write docs/performance.md
+bench: setup ## Measure beside peers and at two sizes (15 minutes), and write docs/performance.md
 	$(BIN)/python benchmarks/run.py --write $(BENCH_ARGS)
 
 bench-server: setup ## Load one server: streams, starts, reads, votes in a browser

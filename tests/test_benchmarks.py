@@ -11,7 +11,7 @@ from tests.patience import PATIENCE_S
 with pytest.MonkeyPatch.context() as patch:
     patch.syspath_prepend(Path(__file__).parent.parent / "benchmarks")
     from shapes.shape import Row
-    from suite import page, queues_part, report, servers, shapes_part
+    from suite import page, queues_part, report, servers, shapes_part, tasks_part
     from suite.figures import Figure
     from suite.part import Plan, in_turn
     from suite.phases import Outcome
@@ -102,6 +102,15 @@ def test_throughput_is_compared_with_the_best_peer():
     text = "\n".join(queues_part.tables(results, contenders))
     assert "(Celery on Redis), no delay | 3.00 × |" in text
     assert [one.is_met for one in queues_part.ratios_of(results, contenders)] == [False]
+
+
+def test_each_figure_of_a_task_is_held_against_its_own_peer():
+    ours, celery = {"enqueue": 1, "result": 6, "drain": 800}, {"enqueue": 1, "result": 4, "drain": 100}
+    results = results_of({"osprotocol": ours, "Celery on Redis": celery, "PgQueuer": {"enqueue": 0.5, "drain": 1_000}})
+    assert list(tasks_part.missed(results)) == [
+        "until its result, ms: as good as Celery on Redis, not 1.50 ×",
+        "drain a backlog, tasks/s: as good as PgQueuer, not 0.800 ×",
+    ]
 
 
 def test_a_peer_without_its_server_is_named_as_left_out(tmp_path, monkeypatch):

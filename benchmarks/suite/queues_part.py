@@ -78,7 +78,7 @@ def measure(plan: Plan) -> Section:
         *results.remarks(),
     ]
     missed = [f"{one.what}: {one.target}" for one in ratios_of(results, present) if not one.is_met]
-    return Section("\n\n".join(paragraphs), results.values, bool(results.failures), _headline(results), missed)
+    return Section("\n\n".join(paragraphs), results.values, bool(results.failures), missed=missed)
 
 
 def tables(results: Results, contenders: list[Contender]) -> list[str]:
@@ -135,12 +135,6 @@ def ratios_of(results: Results, contenders: list[Contender]) -> Iterator[Ratio]:
             best = max(rates, key=rates.__getitem__)
             what, ratio = f"1-step runs/s against the best peer ({best}), {words}", ours / rates[best]
             yield Ratio(what, ratio, f"at least {THROUGHPUT_TARGET}", ratio >= THROUGHPUT_TARGET)
-
-
-def _headline(results: Results) -> str:
-    shown = (OURS, PROCRASTINATE, CELERY, DBOS_QUEUE)
-    rows = [[one.label, *(_cell(results, who, one, 0) for who in shown)] for one in FIGURES if one.name.endswith("_1")]
-    return report.table(["", "osprotocol", *(one.title for one in shown[1:])], rows)
 
 
 def _cell(results: Results, contender: Contender, figure: Figure, delay_ms: int) -> str:

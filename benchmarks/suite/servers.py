@@ -1,4 +1,4 @@
-"""The servers that the benchmark starts on loopback. Each syncs every commit."""
+"""The servers that the benchmark starts on loopback. Each syncs every commit, unless Redis is told not to."""
 
 from __future__ import annotations
 
@@ -37,15 +37,16 @@ def is_installed(program: str) -> bool:
 class Servers(ExitStack):
     """Gives each measurement an empty store: a database on the one PostgreSQL server, or a server of its own."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, syncs_redis: bool = True) -> None:
         super().__init__()
+        self._syncs_redis = syncs_redis
         self._postgres: Server | None = None
         self.versions: dict[str, str] = {}
 
     @contextmanager
     def empty(self, program: str) -> Iterator[Address]:
         """A store of that server with nothing in it."""
-        with {POSTGRES: self._database, REDIS: _redis, TEMPORAL: _temporal}[program]() as address:
+        with {POSTGRES: self._database, REDIS: self._redis, TEMPORAL: _temporal}[program]() as address:
             if program not in self.versions:
                 told = subprocess.run([program, "--version"], capture_output=True, text=True, check=True).stdout
                 self.versions[program] = next(word for word in told.split() if "." in word).removeprefix("v=")
@@ -63,11 +64,11 @@ class Servers(ExitStack):
             finally:
                 owner.execute(f"DROP DATABASE {name} WITH (FORCE)")  # or it is vacuumed in the next one's time
 
-
-@contextmanager
-def _redis() -> Iterator[Address]:
-    with _serving([REDIS, "--bind", HOST, "--save", "", "--appendonly", "yes", "--appendfsync", "always"]) as port:
-        yield Address(port, f"redis://{HOST}:{{}}/0")
+    @contextmanager
+    def _redis(self) -> Iterator[Address]:
+        settings = ["--save", "", "--appendonly", "yes", "--appendfsync", "always"] if self._syncs_redis else []
+        with _serving([REDIS, "--bind", HOST, *settings]) as port:
+            yield Address(port, f"redis://{HOST}:{{}}/0")
 
 
 @contextmanager
