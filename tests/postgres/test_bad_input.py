@@ -166,7 +166,7 @@ def test_the_doctor_names_settings_that_lose_results(server: Server) -> None:
     assert (level, "synchronous_commit is off" in message) == ("bad", True)
 
 
-def test_the_doctor_names_a_transaction_that_holds_the_feed_back(
+def test_the_doctor_names_a_transaction_that_holds_vacuum_back(
     server: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """With the process, and with what ends it."""

@@ -79,6 +79,7 @@ async def test_nothing_that_waits_for_a_run_hangs(primary: Server, standby: Serv
         async with connect(url):
             assert list(await waiting) == [1, 1]
             assert all(one is None or isinstance(one, StoreError) for one in await streams)
+        assert [event.cursor async for event in execution.events()][1] > events[-1].cursor
 
 
 @pytest.mark.skipif(PGBOUNCER is None, reason="PgBouncer is not installed")

@@ -139,7 +139,7 @@ class ChangeRouter:
                 if state is None:
                     self._outdated.discard(key)
                     self.listeners.end(key)
-                elif key in self._outdated:
+                else:
                     self._tell(key, Change(state, []))
 
         self._readers.read_later(load, tell)

@@ -393,6 +393,7 @@ class Store:
             payload: their notification; None to scan for changes that were not notified.
             is_polling: no notification reaches this process.
         """
+        failovers = self.failovers
         scanned, touched = self._missed(connection) if payload is None else (self._scanned, payload.first_by_run)
         has_deleted = payload is not None and payload.has_deleted
         if has_deleted:
@@ -405,6 +406,8 @@ class Store:
         if ready and payload is None and is_polling:
             ready = max(1, sum(first == 1 for first in touched.values()))  # no count was sent: count new runs
         with self.lock:
+            if self.failovers != failovers:
+                return  # the new server may lack these changes; the next scan finds those that it has
             for key, state in states.items():
                 self._queue_change(state, events.get(key, []))
             self.ready += ready
