@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 _ALPHABET = "0123456789abcdefghjkmnpqrstvwxyz"
 _TIME_CHARACTERS = 9
 _RANDOM_CHARACTERS = 11
+RUN_ID_CHARACTERS = _TIME_CHARACTERS + _RANDOM_CHARACTERS
 _ID_PATTERN = re.compile(r"[a-z0-9][a-z0-9_-]*\Z")
 _NAME_PATTERN = re.compile(r"[A-Za-z0-9_<][A-Za-z0-9_.:<>\-]*\Z")
 
@@ -86,7 +87,7 @@ def random_uuid() -> str:
 def derived_id(*parts: str) -> str:
     """The id that these parts always give: for idempotency keys and child runs."""
     digest = hashlib.sha256("\x00".join(parts).encode()).digest()
-    return _base32(int.from_bytes(digest[:13], "big"), _TIME_CHARACTERS + _RANDOM_CHARACTERS)
+    return _base32(int.from_bytes(digest[:13], "big"), RUN_ID_CHARACTERS)
 
 
 def derived_uuid(seed: str, position: str) -> UUID:

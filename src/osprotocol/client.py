@@ -11,18 +11,19 @@ from typing import Any, ParamSpec, Self, TypeVar, overload
 
 from osprotocol import _compat, _limits
 from osprotocol._client import current
-from osprotocol._client.bulk import oldest_first
+from osprotocol._client.bulk import ids_in_order, steer
 from osprotocol._client.pagination import Listing
 from osprotocol._client.responder import Responder, message_of
 from osprotocol._ids import typed_id
+from osprotocol._lifecycle import commands as c
 from osprotocol._run import Run
 from osprotocol._schedule import Schedule, new_schedule
 from osprotocol.context import OneArgument
 from osprotocol.engine import Engine, Filter, RequestFilter, runs_of, to_retry, whole_events
-from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError, NoClientError, OSProtocolError
+from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError, NoClientError
 from osprotocol.execution import Execution
 from osprotocol.protocol._options import given_span
-from osprotocol.protocol.events import CANCELLING, BulkResult, Event, Page, WorkerInfo, WorkflowInfo
+from osprotocol.protocol.events import BulkResult, Event, Page, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import COLUMNS, Failures, Histogram
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
@@ -308,28 +309,15 @@ class Client:
             graceful: as in `Execution.cancel`.
             **filter: the filters of `runs`.
         """
-
-        async def cancel(execution: Execution[Any]) -> str | None:
-            outcome = await execution.cancel(reason, by=by, graceful=graceful)
-            return CANCELLING if outcome == "cancelling" else None
-
-        return await self._each(cancel, filter)
+        return await self._steer(c.Cancel(by or self.person, reason, graceful), aiter(self.runs(**filter)))
 
     async def pause_many(self, *, reason: str | None = None, by: str | None = None, **filter: Any) -> list[BulkResult]:
         """Pause all runs that match a filter, and return a result for each. See `runs` for filters."""
-
-        async def pause(execution: Execution[Any]) -> None:
-            await execution.pause(reason, by=by)
-
-        return await self._each(pause, filter)
+        return await self._steer(c.Pause(by or self.person, reason), aiter(self.runs(**filter)))
 
     async def resume_many(self, *, by: str | None = None, **filter: Any) -> list[BulkResult]:
         """Resume all runs that match a filter, oldest first, and return a result for each. See `runs` for filters."""
-
-        async def resume(execution: Execution[Any]) -> None:
-            await execution.resume(by=by)
-
-        return [await self._one(resume, run_id) for run_id in await oldest_first(aiter(self.runs(**filter)))]
+        return await self._steer(c.Resume(by or self.person), aiter(self.runs(**filter)))
 
     async def retry_many(self, *, again: bool = False, by: str | None = None, **filter: Any) -> list[BulkResult]:
         """Retry all failed runs that match a filter, oldest first, and return a result for each.
@@ -342,25 +330,11 @@ class Client:
             **filter: the filters of `runs`. To retry cancelled runs, pass ``status="cancelled"``. Child runs are
                 included only if you pass `parent`, because retrying their parent resumes them.
         """
-
-        async def retry(execution: Execution[Any]) -> str:
-            return f"retried as run {(await execution.retry(again=again, by=by)).id}"
-
         found = runs_of(self._engine, to_retry(filter_of(**filter), again))
-        return [await self._one(retry, run_id) for run_id in await oldest_first(found)]
+        return await self._steer(c.RetryRun(by or self.person, again), found)
 
-    async def _each(
-        self, act: Callable[[Execution[Any]], Awaitable[str | None]], filter: dict[str, Any]
-    ) -> list[BulkResult]:
-        return [await self._one(act, run.id) async for run in self.runs(**filter)]
-
-    async def _one(self, act: Callable[[Execution[Any]], Awaitable[str | None]], run_id: str) -> BulkResult:
-        try:
-            execution = await self.get(run_id)
-            told = await act(execution)
-        except OSProtocolError as error:
-            return BulkResult(run_id=run_id, ok=False, code=error.code, message=str(error))
-        return BulkResult(run_id=run_id, ok=True, status=execution.status, message=told)
+    async def _steer(self, command: c.Steering, runs: AsyncIterator[RunSnapshot]) -> list[BulkResult]:
+        return [result async for result in steer(self._engine, await ids_in_order(runs, command), command)]
 
     # ------------------------------------------------------------ maintenance
 

@@ -16,12 +16,12 @@ from pathlib import Path
 from typing import Any, Literal, NamedTuple, Protocol, TypeVar, cast
 
 from osprotocol import _limits
-from osprotocol._lifecycle.commands import Command
+from osprotocol._lifecycle.commands import Command, Steering
 from osprotocol._text.alerts import Alerts
 from osprotocol._tracing.contexts import given_context
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol._previews import Holder
-from osprotocol.protocol.events import Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
+from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import Failures, Histogram
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunOptions, RunStatus
@@ -347,6 +347,9 @@ class Engine(Protocol):
 
     async def execute(self, run_id: str, command: Command) -> Update:
         """Do a command; durable when this returns."""
+
+    def steer(self, run_ids: Sequence[str], command: Steering) -> AsyncIterator[BulkResult]:
+        """Do a command to many runs, and yield each result once it is durable. A retry or resume goes oldest first."""
 
     async def send(self, message: Message, run_id: str | None = None) -> int:
         """Send a message to the runs that wait for it, now or later, or to one run; gives how many had waited."""

@@ -25,6 +25,7 @@ from osprotocol import _compat, _limits
 from osprotocol._client.attend import Attending
 from osprotocol._client.responder import Responder, check_text, execute, message_of
 from osprotocol._client.run_errors import error_of
+from osprotocol._client.verdict import Verdict
 from osprotocol._definition.options import approval_config
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.edits import Editable
@@ -41,7 +42,6 @@ from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, large_value_in
 from osprotocol.engine import Engine, Update
 from osprotocol.errors import (
-    CancelVetoedError,
     CorruptDatabaseError,
     InputExpiredError,
     InvalidTransitionError,
@@ -64,8 +64,6 @@ R_co = TypeVar("R_co", covariant=True)
 
 _NOT_YET: Any = None
 """What a handle has heard of its run while `start` or `get` makes it."""
-_JUDGED_S = _limits.BEFORE_CANCEL_MS / 1_000 + 1
-_FINAL_EVENTS = ("run.cancelling", "run.cancelled", "run.cancel-vetoed", "run.completed", "run.failed")
 
 
 class _Result(Generic[R_co]):
@@ -381,19 +379,8 @@ class Execution(Generic[R_co]):
         """
         with self._listening() as queue:
             command = c.Cancel(by or self._engine.person, check_text(reason, "reason"), graceful)
-            reply = await self._execute(command)
-            while reply == "asked":
-                try:
-                    update = await asyncio.wait_for(queue.get(), _JUDGED_S)
-                except TimeoutError:
-                    return "cancelling"  # no worker has come to judge it; it stays so until one does
-                types = [event.type for event in update.events() if event.type in _FINAL_EVENTS]
-                if "run.cancel-vetoed" in types:
-                    raise CancelVetoedError(self.id)
-                if update.status in (RunStatus.COMPLETED, RunStatus.FAILED):
-                    raise InvalidTransitionError(self.id, "cancel", update.status.value)
-                if types:
-                    reply = "cancelling"
+            if await self._execute(command) == "asked":
+                await Verdict(queue).wait()
         return "cancelled" if self.status is RunStatus.CANCELLED else "cancelling"
 
     async def retry(self, *, again: bool = False, by: str | None = None) -> Execution[R_co]:

@@ -65,7 +65,7 @@ def test_a_stated_limit_is_the_real_one(path, statement):
 
 
 def test_the_headline_figures_are_those_of_the_benchmarks():
-    headline = text_of("README.md").partition("<!-- measured: queues -->")[2].partition("<!-- end")[0]
+    headline = text_of("README.md").partition("<!-- measured: tasks -->")[2].partition("<!-- end")[0]
     figures = re.findall(r"(?<=\| )[\d.,]+(?= \|)", headline)
-    assert len(figures) == 8
+    assert len(figures) == 19
     assert set(figures) <= {cell.strip() for cell in text_of("docs/performance.md").split("|")}

@@ -1,4 +1,4 @@
-"""The order of a bulk retry or resume: oldest first, so that runs keep their order under a limit.
+"""Bulk actions. A retry or resume goes oldest first, so that runs keep their order under a limit.
 
 A bulk cancel or pause goes newest first, so that no queued run takes the slot that an older one has just freed.
 """
@@ -7,16 +7,41 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 
+from osprotocol._client.responder import check_command, check_text
+from osprotocol._lifecycle import commands as c
 from osprotocol.engine import Engine
 from osprotocol.errors import OSProtocolError
+from osprotocol.protocol.events import BulkResult
 from osprotocol.protocol.snapshot import RunSnapshot
 
 ORDERED = ("retry", "resume")
-"""The actions that go oldest first, one run after the other."""
+"""The actions that go oldest first."""
+PAUSING = "pausing; running steps finish first"
 
 
-async def oldest_first(runs: AsyncIterator[RunSnapshot]) -> list[str]:
-    """Return the ids of runs that are listed newest first, in the order of `families_in_order`."""
+async def steer(engine: Engine, run_ids: Sequence[str], command: c.Steering) -> AsyncIterator[BulkResult]:
+    """Yield a result for each run. An error that stops the action is the result of all runs that are left."""
+    left = dict.fromkeys(run_ids)
+    try:
+        check_text(getattr(command, "reason", None), "reason")
+        check_command(command)
+        async for result in engine.steer(list(left), command):
+            del left[result.run_id]
+            yield result
+    except OSProtocolError as error:
+        for run_id in left:
+            yield rejected(run_id, error)
+
+
+def rejected(run_id: str, error: OSProtocolError) -> BulkResult:
+    """Return the result of a run for which the action failed."""
+    return BulkResult(run_id=run_id, ok=False, code=error.code, message=str(error))
+
+
+async def ids_in_order(runs: AsyncIterator[RunSnapshot], command: c.Steering) -> list[str]:
+    """Return the ids of runs that are listed newest first, in the order that a command needs."""
+    if isinstance(command, c.Cancel | c.Pause):
+        return [run.id async for run in runs]
     return families_in_order(reversed([(run.id, run.parent_id) async for run in runs]))
 
 

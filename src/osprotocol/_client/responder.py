@@ -46,11 +46,16 @@ async def execute(engine: Engine, run_id: str, command: c.Command) -> Update:
     Raises:
         InvalidValueError: a string in the command is not valid text.
     """
+    check_command(command)
+    return await engine.execute(run_id, command)
+
+
+def check_command(command: c.Command | c.Steering) -> None:
+    """Raise `InvalidValueError` if a string in a command is not valid text."""
     for name, value in zip(command._fields, command, strict=True):
         problem = find_problem(value) if isinstance(value, str) and not value.isascii() else None
         if problem is not None:
             raise InvalidValueError(name, (problem,))
-    return await engine.execute(run_id, command)
 
 
 def message_of(name: str, value: Any, key: str, id: str | None, by: str | None) -> Message:

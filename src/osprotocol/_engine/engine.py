@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 from osprotocol import _limits
 from osprotocol._clock import Clock, SystemClock, from_datetime, to_datetime
 from osprotocol._engine.backend import Backend
+from osprotocol._engine.bulk import BulkAction
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.runs import overflow, retention, retry_fork, schedules
 from osprotocol._engine.runs.request_files import read_file, writes_files
@@ -25,7 +26,7 @@ from osprotocol._engine.views import events as listing
 from osprotocol._engine.views import failures as endings
 from osprotocol._engine.views import schedules as schedule_views
 from osprotocol._engine.views.lists import RequestPage, RunPage, prunable_keys
-from osprotocol._engine.views.lookup import find_request, find_run
+from osprotocol._engine.views.lookup import Find, find_request, find_run
 from osprotocol._engine.views.parts import PartsReader
 from osprotocol._engine.views.snapshots import StoredUpdate, whole_update, wire_request, with_whole_value
 from osprotocol._engine.views.statistics import count
@@ -80,7 +81,7 @@ from osprotocol.errors import (
     ValueNotFoundError,
 )
 from osprotocol.protocol._previews import Holder, whole_bytes
-from osprotocol.protocol.events import Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
+from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import Failures, Histogram
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunOptions, refuse_connection
@@ -403,6 +404,11 @@ class EmbeddedEngine:
         if isinstance(reply, RequestState):
             reply = wire_request(reply, state.id, state.workflow)
         return StoredUpdate(self.store.here, state, reply=True if reply is None else reply)
+
+    def steer(self, run_ids: Sequence[str], command: c.Steering, find: Find = find_run) -> AsyncIterator[BulkResult]:
+        self._check_open()
+        action = BulkAction(self.writer, self.router, command, lambda: self.ids.run_id(self.clock.now()))
+        return action.results(self.readers, run_ids, find)
 
     async def send(self, message: Message, run_id: str | None = None) -> int:
         who, by = acting.get(), message.by or self.person

@@ -118,6 +118,13 @@ def body_of(shape: Wire) -> bytes:
     return encode(shape.model_dump(mode="json", by_alias=True, exclude_none=True)).encode()
 
 
+def bulk_body(run_ids: Sequence[str], command: c.Steering) -> bytes:
+    """Body of a bulk action on named runs."""
+    action = {c.Cancel: "cancel", c.Pause: "pause", c.Resume: "resume", c.RetryRun: "retry"}[type(command)]
+    options = {name: value for name, value in command._asdict().items() if name in ("reason", "graceful", "again")}
+    return encode({"action": action, "runIds": run_ids, **options}).encode()
+
+
 def take_over_body(kind: str, after_step: str | None, again: bool) -> bytes:
     """Body of a retry or fork."""
     return body_of(ForkBody(after_step=after_step) if kind == "fork" else RetryBody(again=again))

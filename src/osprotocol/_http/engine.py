@@ -54,7 +54,7 @@ from osprotocol.errors import (
 )
 from osprotocol.protocol._previews import Holder
 from osprotocol.protocol._wire import Wire
-from osprotocol.protocol.events import Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
+from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import Failures, Histogram
 from osprotocol.protocol.http import BackfillBody, Me, PruneBody
 from osprotocol.protocol.request import Request
@@ -261,6 +261,16 @@ class HttpEngine:
             return self._updated(answer, None, 0, reply=True)
         detail = await self.calls.get(bodies.run_path(run_id))
         return self._updated(detail, None, 0, reply=load(Request, answer))
+
+    async def steer(self, run_ids: Sequence[str], command: c.Steering) -> AsyncIterator[BulkResult]:
+        for at in range(0, len(run_ids), _limits.PAGE_SIZE):
+            for result in await self._steer_page(run_ids[at : at + _limits.PAGE_SIZE], command):
+                yield result
+
+    @_asking
+    async def _steer_page(self, run_ids: Sequence[str], command: c.Steering) -> list[BulkResult]:
+        body, token = bodies.bulk_body(run_ids, command), await self._token_for(command.by)
+        return [load(BulkResult, one) for one in (await self.calls.post("/runs/bulk", body, token=token))["items"]]
 
     async def _token_for(self, by: str) -> Token | None:
         """The token of who acts: over HTTP that is the signed-in person and nobody else.

@@ -8,7 +8,7 @@ from typing import Any
 from osprotocol import errors
 from osprotocol.errors import EngineError, OSProtocolError
 
-_CLASS_BY_CODE: dict[str, type[OSProtocolError]] = {
+CLASS_BY_CODE: dict[str, type[OSProtocolError]] = {
     found.code: found
     for found in vars(errors).values()
     if isinstance(found, type) and issubclass(found, OSProtocolError)
@@ -24,7 +24,7 @@ def error_of(problem: Any, where: str) -> OSProtocolError:
     """
     if not isinstance(problem, dict):
         return EngineError(where, "the error response is not readable")
-    kind = _CLASS_BY_CODE.get(str(problem.get("code")))
+    kind = CLASS_BY_CODE.get(str(problem.get("code")))
     facts = problem.get("facts")
     if kind is not None:
         try:

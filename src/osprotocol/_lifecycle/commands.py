@@ -466,3 +466,18 @@ Command = (
     | Continue
     | ForgetSuccessor
 )
+
+
+class RetryRun(NamedTuple):
+    """A person's retry in a bulk action. It is decided as `Continue`, and the `Start` of the new run.
+
+    `again` holds for all runs. `again_for` names single ones, and is not sent to a server.
+    """
+
+    by: str
+    again: bool = False
+    again_for: tuple[str, ...] = ()
+
+
+Steering = Cancel | Pause | Resume | RetryRun
+"""What can be done to many runs at once."""

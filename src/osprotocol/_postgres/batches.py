@@ -11,10 +11,11 @@ from typing import Any
 from osprotocol._postgres.arrays import numbers, texts
 from osprotocol._postgres.connection import Connection
 from osprotocol._postgres.queries import QUERIES
+from osprotocol._store.reader import Reader
 
 
 def rows_for_each(
-    connection: Connection, query: str, arguments: Sequence[tuple[Any, ...]]
+    connection: Connection | Reader, query: str, arguments: Sequence[tuple[Any, ...]]
 ) -> list[list[tuple[Any, ...]]]:
     """The rows of a query for each set of arguments, which are integers, texts and None."""
     columns = list(zip(*arguments, strict=True))

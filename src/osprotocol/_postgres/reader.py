@@ -10,18 +10,18 @@ from typing import Any
 import psycopg
 
 from osprotocol._clock import monotonic_s
-from osprotocol._lifecycle.state import REQUEST_COLUMNS, RequestState, RunState
+from osprotocol._lifecycle.state import RequestState, RunState
+from osprotocol._postgres.batches import rows_for_each
 from osprotocol._postgres.connection import Connection, translated
 from osprotocol._postgres.replication import Replication
 from osprotocol._postgres.watermark import Watermark
 from osprotocol._store.reader import Reader
-from osprotocol._store.transaction import RUN_KEY, RUN_OPEN_REQUESTS, run_of_row
+from osprotocol._store.transaction import run_of_row
 
 _IN_ORDER = ("events_since", "newest_events", "heads_since")
 """The queries that read all events in order. They take the watermark as their last argument."""
 _ROWS_AT_ONCE = 1_000
 _IDLE_S = 3.0
-_RUN = REQUEST_COLUMNS.index("run")
 
 
 class PostgresReader(Reader):
@@ -114,11 +114,11 @@ class PostgresReader(Reader):
             self._cache[cache_key] = self.rows(query, arguments)
         return self._cache[cache_key]
 
-    def prepare(self, runs: Sequence[tuple[Any, ...]]) -> None:
-        requests: dict[int, list[tuple[Any, ...]]] = {row[RUN_KEY]: [] for row in runs if row[RUN_OPEN_REQUESTS]}
-        for request in self.rows("requests_of_runs", (list(requests),)) if requests else ():
-            requests[request[_RUN]].append(request)
-        self._cache |= {("open_requests", (run, None)): rows for run, rows in requests.items()}
+    def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
+        missing = [one for one in dict.fromkeys(arguments) if (query, one) not in self._cache]
+        found = rows_for_each(self, query, missing) if missing else []
+        self._cache |= {(query, one): rows for one, rows in zip(missing, found, strict=True)}
+        return [row for rows in found for row in rows]
 
     def each(self, query: str) -> Iterator[tuple[Any, ...]]:
         """Stream the rows of a named query, however many there are; only in `snapshot`."""

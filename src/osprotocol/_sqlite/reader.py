@@ -69,9 +69,6 @@ class SqliteReader(Reader):
         with self.reading() as reader:
             yield from reader.execute(QUERIES[query])
 
-    def prepare(self, runs: Sequence[tuple[Any, ...]]) -> None:
-        """Do nothing: a query takes microseconds."""
-
     def rows_for_display(self, query: str, arguments: Sequence[object] = ()) -> list[tuple[Any, ...]]:
         """Like `rows`, for display: invalid text gets replacement characters, so that the rest stays readable."""
         try:

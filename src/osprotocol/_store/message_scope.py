@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from osprotocol._clock import US_PER_S
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.queries import ALL_ROWS, scalar
-from osprotocol._store.transaction import Transaction
+from osprotocol._store.transaction import Transaction, run_of_row
 from osprotocol._values.json import decode, encode
 
 KEPT_US = 7 * 86_400 * US_PER_S
@@ -59,6 +59,16 @@ def scope_of(transaction: Transaction, state: RunState) -> Scope:
             _accepted(transaction, first) if parent is None else scope_of(transaction, transaction.state(parent)).since
         )
     return Scope(since, tuple(inherited))
+
+
+def prefetch_scopes(transaction: Transaction, states: list[RunState]) -> None:
+    """Prefetch what `scope_of` reads for these runs, and for those that they continue."""
+    while states:
+        transaction.preload(one.key for one in states)
+        transaction.prefetch("first_event", ((key,) for one in states for key in (one.key, one.parent) if key))
+        origins = transaction.prefetch("origin_of_run", ((one.key,) for one in states if one.origin is not None))
+        sources = transaction.prefetch("load_run_by_id", ((decode(origin)["runId"],) for (origin,) in origins))
+        states = list(map(run_of_row, sources))
 
 
 def _origin(transaction: Transaction, state: RunState) -> dict[str, Any]:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.request_checks import topic_of
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState, RunState
-from osprotocol._store.message_scope import forget_old, scope_of
+from osprotocol._store.message_scope import forget_old, prefetch_scopes, scope_of
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import LogRow, Transaction
 from osprotocol._values.json import decode, digest, encode
@@ -138,9 +139,10 @@ def skip_invalid(transaction: Transaction, key: int, request: RequestState, comm
 
 def inherit_consumed(transaction: Transaction, source: int, key: int, kept: set[str]) -> None:
     """Mark the messages that `source` consumed as consumed by its successor, except at positions that it repeats."""
-    for message, position in transaction.rows("taken_by", source):
-        if position is None or position in kept:
-            transaction.execute("take_message", key, message, None)
+    taken = (
+        message for message, position in transaction.rows("taken_by", source) if position is None or position in kept
+    )
+    transaction.change_many("take_message", [(key, message, None) for message in taken])
 
 
 def log_unread(transaction: Transaction) -> None:
@@ -152,7 +154,13 @@ def log_unread(transaction: Transaction) -> None:
     }
     if not ended:
         return
-    for key in transaction.rare_keys("runs_with_messages", encode(list(ended))):
+    keys = transaction.rare_keys("runs_with_messages", encode(list(ended)))
+    if len(keys) > 1:
+        with transaction.isolated("cannot count unread messages"):
+            prefetch_scopes(transaction, [ended[key] for key in keys])
+            transaction.prefetch("topics_of_run", ((key,) for key in keys))
+            transaction.prefetch("count_unread", (one for key in keys for one, _ in _to_count(transaction, ended[key])))
+    for key in keys:
         state = ended[key]
         with transaction.isolated(f"cannot count the unread messages of run {state.id}"):
             unread = _unread(transaction, state)
@@ -164,14 +172,21 @@ def log_unread(transaction: Transaction) -> None:
 
 def _unread(transaction: Transaction, state: RunState) -> Counter[str]:
     """Count unread messages by name: those sent to the run itself, and those with a name and key that it waited for."""
-    scope, own, unread = scope_of(transaction, state), state.root_of_keys, Counter[str]()
+    unread = Counter[str]()
+    for arguments, topics in _to_count(transaction, state):
+        for topic, count in transaction.rows("count_unread", *arguments):
+            if topics is None or topic in topics:
+                unread[decode(topic)[0]] += count
+    return unread
+
+
+def _to_count(transaction: Transaction, state: RunState) -> Iterator[tuple[tuple[object, ...], set[str] | None]]:
+    """Yield the arguments of each ``count_unread`` for a run, with the topics that count; None if all do."""
+    scope, own = scope_of(transaction, state), state.root_of_keys
     awaited = {topic for (topic,) in transaction.rows("topics_of_run", state.key)}
     for awaited_key in {own, *(decode(topic)[1] for topic in awaited)}:
         for key, until in scope.keys(state, awaited_key):
-            for topic, count in transaction.rows("count_unread", f",{encode(key)}]", scope.since, until, state.key):
-                if awaited_key == own or topic in awaited:
-                    unread[decode(topic)[0]] += count
-    return unread
+            yield (f",{encode(key)}]", scope.since, until, state.key), None if awaited_key == own else awaited
 
 
 def _deliver_next(transaction: Transaction, state: RunState, request: RequestState, after: int = 0) -> None:

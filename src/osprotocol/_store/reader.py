@@ -56,9 +56,9 @@ class Reader(ABC):
     def snapshot(self) -> AbstractContextManager[None]:
         """Run all queries in the block against one snapshot."""
 
-    @abstractmethod
-    def prepare(self, runs: Sequence[tuple[Any, ...]]) -> None:
-        """Prefetch what showing these rows of ``runs`` needs, on a store where each query is slow."""
+    def prefetch(self, query: str, arguments: Iterable[tuple[object, ...]]) -> list[tuple[Any, ...]]:
+        """As `Transaction.prefetch`, for the `rows_for_display` of this snapshot."""
+        return []
 
     def with_requests(self, row: tuple[Any, ...]) -> RunState:
         """Return the state in a row of ``runs``, with its open requests."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import Self
 
+from osprotocol._http.problems import CLASS_BY_CODE
 from osprotocol.errors import (
     ApprovalRejectedError,
     OSProtocolError,
@@ -78,9 +79,18 @@ def exit_code_of(error: OSProtocolError | CommandError) -> ExitCode:
     """The exit code that an error ends in."""
     if isinstance(error, CommandError):
         return error.exit_code
-    if isinstance(error, RunFailedError | TerminalError):
+    return _exit_code_of_class(type(error))
+
+
+def exit_code_for(code: str | None) -> ExitCode:
+    """The exit code for the code of an error."""
+    return _exit_code_of_class(CLASS_BY_CODE.get(str(code), OSProtocolError))
+
+
+def _exit_code_of_class(kind: type[OSProtocolError]) -> ExitCode:
+    if issubclass(kind, RunFailedError | TerminalError):
         return ExitCode.FAILED
-    if isinstance(error, RunCancelledError | ApprovalRejectedError):
+    if issubclass(kind, RunCancelledError | ApprovalRejectedError):
         return ExitCode.CANCELLED
-    default = ExitCode.USAGE if isinstance(error, UsageError) else ExitCode.ENGINE
-    return _BY_HTTP_STATUS.get(error.http_status, default)
+    default = ExitCode.USAGE if issubclass(kind, UsageError) else ExitCode.ENGINE
+    return _BY_HTTP_STATUS.get(kind.http_status, default)

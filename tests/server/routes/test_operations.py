@@ -78,16 +78,14 @@ async def test_bulk_under_a_key_is_done_once() -> None:
         ids = [await started(made, "api-fail") for _ in range(4)]
         body = {"action": "retry", "runIds": ids}
         with pytest.MonkeyPatch.context() as patch:
-            taken = type(made.client._engine).take_over
-            done: list[str] = []
+            steer = type(made.client._engine).steer
 
-            async def half(self: Any, run_id: str, *more: Any, **named: Any) -> Any:
-                if len(done) == 2:
-                    raise asyncio.CancelledError
-                done.append(run_id)
-                return await taken(self, run_id, *more, **named)
+            async def half(self: Any, run_ids: list[str], *more: Any) -> Any:
+                async for result in steer(self, run_ids[:2], *more):
+                    yield result
+                raise asyncio.CancelledError
 
-            patch.setattr(type(made.client._engine), "take_over", half)
+            patch.setattr(type(made.client._engine), "steer", half)
             given_up = await call(made, "operator", "POST", "/runs/bulk", json=body, key="k")
         assert given_up.status_code == 503
         await made.client.clock.settle()

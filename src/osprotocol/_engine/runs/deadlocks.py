@@ -68,13 +68,13 @@ def _only_waits_for_children(run: RunState) -> bool:
 def _awaited(reader: Reader, run: RunState, quotas: admission.Quotas) -> list[int]:
     """Return the runs of which one must progress before this one can; empty if it depends on none."""
     if _only_waits_for_children(run):
-        return sorted(key for (key,) in reader.rows("awaited_children", (run.key,)))
+        return sorted(key for (key,) in reader.rows_for_display("awaited_children", (run.key,)))
     if not admission.is_queued(run) or run.line is None or run.line.endswith(admission.SIDE):
         return []
     slots = quotas.of(run).runs
     if slots is None or reader.rows_for_display("holder_without_children", (run.line,)):
         return []
-    holders = [key for key, _ in reader.rows("places", (run.line, ALL_ROWS))]
+    holders = [key for key, _ in reader.rows_for_display("places", (run.line, ALL_ROWS))]
     return sorted(holders) if len(holders) >= slots else []
 
 

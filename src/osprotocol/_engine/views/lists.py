@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from osprotocol import _limits
 from osprotocol._clock import from_datetime
 from osprotocol._engine.views.inbox_index import Inbox, inboxes_for, is_indexed
-from osprotocol._engine.views.snapshots import snapshot_in, wire_request
+from osprotocol._engine.views.snapshots import prefetch_snapshots, snapshot_in, wire_request
 from osprotocol._lifecycle.snapshot import damaged_run, reason_in
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS, RequestState, RunState
 from osprotocol._store.directory import eligibility_of, may_answer
@@ -106,7 +106,7 @@ class RunPage:
         sql = f"SELECT {self._runs} FROM runs r WHERE {condition} ORDER BY r.key {order} LIMIT {most}"  # noqa: S608
         rows = reader.rows_for_display(sql, (first, last, *self._values))
         found = rows if self._failure is None else [row for row in rows if self._matches_failure(row)][:left]
-        reader.prepare(found)
+        prefetch_snapshots(reader, [RunState(*row) for row in found])
         for row in found:
             self._found.append((row[_KEY], _shown_run(reader, row)))
         is_whole = len(rows) < most

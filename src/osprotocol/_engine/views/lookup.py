@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
+
 from osprotocol._engine.views.snapshots import wire_request
+from osprotocol._ids import typed_id
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._store.interface import Reader
-from osprotocol.errors import AmbiguousRunIdError, RequestNotFoundError, RunNotFoundError
+from osprotocol._store.transaction import RUN_KEY, RUN_OPEN_REQUESTS
+from osprotocol.errors import AmbiguousRunIdError, OSProtocolError, RequestNotFoundError, RunNotFoundError
 from osprotocol.protocol.request import Request
+
+Find = Callable[[Reader, str], RunState]
 
 
 def find_run(reader: Reader, run_id: str) -> RunState:
@@ -23,6 +29,19 @@ def find_run(reader: Reader, run_id: str) -> RunState:
         found = reader.find(matches[0]) if matches else None
     if found is None:
         raise RunNotFoundError(run_id)
+    return found
+
+
+def find_each(reader: Reader, names: Sequence[str], find: Find) -> dict[str, RunState | OSProtocolError]:
+    """Return the run, or the error of `find`, for each id or prefix."""
+    rows = reader.prefetch("load_run_by_id", ((typed_id(name),) for name in names if name.isalnum()))
+    reader.prefetch("open_requests", ((row[RUN_KEY], None) for row in rows if row[RUN_OPEN_REQUESTS]))
+    found: dict[str, RunState | OSProtocolError] = {}
+    for name in names:
+        try:
+            found[name] = find(reader, typed_id(name))
+        except OSProtocolError as error:
+            found[name] = error
     return found
 
 

@@ -107,12 +107,28 @@ def snapshot_in(reader: Reader, state: RunState) -> RunSnapshot:
         return damaged_run(state)
 
 
+def prefetch_snapshots(reader: Reader, states: Sequence[RunState]) -> None:
+    """Read in a few round trips what `snapshot_in` needs for most runs."""
+    reader.prefetch("open_requests", ((one.key, None) for one in states if one.open_requests))
+    reader.prefetch("count_before", map(_place_of, filter(admission.is_queued, states)))
+    reader.prefetch("places", ((one.line, 1) for one in states if admission.is_queued(one)))
+    reader.prefetch("holder_without_children", ((one.line,) for one in states if admission.is_queued(one)))
+    for query in ("requests_of_waiting_children", "waiting_children"):
+        reader.prefetch(query, ((one.key,) for one in states if one.children_waiting))
+    children = reader.prefetch("awaited_children", ((one.key,) for one in states if one.children_moving))
+    reader.prefetch("load_run", children[: 5 * len(states)])  # the search for a deadlock seldom needs more
+
+
+def _place_of(state: RunState) -> tuple[object, ...]:
+    return state.line, *admission.queue_order(state), _COUNTED_AHEAD + 1
+
+
 def waiting_for_slot(reader: Reader, state: RunState) -> tuple[Waiting, ...]:
     """Return the wait of a queued run: which run holds a slot, and how many runs are ahead of it."""
     if not admission.is_queued(state):
         return ()
     holders = reader.rows_for_display("places", (state.line, 1))
-    [(before,)] = reader.rows("count_before", (state.line, *admission.queue_order(state), _COUNTED_AHEAD + 1))
+    [(before,)] = reader.rows_for_display("count_before", _place_of(state))
     ahead = before if before <= _COUNTED_AHEAD else f"over {_COUNTED_AHEAD}"
     prompt = f"{ahead} ahead in line" if before else "next in line"
     return (

@@ -7,11 +7,14 @@ from typing import Annotated, Any
 
 import typer
 
-from osprotocol._client.bulk import named_oldest_first, oldest_first
+from osprotocol import _limits
+from osprotocol._client.bulk import PAUSING, ids_in_order, named_oldest_first, rejected, steer
 from osprotocol._client.engine_access import engine_of
+from osprotocol._ids import RUN_ID_CHARACTERS, typed_id
+from osprotocol._lifecycle import commands as c
 from osprotocol.cli.commands.requests import By, Reason
 from osprotocol.cli.commands.runs import EndedSince, FailureId, RunId, all_requests, ended
-from osprotocol.cli.exits import CommandError, ExitCode, exit_code_of
+from osprotocol.cli.exits import CommandError, ExitCode, exit_code_for
 from osprotocol.cli.output import clean, say, to_json, write
 from osprotocol.cli.registry import RunFilter, command
 from osprotocol.cli.session import Session
@@ -28,8 +31,6 @@ RunIds = Annotated[
 ]
 Act = Callable[[Execution[Any]], Awaitable[str]]
 """Applies an action to a run, and returns a description of the result."""
-Find = Callable[[Client, RunFilter], AsyncIterator[RunSnapshot]]
-"""Yields the runs that match a filter."""
 
 
 @command("pause")
@@ -41,9 +42,11 @@ async def pause(
     async def act(execution: Execution[Any]) -> str:
         await execution.pause(reason, by=by)
         waits = [wait for wait in execution.waiting_on if wait.kind == "paused"]
-        return "paused" if all(wait.settled for wait in waits) else "pausing; running steps finish first"
+        return "paused" if all(wait.settled for wait in waits) else PAUSING
 
-    return await _apply(session, runs, chosen, act)
+    if runs and len(runs) == 1 and not chosen:
+        return await _apply(session, runs[0], act)
+    return await _steer(session, runs, chosen, c.Pause(by or "", reason), "paused")
 
 
 @command("resume")
@@ -67,7 +70,9 @@ async def resume(
         await execution.resume(by=by)
         return "resumed"
 
-    return await _apply(session, runs, chosen, act, in_order=True)
+    if runs and len(runs) == 1 and not chosen:
+        return await _apply(session, runs[0], act)
+    return await _steer(session, runs, chosen, c.Resume(by or ""), "resumed")
 
 
 async def _resume_restored(session: Session, by: str | None) -> ExitCode:
@@ -98,7 +103,9 @@ async def cancel(
         outcome = await execution.cancel(reason, by=by, graceful=False if force else None)
         return outcome if outcome == "cancelled" else CANCELLING
 
-    return await _apply(session, runs, chosen, act)
+    if runs and len(runs) == 1 and not chosen:
+        return await _apply(session, runs[0], act)
+    return await _steer(session, runs, chosen, c.Cancel(by or "", reason, False if force else None), "cancelled")
 
 
 @command("delete")
@@ -111,7 +118,10 @@ async def delete(
         await engine_of(execution).delete(execution.id)
         return "deleted"
 
-    return await _apply(session, runs, RunFilter(), act)
+    if len(runs) == 1:
+        return await _apply(session, runs[0], act)
+    async with session.connect() as client:
+        return await _apply_to_each(session, client, runs, act)
 
 
 @command("retry")
@@ -136,14 +146,7 @@ async def retry(
             old = await client.get(runs[0])
             _write_new_run(session, await old.retry(again=again, by=by), f"retry of {old.id}")
         return ExitCode.SUCCESS
-
-    async def act(execution: Execution[Any]) -> str:
-        return f"retried as run {(await execution.retry(again=again, by=by)).id}"
-
-    def find(client: Client, run_filter: RunFilter) -> AsyncIterator[RunSnapshot]:
-        return runs_of(engine_of(client), to_retry(filter_of(**run_filter), again))
-
-    return await _apply(session, runs, chosen, act, find, in_order=True)
+    return await _steer(session, runs, chosen, c.RetryRun(by or "", again), "retried")
 
 
 @command("fork")
@@ -172,33 +175,52 @@ def _write_new_run(session: Session, execution: Execution[Any], what: str) -> No
         say(f"started a {what}" + (f"; {clean(snapshot.stuck)}" if snapshot.stuck else ""))
 
 
-def _unfinished(client: Client, run_filter: RunFilter) -> AsyncIterator[RunSnapshot]:
-    """Return the runs that match a filter. Without a status in the filter, only unfinished runs match."""
+def _matching(client: Client, run_filter: RunFilter, action: c.Steering) -> AsyncIterator[RunSnapshot]:
+    """Return the runs that match a filter. Without a status in it, only those match that the action is meant for."""
+    if isinstance(action, c.RetryRun):
+        return runs_of(engine_of(client), to_retry(filter_of(**run_filter), action.again))
     unfinished = [one for one in RunStatus if not one.is_final]
     return aiter(client.runs(**{"status": unfinished, **run_filter}))
 
 
-async def _apply(
-    session: Session,
-    runs: Sequence[str] | None,
-    run_filter: RunFilter,
-    act: Act,
-    find: Find = _unfinished,
-    *,
-    in_order: bool = False,
+async def _steer(
+    session: Session, runs: Sequence[str] | None, run_filter: RunFilter, action: c.Steering, done: str
 ) -> ExitCode:
-    """Apply `act` to the named runs, or to all that match the filter. With `in_order`, start with the oldest."""
+    """Act on the named runs, or on all that match the filter, and print each result. Return the highest exit code."""
     if bool(runs) == bool(run_filter):
         raise CommandError("use run ids or a filter such as --label NAME=VALUE" + (", not both" if runs else ""))
     async with session.connect() as client:
+        engine, worst = engine_of(client), ExitCode.SUCCESS
         if not runs:
-            found = find(client, run_filter)
-            ids = await oldest_first(found) if in_order else [run.id async for run in found]
-            return await _apply_to_each(session, client, ids, act)
-        if len(runs) > 1:
-            named = await named_oldest_first(engine_of(client), runs) if in_order else runs
-            return await _apply_to_each(session, client, named, act)
-        execution = await client.get(runs[0])
+            runs = await ids_in_order(_matching(client, run_filter, action), action)
+        elif engine.name != "embedded" and isinstance(action, c.Resume | c.RetryRun) and len(runs) > _limits.PAGE_SIZE:
+            runs = await named_oldest_first(engine, runs)  # a server sorts only the runs of one request
+        ids = [await _full_id(client, run) for run in runs]
+        async for result in steer(engine, ids, action._replace(by=action.by or client.person)):
+            worst = max(worst, _write_result(session, result.model_copy(update={"message": result.message or done})))
+    if not runs:
+        say("no matching runs")
+    return worst
+
+
+async def _full_id(client: Client, run: str) -> str:
+    try:
+        return typed_id(run) if len(run) >= RUN_ID_CHARACTERS else (await client.get(run)).id
+    except OSProtocolError:
+        return run  # the action reports it
+
+
+def _write_result(session: Session, result: BulkResult) -> ExitCode:
+    if result.ok:
+        session.write(result, f"{result.run_id} {result.message}")
+        return ExitCode.SUCCESS
+    write(to_json(result)) if session.json else say(f"osp: {clean(result.message)}")
+    return exit_code_for(result.code)
+
+
+async def _apply(session: Session, run: str, act: Act) -> ExitCode:
+    async with session.connect() as client:
+        execution = await client.get(run)
         message = await act(execution)
         session.write(execution.snapshot, f"{execution.id} {message}")
         return ExitCode.SUCCESS
@@ -212,12 +234,10 @@ async def _apply_to_each(session: Session, client: Client, runs: Sequence[str], 
             execution = await client.get(run)
             message = await act(execution)
         except OSProtocolError as error:
-            worst = max(worst, exit_code_of(error))
-            result = BulkResult(run_id=run, ok=False, code=error.code, message=str(error))
-            write(to_json(result)) if session.json else say(f"osp: {clean(error)}")
+            result = rejected(run, error)
         else:
             result = BulkResult(run_id=execution.id, ok=True, status=execution.status, message=message)
-            session.write(result, f"{execution.id} {message}")
+        worst = max(worst, _write_result(session, result))
     if not runs:
         say("no matching runs")
     return worst

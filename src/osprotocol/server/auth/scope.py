@@ -49,6 +49,7 @@ class Scope:
     def __init__(self, engine: Engine, who: Principal) -> None:
         self._engine, self._who = engine, who
         self._is_limited = who.workflows is not None
+        self._last_checked = "", False  # the runs of a list often have the same parent, or wait for the same run
 
     async def run(self, run: RunSnapshot) -> RunSnapshot:
         """Return a run without its references to runs of hidden workflows."""
@@ -127,9 +128,11 @@ class Scope:
 
     async def _is_hidden(self, run_id: str) -> bool:
         try:
-            return not self._who.sees((await self._engine.get(run_id)).read().workflow)
+            if self._last_checked[0] != run_id:
+                self._last_checked = run_id, not self._who.sees((await self._engine.get(run_id)).read().workflow)
         except RunNotFoundError:
             return False  # the id of a deleted run reveals nothing
+        return self._last_checked[1]
 
 
 def _visible_waits(waits: Sequence[Waiting], hidden: set[str]) -> tuple[Waiting, ...]:

@@ -7,7 +7,7 @@ user or token, or to redact secrets.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace
 from inspect import iscoroutinefunction
@@ -16,9 +16,14 @@ from typing import Any, TypeVar, cast
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs.request_files import read_file
 from osprotocol._engine.views.events import events_with_value
+from osprotocol._engine.views.lookup import find_each, find_run
+from osprotocol._engine.views.snapshots import prefetch_snapshots, snapshot_in
 from osprotocol._engine.views.statistics import count, count_owned
 from osprotocol._ids import check_id, typed_id
+from osprotocol._lifecycle.commands import Steering
 from osprotocol._lifecycle.eligibility import identity
+from osprotocol._lifecycle.state import RunState
+from osprotocol._store.reader import Reader
 from osprotocol._values.large import WHOLE_BYTES, large_value_in
 from osprotocol._values.redaction import PieceRedactor, has_token, redact, redact_json, redact_text
 from osprotocol.engine import EventHead, Filter, Listener, RequestFilter, Update
@@ -31,7 +36,7 @@ from osprotocol.errors import (
     ValueNotFoundError,
 )
 from osprotocol.protocol._previews import Holder, whole_bytes
-from osprotocol.protocol.events import Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
+from osprotocol.protocol.events import BulkResult, Event, LogLine, Page, Part, StepRecord, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import Failures, Histogram
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.schedule import ScheduleInfo
@@ -264,6 +269,34 @@ class ScopedEngine:
         if run_id is None or not self._fully:
             return None
         return (await self._engine.get(run_id)).read().workflow
+
+    # ---------------------------------------------------------------- many runs
+
+    def steer(self, run_ids: Sequence[str], command: Steering) -> AsyncIterator[BulkResult]:
+        """Do a command to many runs. A hidden one is not found."""
+        return self._engine.steer(run_ids, command, self._find_visible)
+
+    async def snapshots(self, run_ids: Sequence[str]) -> dict[str, RunSnapshot]:
+        """Return those of some runs that are visible, as a list shows them."""
+
+        def read(reader: Reader) -> dict[str, RunSnapshot]:
+            found = find_each(reader, run_ids, self._find_visible)
+            states = {name: one for name, one in found.items() if isinstance(one, RunState)}
+            prefetch_snapshots(reader, list(states.values()))
+            return {name: snapshot_in(reader, state) for name, state in states.items()}
+
+        runs = await self._engine.readers.read(read)
+        return {name: redact_model(await self._scope.run(run), fully=self._fully) for name, run in runs.items()}
+
+    def _find_visible(self, reader: Reader, run_id: str) -> RunState:
+        try:
+            state = find_run(reader, check_id(run_id))
+            if self._who.sees(state.workflow):
+                return state
+        except AmbiguousRunIdError:  # it would name hidden runs
+            if self._who.workflows is None:
+                raise
+        raise RunNotFoundError(run_id)
 
     # -------------------------------------------------------------------- lists
 

@@ -11,7 +11,8 @@ from typing import Annotated, Any, TypeVar
 from starlette.responses import Response
 
 from osprotocol import errors as e
-from osprotocol._client.bulk import ORDERED, families_in_order, named_oldest_first, oldest_first
+from osprotocol._client.bulk import ORDERED, families_in_order, ids_in_order, rejected, steer
+from osprotocol._lifecycle import commands as c
 from osprotocol.engine import Filter, acting, runs_of, to_retry
 from osprotocol.protocol._wire import Wire
 from osprotocol.protocol.events import BulkResult, Page, WorkerInfo
@@ -33,7 +34,7 @@ from osprotocol.server.http.openapi import READ_ERRORS, WRITE_ERRORS, responses_
 from osprotocol.server.http.responses import Call, execute_once, json_body, reply, reply_items
 from osprotocol.server.routes import api_router
 from osprotocol.server.routes.requests import vote
-from osprotocol.server.routes.runs import check_steered, steer_run
+from osprotocol.server.routes.runs import check_steered
 from osprotocol.server.state import Here, ScopedState
 
 router = api_router("operations")
@@ -48,12 +49,10 @@ class Removed(Wire):
     runs: int
 
 
-async def each(
-    names: Iterable[str], who: Principal, act: Callable[[str], Awaitable[T]], *, at_once: int = _AT_ONCE
-) -> list[T]:
+async def each(names: Iterable[str], who: Principal, act: Callable[[str], Awaitable[T]]) -> list[T]:
     """Do something to each, some at a time; what was done under an Idempotency-Key is not done again."""
     outer = acting.get()
-    places = asyncio.Semaphore(at_once)
+    places = asyncio.Semaphore(_AT_ONCE)
 
     async def one(name: str) -> T:
         key = None if outer is None or outer.reply_key is None else f"{outer.reply_key}\n{name}"
@@ -78,32 +77,27 @@ async def steer_many(
         raise e.InvalidOptionError("cursor", "can only be used with a limit")
 
     async def act() -> Response:
-        return reply(await steer_some(here, body, who))
+        ids, following = (body.run_ids, None) if body.run_ids is not None else await _found(here, body)
+        return reply(BulkResults(items=tuple(await steer_named(here, body, ids)), next_cursor=following))
 
     return await execute_once(here, call, act, _not_again(call))
 
 
-async def steer_some(here: ScopedState, body: BulkBody, who: Principal) -> BulkResults:
-    """Do to many runs what a body says: to all of them, or to a page of those that its filter finds."""
-    ids, following = (body.run_ids, None) if body.run_ids is not None else await _found(here, body)
-    act = partial(steer, here, body)
-    if body.run_ids is None:
-        results = await each(ids, who, act, at_once=1 if body.action in ORDERED else _AT_ONCE)
-    else:
-        results = await each_named(here, body.action, ids, who, act)
-    return BulkResults(items=tuple(results), next_cursor=following)
+async def steer_named(
+    here: ScopedState, body: BulkBody, run_ids: Sequence[str], again: Sequence[str] = ()
+) -> list[BulkResult]:
+    """Do to some runs what a body says. A retry or resume goes oldest first; results are in the given order."""
+    command = _command_of(body, here.who.name, again)
+    result_by_id = {one.run_id: one async for one in steer(here.engine, run_ids, command)}
+    repeated = [one.run_id for one in result_by_id.values() if one.code == e.DuplicateRequestError.code]
+    result_by_id.update(zip(repeated, await each(repeated, here.who, partial(_done_before, here, body)), strict=True))
+    return [result_by_id[run_id] for run_id in dict.fromkeys(run_ids)]
 
 
-async def each_named(
-    here: ScopedState, action: str, run_ids: Sequence[str], who: Principal, act: Callable[[str], Awaitable[T]]
-) -> list[T]:
-    """As `each`, for runs that somebody named. A retry or resume goes oldest first; results are in the given order."""
-    if action not in ORDERED:
-        return await each(run_ids, who, act)
-    named = list(dict.fromkeys(run_ids))
-    in_order = await named_oldest_first(here.engine, named)
-    results = dict(zip(in_order, await each(in_order, who, act, at_once=1), strict=True))
-    return [results[run_id] for run_id in named]
+def _command_of(body: BulkBody, by: str, again: Sequence[str] = ()) -> c.Steering:
+    if body.action in ORDERED:
+        return c.RetryRun(by, body.again, tuple(again)) if body.action == "retry" else c.Resume(by)
+    return c.Cancel(by, body.reason, body.graceful) if body.action == "cancel" else c.Pause(by, body.reason)
 
 
 def _not_again(call: Call[Any]) -> Callable[[str | None], Awaitable[Response]]:
@@ -122,8 +116,7 @@ async def _found(here: ScopedState, body: BulkBody) -> tuple[Sequence[str], str 
         chosen = to_retry(chosen, body.again)
     is_ordered = body.action in ORDERED
     if body.limit is None:
-        found = runs_of(here.engine, chosen)
-        return await oldest_first(found) if is_ordered else [run.id async for run in found], None
+        return await ids_in_order(runs_of(here.engine, chosen), _command_of(body, here.who.name)), None
     page = await here.engine.list_runs(replace(chosen, oldest_first=is_ordered), body.limit, body.cursor)
     ids = families_in_order((run.id, run.parent_id) for run in page) if is_ordered else [run.id for run in page]
     return ids, page.next_cursor
@@ -144,19 +137,15 @@ async def _check_same(here: ScopedState) -> None:
         raise e.DuplicateRequestError(key, "was already used for another request")
 
 
-async def steer(here: ScopedState, body: BulkBody, run_id: str) -> BulkResult:
-    """Do to one run what a body says. A refusal is a result too."""
-    message: str | None = None
+async def _done_before(here: ScopedState, body: BulkBody, run_id: str) -> BulkResult:
+    """Return the result for a run that an earlier request with the same Idempotency-Key has changed."""
     try:
         execution = await here.client.get(run_id)
-        try:
-            message = await steer_run(execution, body, here.who.name)
-        except e.DuplicateRequestError:
-            await _check_same(here)
-            await check_steered(execution, body)
+        await _check_same(here)
+        await check_steered(execution, body)
     except e.OSProtocolError as error:
-        return BulkResult(run_id=run_id, ok=False, code=error.code, message=str(error))
-    return BulkResult(run_id=run_id, ok=True, status=execution.status, message=message)
+        return rejected(run_id, error)
+    return BulkResult(run_id=run_id, ok=True, status=execution.status)
 
 
 @router.post("/requests/bulk", responses=responses_of(BulkVoteResults, *WRITE_ERRORS))

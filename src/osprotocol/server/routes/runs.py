@@ -19,7 +19,7 @@ from osprotocol._text.dates import compact_date
 from osprotocol.client import filter_of
 from osprotocol.engine import Filter, Update
 from osprotocol.execution import Execution
-from osprotocol.protocol.events import CANCELLING, LogLine, Page, StepRecord
+from osprotocol.protocol.events import LogLine, Page, StepRecord
 from osprotocol.protocol.http import (
     BulkBody,
     CancelBody,
@@ -256,21 +256,6 @@ _STEERING = (*WRITE_ERRORS, *RUN_LOOKUP_ERRORS, e.InvalidTransitionError)
 Reason = Annotated[Call[ReasonBody], json_body(ReasonBody, optional=True)]
 
 
-async def steer_run(execution: Execution[Any], body: BulkBody, by: str) -> str | None:
-    """Steer a run as a body says; gives what is not over yet, or was made."""
-    match body.action:
-        case "cancel":
-            outcome = await execution.cancel(body.reason, by=by, graceful=body.graceful)
-            return CANCELLING if outcome == "cancelling" else None
-        case "pause":
-            await execution.pause(body.reason, by=by)
-        case "resume":
-            await execution.resume(by=by)
-        case "retry":
-            return f"retried as run {(await execution.retry(again=body.again)).id}"
-    return None
-
-
 async def check_steered(execution: Execution[Any], body: BulkBody) -> None:
     """Tell of what was accepted some time ago whether it was refused later.
 
@@ -286,7 +271,12 @@ async def _steered(here: ScopedState, call: Call[Any], run_id: str, body: BulkBo
     execution = await here.client.get(run_id)
 
     async def steer() -> Response:
-        await steer_run(execution, body, here.who.name)
+        if body.action == "cancel":
+            await execution.cancel(body.reason, by=here.who.name, graceful=body.graceful)
+        elif body.action == "pause":
+            await execution.pause(body.reason, by=here.who.name)
+        else:
+            await execution.resume(by=here.who.name)
         return await _now(here, execution.id)
 
     async def again(_: str | None) -> Response:

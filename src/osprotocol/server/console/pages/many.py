@@ -17,17 +17,18 @@ from starlette.datastructures import FormData, QueryParams
 from osprotocol import _limits
 from osprotocol._client.bulk import ORDERED, families_in_order
 from osprotocol.engine import Filter, to_retry
-from osprotocol.errors import InvalidOptionError, OSProtocolError
-from osprotocol.protocol.events import BulkResult
+from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.http import BulkBody
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.snapshot import RunSnapshot
+from osprotocol.server.auth.authenticator import acting_as
 from osprotocol.server.auth.permissions import Permission, Principal, allow
+from osprotocol.server.auth.scoped_engine import ScopedEngine
 from osprotocol.server.console.actions import ACTIONS, Action, available_actions, rejection_text, result_word
 from osprotocol.server.console.rendering import now, render
 from osprotocol.server.console.routing import page_router
 from osprotocol.server.console.selection import FIELDS, selected, settled, written
-from osprotocol.server.routes.operations import each, each_named, steer
+from osprotocol.server.routes.operations import steer_named
 from osprotocol.server.state import Here, ScopedState
 
 router = page_router()
@@ -96,7 +97,7 @@ def _order(form: FormData, moment: datetime) -> Order:
 async def steer_many(request: Request, here: Here, who: Annotated[Principal, allow(Permission.STEER)]) -> HTMLResponse:
     """Do one thing to each marked run, or to each that matches a filter. What cannot be taken back is shown first."""
     form = await request.form(max_files=0, max_fields=2 * _limits.PAGE_SIZE + 20)
-    order = _order(form, now(request))
+    order, engine = _order(form, now(request)), ScopedEngine(here.unscoped.engine, who)
     marked, repeated, following = _ids(form, "run"), _ids(form, "again"), None
     if order.matching:
         chosen = _applicable(selected(QueryParams(order.matching), now(request)), order.action)
@@ -108,23 +109,18 @@ async def steer_many(request: Request, here: Here, who: Annotated[Principal, all
         runs, following = await _portion(here, chosen, order.action, str(form.get("cursor", "")) or None)
         marked = families_in_order((run.id, run.parent_id) for run in runs)
     elif not form.get("confirmed"):
-        named = [await _found(here, run_id) for run_id in marked]
-        able = [run for run in named if run is not None and order.action in available_actions(run)]
+        able = [run for run in (await engine.snapshots(marked)).values() if order.action in available_actions(run)]
         known = [run for run in able if order.action == "retry" and run.successor is not None]
         if able and (order.action == "cancel" or known or (order.action == "retry" and len(able) > 1)):
             fresh = [run for run in able if run not in known]
             found, left = Found(fresh, len(fresh)), len(marked) - len(able)
             return await render(request, "runs_sure.html", order=order, found=found, known=known, left=left)
 
-    async def act(run_id: str) -> BulkResult:
-        body = BulkBody(action=order.action, reason=order.reason or None, again=run_id in repeated)
-        return await steer(here, body, run_id)
-
-    if order.matching and order.action in ORDERED:
-        told = await each([*marked, *repeated], who, act, at_once=1)
-    else:
-        told = await each_named(here, order.action, [*marked, *repeated], who, act)
-    results = [(one, await _found(here, one.run_id)) for one in sorted(told, key=lambda one: one.ok)]
+    body = BulkBody(action=order.action, reason=order.reason or None)
+    with acting_as(who):
+        told = await steer_named(here, body, [*marked, *repeated], again=repeated)
+    run_by_id = await engine.snapshots([one.run_id for one in told])
+    results = [(one, run_by_id.get(one.run_id)) for one in sorted(told, key=lambda one: one.ok)]
     words = order.so_far + Counter(
         result_word(order.action, run) if one.ok and run else "refused" for one, run in reversed(results)
     )
@@ -167,10 +163,3 @@ async def _count(here: ScopedState, chosen: Filter, action: Action) -> Found:
 
 def _ids(form: FormData, name: str) -> list[str]:
     return list(dict.fromkeys(str(run_id) for run_id in form.getlist(name)))[: _limits.PAGE_SIZE]
-
-
-async def _found(here: ScopedState, run_id: str) -> RunSnapshot | None:
-    try:
-        return (await here.engine.get(run_id)).read()
-    except OSProtocolError:
-        return None

@@ -1,0 +1,147 @@
+"""Cancels, pauses, resumes or retries many runs in order, with one commit and a few reads for each batch."""
+
+from __future__ import annotations
+
+import asyncio
+from bisect import bisect_right
+from collections.abc import AsyncIterator, Callable, Sequence
+from dataclasses import replace
+from functools import partial
+from itertools import accumulate
+from typing import NamedTuple
+
+from osprotocol import _limits
+from osprotocol._client.bulk import PAUSING, families_in_order, rejected
+from osprotocol._client.verdict import Verdict
+from osprotocol._engine.change_router import ChangeRouter
+from osprotocol._engine.runs import retry_fork
+from osprotocol._engine.views.lookup import Find, find_each
+from osprotocol._lifecycle import commands as c
+from osprotocol._lifecycle.state import RunState
+from osprotocol._lifecycle.votes import check_person
+from osprotocol._store.queries import ALL_ROWS
+from osprotocol._store.reader_pool import ReaderPool
+from osprotocol._store.transaction import REPLY_KEPT_US, Transaction
+from osprotocol._store.writer import Writer
+from osprotocol.engine import Acting, acting
+from osprotocol.errors import CorruptDatabaseError, OSProtocolError, RunNotFoundError
+from osprotocol.protocol.events import CANCELLING, BulkResult
+
+_EVENTS_AT_ONCE = 10_000
+"""How many events the retries of one commit may copy."""
+
+
+class _Member(NamedTuple):
+    """A run as it was found, under the `name` that the caller gave."""
+
+    name: str
+    run: RunState
+    who: Acting | None
+
+
+class BulkAction:
+    """One command for many runs. Each run is an operation of its own, so its rejection affects no other."""
+
+    def __init__(self, writer: Writer, router: ChangeRouter, command: c.Steering, new_id: Callable[[], str]) -> None:
+        self._writer, self._router, self._command, self._new_id = writer, router, command, new_id
+        self._batch: list[_Member] = []
+        self._size = _limits.PAGE_SIZE
+        self._transaction: Transaction | None = None
+        self._reached = -1
+
+    async def results(self, readers: ReaderPool, names: Sequence[str], find: Find) -> AsyncIterator[BulkResult]:
+        """Act on the runs, and yield each result once it is durable."""
+        left, who = list[_Member](), acting.get()
+        for at in range(0, len(names), _limits.PAGE_SIZE):
+            page = await readers.read(partial(find_each, names=names[at : at + _limits.PAGE_SIZE], find=find))
+            for name, found in page.items():
+                if isinstance(found, OSProtocolError):
+                    yield rejected(name, found)
+                else:
+                    own = replace(who, reply_key=f"{who.reply_key}\n{name}") if who and who.reply_key else who
+                    left.append(_Member(name, found, own))
+        if isinstance(self._command, c.Resume | c.RetryRun):
+            left.sort(key=lambda one: one.run.key)
+        if isinstance(self._command, c.Resume):
+            ids = families_in_order((one.run.id, one.run.parent_id) for one in left)
+            place_by_id = {run_id: place for place, run_id in enumerate(ids)}
+            left.sort(key=lambda one: place_by_id[one.run.id])
+        while left:
+            self._batch, self._reached = left[: self._size], -1
+            if isinstance(self._command, c.RetryRun):
+                lengths = list(accumulate(one.run.length for one in self._batch))
+                del self._batch[bisect_right(lengths, _EVENTS_AT_ONCE, lo=1) :]
+            results = await asyncio.gather(*map(self._result_of, range(len(self._batch))))
+            left[: len(results)] = [one for one, result in zip(self._batch, results, strict=True) if result is None]
+            self._size = min(2 * self._size, _limits.PAGE_SIZE)
+            for result in filter(None, results):
+                yield result
+
+    async def _result_of(self, number: int) -> BulkResult | None:
+        """Act on one run of the batch. Return None if it has to wait for the next batch."""
+        name, run, _ = self._batch[number]
+        command, verdict, message = self._command, Verdict(), None
+        new_id = self._new_id() if isinstance(command, c.RetryRun) else ""
+
+        def watch(state: object) -> None:
+            if isinstance(state, RunState) and state.cancel == "asked":
+                self._router.watch(run.key, verdict.on_update)
+
+        try:
+            state = await self._writer.execute(partial(self._apply, number, new_id), force_sync=True, at_once=watch)
+            if not isinstance(state, RunState):
+                return state
+            status = state.status
+            if isinstance(command, c.Cancel):
+                if state.cancel == "asked":
+                    status = await verdict.wait() or status
+                message = None if status.is_final else CANCELLING
+        except OSProtocolError as error:
+            return rejected(name, error)
+        if isinstance(command, c.RetryRun):
+            message = f"retried as run {new_id}"
+        elif isinstance(command, c.Pause) and state.pause_settled_at is None:
+            message = PAUSING
+        return BulkResult(run_id=name, ok=True, status=status, message=message)
+
+    def _apply(self, number: int, new_id: str, transaction: Transaction) -> RunState | BulkResult | None:
+        if transaction is not self._transaction:
+            if number <= self._reached:  # after a conflict: a large batch could lose to busy workers every time
+                self._size = max(1, min(self._size, len(self._batch)) // 4)
+            self._transaction = transaction
+            self._reached = number
+            self._prefetch(transaction, self._batch[number : self._size])
+        if number >= self._size:
+            return None
+        try:
+            return self._decide(transaction, self._batch[number], new_id)
+        except CorruptDatabaseError as damage:  # raising it would fail the whole batch
+            transaction.drop()
+            return rejected(self._batch[number].name, damage)
+
+    def _decide(self, transaction: Transaction, member: _Member, new_id: str) -> RunState:
+        (name, run, who), command = member, self._command
+        if (state := transaction.state_if_any(run.key)) is None or state.id != run.id:
+            raise RunNotFoundError(name)
+        if not isinstance(command, c.RetryRun):
+            return transaction.apply(run.key, command, who=who).state
+        new = retry_fork.NewRun(new_id, "retry", None, command.again or name in command.again_for, command.by, who)
+        check_person(new.by)
+        retry_fork.retry_or_fork(transaction, run.key, new)
+        return state
+
+    def _prefetch(self, transaction: Transaction, members: Sequence[_Member]) -> None:
+        runs, since = [one.run for one in members], transaction.now - REPLY_KEPT_US
+        keys = [(run.key,) for run in runs]
+        transaction.prefetch("find_reply", ((who.reply_key, since) for _, _, who in members if who and who.reply_key))
+        transaction.preload(key for run in runs for key in (run.key, run.parent) if key is not None)
+        if isinstance(self._command, c.RetryRun):
+            transaction.prefetch("events_of_run", ((run.key, run.chapter - 1, ALL_ROWS) for run in runs))
+            transaction.prefetch("taken_by", keys)
+            transaction.prefetch("requests_of_run", keys)
+            if len(runs) < len(family := transaction.prefetch("family", keys)) <= _EVENTS_AT_ONCE:
+                transaction.preload(key for key, _, _ in family)
+                transaction.prefetch("load_run_by_id", ((run_id,) for _, run_id, _ in family))
+        else:
+            while keys := transaction.prefetch("children", keys):
+                transaction.preload(key for (key,) in keys)
