@@ -5,29 +5,40 @@ from __future__ import annotations
 import asyncio
 import logging
 import threading
+from collections import deque
 from collections.abc import Callable
-from concurrent.futures import Executor, Future
+from concurrent.futures import Executor
+from contextlib import suppress
+from contextvars import Context
 from functools import partial
-from queue import SimpleQueue
+from queue import Empty, SimpleQueue
 from typing import Any, ParamSpec, TypeAlias, TypeVar
 
 from osprotocol import _limits
+from osprotocol._clock import monotonic_s
 from osprotocol._runtime.core.slots import Slots
 from osprotocol._runtime.django_connections import step_threads
 
 P = ParamSpec("P")
 T = TypeVar("T")
-_Job: TypeAlias = tuple[Future[Any], Callable[[], Any]]
+_Job: TypeAlias = tuple[asyncio.Future[Any], Callable[[], Any]]
+_Outcome: TypeAlias = tuple[asyncio.Future[Any], Any, BaseException | None]
 
+_QUICK_S, _PATIENCE_S = 0.000_2, 0.001
 _REPORT_AFTER_S = 1.0
 """A step that checks `current_step().cancelled` has usually ended by then."""
 _log = logging.getLogger("osprotocol")
 
 
 class StepThreads(Executor):
-    """Starts each call at once, in an idle thread or a new one. Python does not wait for these threads at exit.
+    """Starts each call without waiting for another, in an idle thread or a new one.
 
-    `ThreadPoolExecutor` cannot do this: a hung call would keep one of its threads, and the process, for ever.
+    Python does not wait for these threads at exit. In a `ThreadPoolExecutor`, a hung call would keep one of its
+    threads, and the process, for ever.
+
+    Only one thread is being woken at a time, and it wakes the next before it calls its function. While calls are
+    quick, that one only watches the queue shrink. So one thread does a burst of them, and the loop gets their results
+    together: threads that take turns with the GIL on several cores would cost more than the calls.
 
     Args:
         concurrency: of the worker. As many steps execute at once and idle threads are kept, or fewer with Django.
@@ -45,57 +56,107 @@ class StepThreads(Executor):
         self.abandoned: dict[asyncio.Future[Any], str] = {}
         self.is_exhausted = False
         self._size = size
+        self._loop = asyncio.get_running_loop()
         self._on_recovered = on_recovered
         self._reported: set[str] = set()
         self._lock = threading.Lock()
-        self._idle: list[SimpleQueue[_Job | None]] = []
+        self._jobs: deque[_Job] = deque()
+        self._outcomes: deque[_Outcome] = deque()
+        self._idle: list[SimpleQueue[bool]] = []
+        self._is_waking = self._is_settling = self._are_quick = False
         self._threads: set[threading.Thread] = set()
 
-    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
-        """Call a function in a thread."""
-        future: Future[T] = Future()
-        with self._lock:
-            jobs = self._idle.pop() if self._idle else None
-        if jobs is None:
-            jobs = SimpleQueue()
-            thread = threading.Thread(target=self._work, args=(jobs,), name="osprotocol-step", daemon=True)
-            thread.start()
-            # New threads inherit this flag, and Python must wait for those that a step starts, as it does elsewhere.
-            thread._daemonic = False  # type: ignore[attr-defined]
-            self._threads.add(thread)
-        jobs.put((future, partial(fn, *args, **kwargs)))
+    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Any:
+        """Call a function in a thread. Returns a future of the loop, which `run_in_executor` passes on."""
+        future = self._loop.create_future()
+        self._jobs.append((future, partial(fn, *args, **kwargs)))
+        self._wake_one()
         return future
 
-    def _work(self, jobs: SimpleQueue[_Job | None]) -> None:
-        while self._do(jobs):
-            pass
-        self._threads.discard(threading.current_thread())
-
-    def _do(self, jobs: SimpleQueue[_Job | None]) -> bool:
-        """Wait for a job and run it. Return whether the thread is kept."""
-        job = jobs.get()
-        if job is None:
-            return False
-        future, function = job
-        future.set_running_or_notify_cancel()
+    def _wake_one(self, is_patient: bool = False) -> None:
+        with self._lock:
+            if self._is_waking or not self._jobs:
+                return
+            self._is_waking = True
+            if self._idle:
+                self._idle.pop().put(is_patient)
+                return
+        thread = threading.Thread(target=self._work, args=(is_patient,), name="osprotocol-step", daemon=True)
         try:
-            settle = partial(future.set_result, function())
+            thread.start()
+        except RuntimeError as error:  # the system allows no more threads
+            with self._lock:
+                self._is_waking = False
+                while self._jobs:
+                    self._outcomes.append((self._jobs.popleft()[0], None, error))
+            self._wake_loop()
+        else:
+            self._threads.add(thread)
+
+    def _work(self, is_patient: bool) -> None:
+        # New threads inherit this flag, and Python must wait for those that a step starts, as it does elsewhere.
+        thread = threading.current_thread()
+        thread._daemonic = False  # type: ignore[attr-defined]
+        wakeup: SimpleQueue[bool] = SimpleQueue()
+        while True:
+            while is_patient and self._jobs:
+                waiting = len(self._jobs)
+                with suppress(Empty):
+                    wakeup.get(timeout=_PATIENCE_S)
+                is_patient = self._are_quick = waiting - len(self._jobs) >= _PATIENCE_S / _QUICK_S
+            self._is_waking = False
+            self._wake_loop()
+            if not self._do_all(wakeup):
+                break
+            is_patient = wakeup.get()
+        self._threads.discard(thread)
+
+    def _do_all(self, wakeup: SimpleQueue[bool]) -> bool:
+        """Run jobs until there are none. Return whether the thread is kept."""
+        while True:
+            with self._lock:
+                job = self._jobs.popleft() if self._jobs else None
+                stays = job is None and len(self._idle) < self._size
+                if stays:  # idle first, so that the next step of the run gets this thread
+                    self._idle.append(wakeup)
+            self._wake_one(self._are_quick)
+            if job is None or not self._is_waking:  # or the next thread does
+                self._wake_loop()
+            if job is None:
+                return stays
+            self._call(*job)
+
+    def _call(self, future: asyncio.Future[Any], function: Callable[[], Any]) -> None:
+        began_s = monotonic_s()
+        try:
+            self._outcomes.append((future, function(), None))
         except BaseException as error:  # noqa: BLE001 - the future passes it to the caller
-            settle = partial(future.set_exception, error)
-        with self._lock:  # idle first, so that the next step of the run gets this thread
-            stays = len(self._idle) < self._size
-            if stays:
-                self._idle.append(jobs)
-        if not future.cancelled():
-            settle()
-        return stays
+            self._outcomes.append((future, None, error))
+        self._are_quick = monotonic_s() - began_s < _QUICK_S
+
+    def _wake_loop(self) -> None:
+        if self._outcomes and not self._is_settling:
+            self._is_settling = True
+            with suppress(RuntimeError):  # the loop is closed
+                self._loop.call_soon_threadsafe(self._settle, context=Context())
+
+    def _settle(self) -> None:
+        self._is_settling = False
+        while self._outcomes:
+            future, value, error = self._outcomes.popleft()
+            if future.cancelled():
+                continue
+            if error is None:
+                future.set_result(value)
+            else:
+                future.set_exception(error)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        """End the idle threads now, and the others after their call. Nothing is queued, so nothing is cancelled."""
+        """End the idle threads now, and the others after their call. No call is cancelled."""
         with self._lock:
             idle, self._idle, self._size = self._idle, [], 0
-        for jobs in idle:
-            jobs.put(None)
+        for wakeup in idle:
+            wakeup.put(False)
         for thread in list(self._threads) if wait else ():
             thread.join()
 
