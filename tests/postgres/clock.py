@@ -43,6 +43,9 @@ class SharedClock(VirtualClock):
     async def _hear_all(self) -> None:
         """Let each engine ring, and wait until the others have heard that, and so all that it rang before."""
         engines = [engine for engine in self.engines if not engine._closed]
+        for engine in engines if len(engines) > 1 else ():
+            engine.store._listener._is_needed = lambda: True
+            engine.store.follow()
         for engine in engines:
             heard = {other: other.store.external_commits for other in engines if other is not engine}
             if heard:
@@ -58,5 +61,5 @@ def _has_heard(engine: Any, count: int) -> bool:
     store = engine.store
     return bool(
         store.external_commits > count
-        and (engine.router._external_commits == store.external_commits or not engine.router._is_interested())
+        and (engine.router._external_commits == store.external_commits or not engine.router.is_interested())
     )

@@ -22,10 +22,16 @@ def stores(url: str, count: int) -> Iterator[list[Store]]:
     try:
         for _ in range(count):
             opened.append(Store(read_address(url), SystemClock(), "off"))
+            opened[-1].follow()
         yield opened
     finally:
         for store in opened:
             store.close()
+
+
+def writer_of(store: Store) -> Any:
+    """The connection of its next commit."""
+    return store._writers._idle[-1][0]
 
 
 def commit(store: Store, *runs: Callable[[Transaction], Any]) -> CommitBatch:

@@ -81,16 +81,15 @@ def test_a_commit_that_somebody_changed_after_is_not_done_again(server: Server) 
         url = f"postgresql://osp@127.0.0.1:{proxy.port}/postgres?schema={schema}&listen={server.url}"
         ours = Store(read_address(url), SystemClock(), "off")
         theirs = Store(read_address(f"{server.url}?schema={schema}"), SystemClock(), "off")
-        connected = ours._connected
+        connected = ours._writers._connect
         try:
             key = start(ours, "known")
 
             def after_the_other() -> Any:
-                if ours._writer is not None and ours._writer.is_lost:
-                    commit(theirs, lambda transaction: transaction.apply(key, c.Cancel("ann", None, graceful=False)))
+                commit(theirs, lambda transaction: transaction.apply(key, c.Cancel("ann", None, graceful=False)))
                 return connected()
 
-            ours._connected = after_the_other  # type: ignore[method-assign]
+            ours._writers._connect = after_the_other
             operation, _ = commit(ours, noting(key), losing(proxy, "answer")).operations
             assert operation.error is None
             types = [row[4] for row in ours.here.rows("events_of_run", (key, 0, 100))]

@@ -26,6 +26,7 @@ from tests.postgres.conftest import BINARIES
 from tests.postgres.harness import new_schema
 from tests.postgres.pooler import PGBOUNCER, Pooler
 from tests.postgres.server import Server
+from tests.postgres.stores import writer_of
 from tests.processes.waiting import until
 from tests.services.opening import services_of
 
@@ -229,7 +230,7 @@ async def test_only_a_call_that_writes_nothing_pays_for_a_standby(
     ) as client:
         for _ in range(2):
             await client.start(ship.with_options(key=key))
-        assert engine_of(client).store._writer not in waits
+        assert writer_of(engine_of(client).store) not in waits
 
 
 def test_the_doctor_reports_commits_that_do_not_wait(pair: Pair) -> None:

@@ -22,7 +22,7 @@ from osprotocol._store.queries import ALL_ROWS
 from tests.engine.worker.test_fair_share import BATCHES, check_shares, children
 from tests.lifecycle.situations import start_command
 from tests.postgres.harness import empty_databases
-from tests.postgres.stores import commit, noting, start, stores
+from tests.postgres.stores import commit, noting, start, stores, writer_of
 from tests.processes.waiting import until
 
 pytestmark = pytest.mark.postgres
@@ -101,7 +101,7 @@ async def test_an_idle_worker_has_two_connections_and_sends_under_two_statements
         store, membership = engine.store, engine._membership
         await engine.writer.drain()
         membership.stop_checks()
-        store.beat(store._writer)
+        store.beat(writer_of(store))
         await membership._check_once()
         await until(lambda: engine.writer.is_idle and not engine.worker.tasks.pending and not store.watermark.is_behind)
 
@@ -109,9 +109,9 @@ async def test_an_idle_worker_has_two_connections_and_sends_under_two_statements
             return sum(map(len, trips.pop("idle", [])))
 
         statements()
-        store.beat(store._writer)
+        store.beat(writer_of(store))
         per_beat = statements()
-        store.read_changes(store._writer, None)
+        store.read_changes(writer_of(store), None)
         await membership._check_once()
         await engine.writer.drain()
         per_check = statements()
@@ -169,15 +169,15 @@ def test_a_claim_reads_as_many_rows_of_a_long_backlog_as_of_a_short_one(url):
 def test_a_search_locks_only_the_oldest_runs_that_it_returns(url):
     with stores(url, 2) as [first, second]:
         keys = [key for number, key in enumerate(waiting(first, 9)) if number % 3 < 2]
-        assert search(first._writer, 3) == (keys[:3], True)
-        assert search(second._writer, ALL_ROWS - 1)[0] == keys[3:]
+        assert search(writer_of(first), 3) == (keys[:3], True)
+        assert search(writer_of(second), ALL_ROWS - 1)[0] == keys[3:]
 
 
 def test_a_search_goes_on_to_other_workflows_if_the_oldest_runs_are_locked(url):
     with stores(url, 2) as [frozen, other]:
         oldest, newer = waiting(frozen, 2, ["a"]), waiting(frozen, 1, ["b"])
-        assert search(frozen._writer, 2)[0] == oldest
-        assert search(other._writer, 1)[0] == newer
+        assert search(writer_of(frozen), 2)[0] == oldest
+        assert search(writer_of(other), 1)[0] == newer
 
 
 @pytest.mark.usefixtures("only_when_told")

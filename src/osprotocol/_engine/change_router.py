@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from osprotocol._engine.listeners import Listeners
 from osprotocol._engine.views.snapshots import StoredUpdate
@@ -12,14 +12,15 @@ from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.change_feed import ChangeFeed
-from osprotocol._store.interface import Reader, Store, WriteWatcher
+from osprotocol._store.interface import Interest, Reader, Store, WriteWatcher
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change
 from osprotocol._store.writer import Writer
 from osprotocol.engine import Listener
+from osprotocol.workflow import known_workflows
 
 
-class ChangeRouter:
+class ChangeRouter(Interest):
     """Routes the changes of this process and, while anything here depends on them, those of other processes.
 
     Args:
@@ -43,6 +44,7 @@ class ChangeRouter:
         watch: WriteWatcher | None,
         on_deleted: Callable[[], None],
     ) -> None:
+        super().__init__()
         self._store = store
         self._readers = readers
         self._worker = worker
@@ -54,17 +56,27 @@ class ChangeRouter:
         self._is_reloading = False
         self.listeners = Listeners()
         self.membership: Membership | None = None
-        self.feed = ChangeFeed(store, self._is_interested, lambda: writer.is_settled, self.distribute, watch)
+        self.feed = ChangeFeed(store, self.is_interested, lambda: writer.is_settled, self.distribute, watch)
 
-    def _is_interested(self) -> bool:
+    def is_interested(self) -> bool:
         if self.membership is not None:
             return True
         return bool(self.listeners) or bool(self._subscribers) or self._worker.callbacks.has_runs_with_functions
+
+    def is_waiting(self) -> bool:
+        if self.membership is not None or self._subscribers or self._worker.callbacks.has_runs_with_functions:
+            return True
+        return self.listeners.has_unfinished()
+
+    def workflows(self) -> Iterable[str]:
+        return (name for name, one in known_workflows().copy().items() if self._worker.serves(one))
 
     def watch(self, key: int, listener: Listener | None) -> None:
         """Call a listener with each update of a run, and start following other processes' commits."""
         if listener is not None:
             self.listeners.add(key, listener)
+        if not self._store.is_local and key not in self._store.owned:
+            self.newly_watched.add(key)
         self.feed.ensure()
 
     def subscribe(self, event: asyncio.Event) -> Callable[[], None]:
@@ -78,9 +90,9 @@ class ChangeRouter:
         for event in self._subscribers:
             event.set()
 
-    def watched_among(self, runs: set[int]) -> set[int]:
-        """Return those of some runs whose changes by other processes matter here. Called from any thread."""
-        if self._worker.callbacks.may_call:
+    def watched_among(self, runs: set[int], is_served: bool = True) -> set[int]:
+        callbacks = self._worker.callbacks
+        if callbacks.may_call if is_served else callbacks.has_runs_with_functions:
             return runs
         attempts, left, warm = self._worker.attempts, self._worker.left, self._worker.warm.copies
         return {key for key in runs if key in self.listeners or key in attempts or key in left or key in warm}
@@ -106,16 +118,19 @@ class ChangeRouter:
         for key, change in changes.items():
             if change.state.due_at is not None and self._worker.accepts:
                 self._timers.note(change.state.due_at)
-            if key in self.listeners:
-                self._tell(key, change)
+            if key in self._outdated:
+                self._rewind(key, change)
+            elif key in self.listeners:
+                update = StoredUpdate(self._store.here, change.state, change.events)
+                self.listeners.tell(key, update, has_ended=change.state.ended_at is not None)
         self.wake_subscribers()
         self._worker.callbacks.on_changes(changes)
 
-    def _tell(self, key: int, change: Change) -> None:
+    def _rewind(self, key: int, change: Change) -> None:
         update = StoredUpdate(self._store.here, change.state, change.events)
-        update.may_rewind = key in self._outdated
+        update.may_rewind = True
         self._outdated.discard(key)
-        self.listeners.tell(key, update)
+        self.listeners.tell(key, update, has_ended=change.state.ended_at is not None)
 
     def _on_failover(self) -> None:
         """Distrust what this process knows of runs: the new server may lack their last events."""
@@ -140,7 +155,7 @@ class ChangeRouter:
                     self._outdated.discard(key)
                     self.listeners.end(key)
                 else:
-                    self._tell(key, Change(state, []))
+                    self._rewind(key, Change(state, []))
 
         self._readers.read_later(load, tell)
 

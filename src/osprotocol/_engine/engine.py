@@ -178,7 +178,7 @@ class EmbeddedEngine:
             watch=self._backend.watch_file(Path(f"{path}-wal")),
             on_deleted=self._key_by_id.clear,
         )
-        self.store.watched_among = self.router.watched_among
+        self.store.interest = self.router
         self.database = Database(
             self.store,
             self.readers,
@@ -204,6 +204,7 @@ class EmbeddedEngine:
                 self.store, self.writer, self.worker, self.clock, self.ids, self._on_membership_check
             )
             self.router.membership = self._membership
+            self.store.follow()
             # Also after a rejoin or with new workflows: no notification covers what came due or was parked meanwhile.
             self.worker.on_joined = self.timers.sweep
             await self._membership.join()
@@ -238,6 +239,8 @@ class EmbeddedEngine:
         return self._cache_key(await self.readers.read_small(lambda reader: find_run(reader, run_id)))
 
     def _cache_key(self, state: RunState) -> RunState:
+        if state.idempotency_key is not None and not self.store.is_local:
+            return state  # its id can recur after a prune, which a resting store does not notice
         self._key_by_id[state.id] = state.key
         if len(self._key_by_id) > _CACHED_KEYS:
             del self._key_by_id[next(iter(self._key_by_id))]
@@ -464,14 +467,15 @@ class EmbeddedEngine:
         if listener is None:
             return await self.readers.read_small(partial(self._read_update, run_id))
         # Add the listener before the read, so that it misses nothing in between.
-        stop, is_final = self.router.listeners.add(await self._key_of(run_id), listener), True
+        key = await self._key_of(run_id)
+        stop, is_final = self.router.listeners.add(key, listener), True
         try:
             update = await self.readers.read_small(partial(self._read_update, run_id))
             is_final = update.status.is_final
         finally:
             if is_final:
                 stop()
-        self.router.feed.ensure()
+        self.router.watch(key, None)
         return update
 
     def _read_update(self, run_id: str, reader: Reader) -> Update:
@@ -661,6 +665,7 @@ class EmbeddedEngine:
         rows = await self.readers.read_small(
             lambda reader: reader.rows_for_display("all_workers", (_limits.PAGE_SIZE,))
         )
+        self.store.follow()  # only a process that observes heartbeats sees that one has stopped
         return [worker_info(row, self.clock.now(), self.store.liveness.is_alive) for row in rows]
 
     async def evict(self, worker_id: str) -> int:

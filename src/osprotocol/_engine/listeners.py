@@ -13,9 +13,10 @@ from osprotocol.engine import Listener, Update
 class _Watching(weakref.ref[Any]):
     """A listener. It does not keep the object alive whose method it is."""
 
-    __slots__ = ("by_run", "function", "key")
+    __slots__ = ("by_run", "function", "has_ended", "key")
     by_run: dict[int, list[_Watching]]
     function: Callable[[Any, Update | None], None]
+    has_ended: bool
     key: int
 
     def stop(self) -> None:
@@ -47,17 +48,23 @@ class Listeners:
     def __contains__(self, key: int) -> bool:
         return key in self._by_run
 
+    def has_unfinished(self) -> bool:
+        """Return whether one of the runs has not ended. Safe from any thread."""
+        return not all(one.has_ended for known in reversed([*self._by_run.values()]) for one in known)
+
     def add(self, key: int, listener: Listener) -> Callable[[], None]:
         """Call a bound method with each update of a run, as long as its object lives; gives what ends it."""
         method: Any = listener
         watching = _Watching(method.__self__, _Watching.stop)
         watching.by_run, watching.key, watching.function = self._by_run, key, method.__func__
+        watching.has_ended = False
         self._by_run.setdefault(key, []).append(watching)
         return watching.stop
 
-    def tell(self, key: int, update: Update | None) -> None:
+    def tell(self, key: int, update: Update | None, *, has_ended: bool = False) -> None:
         """Something happened to the run; None is the last that is heard of it."""
         for watching in list(self._by_run.get(key, ())):
+            watching.has_ended = has_ended
             try:
                 if (watcher := watching()) is not None:
                     watching.function(watcher, update)

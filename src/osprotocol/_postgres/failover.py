@@ -73,7 +73,8 @@ class Failover:
         return connection
 
     def _check_current(self, connection: Connection) -> bool:
-        if not self._is_behind(connection):
+        # On the same server, the event was pruned while this process did not listen.
+        if connection.server == self._server or not self._is_behind(connection):
             self._behind_since = inf
             return True
         self._behind_since = min(self._behind_since, monotonic_s())

@@ -2,7 +2,8 @@
 
 A notification is never part of a commit: that would make the server sync commits one at a time. It is only a wakeup.
 The changes themselves are read from the journal, after the last known event numbers. Where notifications cannot be
-received, as behind a pooler, the listener polls instead.
+received, as behind a pooler, the listener polls instead. While nothing in the process works or waits, it rests without
+a connection.
 """
 
 from __future__ import annotations
@@ -33,6 +34,9 @@ _CHECK_EVERY_S: Final = 5.0
 _FOLLOW_EVERY_S: Final = 0.005
 """How often the watermark is advanced while an older transaction holds it back; less often the longer that lasts."""
 _AGAIN_S: Final = 0.5
+_LINGER_S: Final = 2.0
+"""How long it keeps listening after it was last needed."""
+_REST_S: Final = 3.0
 
 
 class NotificationListener:
@@ -49,9 +53,12 @@ class NotificationListener:
             last argument says that no notification reaches this process.
         on_beat: sends a heartbeat.
         on_readable: called when the watermark has advanced.
+        on_rest: called regularly while it rests.
+        is_needed: returns whether anything in the process works or waits.
+        own_backends: returns the other server processes whose notifications are this process's own.
 
     Attributes:
-        writer_backend: the server process of the writer's connection, whose notifications are this process's own.
+        is_resting: it notices no commits until `stay_awake` is called.
     """
 
     def __init__(
@@ -66,6 +73,9 @@ class NotificationListener:
         on_changes: Callable[[Connection, NotifyPayload | None, bool], None],
         on_beat: Callable[[Connection], None],
         on_readable: Callable[[], None],
+        on_rest: Callable[[], None],
+        is_needed: Callable[[], bool],
+        own_backends: Callable[[], set[int]],
     ) -> None:
         self._address = address
         self._watermark = watermark
@@ -73,7 +83,11 @@ class NotificationListener:
         self._on_changes = on_changes
         self._on_beat = on_beat
         self._on_readable = on_readable
-        self.writer_backend = 0
+        self._on_rest = on_rest
+        self._is_needed = is_needed
+        self._own_backends = own_backends
+        self.is_resting = True
+        self._awake_until = 0.0
         self._connect = connect
         self._channel = channel
         self._may_listen = may_listen
@@ -92,6 +106,12 @@ class NotificationListener:
         self._thread.start()
 
     # -------------------------------------------------------------- any thread
+
+    def stay_awake(self) -> None:
+        """Listen for a while, and from then on as long as it is needed."""
+        self._awake_until = monotonic_s() + _LINGER_S
+        if self.is_resting:
+            self._wakeup.set()
 
     def send(self, payload: NotifyPayload) -> None:
         """Queue a payload that the writer has not sent itself."""
@@ -145,8 +165,24 @@ class NotificationListener:
         if self._connection is not None:
             self._connection.close()
 
+    def _may_rest(self) -> bool:
+        if monotonic_s() < self._awake_until or self._unsent is not None or self._heartbeat.is_leaving:
+            return False
+        was_resting, self.is_resting = self.is_resting, True  # first, so that a need that arises now wakes it
+        if not was_resting and self._is_needed():
+            self._awake_until = monotonic_s() + _LINGER_S
+        return monotonic_s() >= self._awake_until
+
     def _run_once(self) -> None:
         connection = self._connection
+        self.is_resting = self._may_rest()
+        if self.is_resting:
+            if connection is not None:
+                connection.close()
+            self._gather_until = None
+            if not self._wait((self._wakeup.fileno(),), _REST_S):
+                self._on_rest()
+            return
         if connection is None or connection.is_lost:
             connection = self._open()
         now = monotonic_s()
@@ -189,7 +225,7 @@ class NotificationListener:
 
     def _listen(self, connection: Connection) -> NotifyPayload | None:
         """Return the merged notifications of other processes since the last call."""
-        own = connection.backend, self.writer_backend
+        own = {connection.backend, *self._own_backends()}
         received = [text for backend, text in connection.notifications() if backend not in own]
         if not received:
             return None
@@ -233,10 +269,14 @@ class NotificationListener:
             pauses.append(self._followed_at + self._follow_s - now)
         return max(0.0, min(pauses))
 
-    def _wait(self, descriptors: Iterable[int], seconds: float) -> None:
-        if not self._closing:
-            waiting = select.poll()
-            for descriptor in descriptors:
-                waiting.register(descriptor, select.POLLIN)
-            waiting.poll(1_000 * seconds)
-        self._wakeup.drain()
+    def _wait(self, descriptors: Iterable[int], seconds: float) -> bool:
+        """Return whether the wait has ended early."""
+        if self._closing:
+            return True
+        waiting = select.poll()
+        for descriptor in descriptors:
+            waiting.register(descriptor, select.POLLIN)
+        ready = dict(waiting.poll(1_000 * seconds))
+        if self._wakeup.fileno() in ready:
+            self._wakeup.drain()
+        return bool(ready)

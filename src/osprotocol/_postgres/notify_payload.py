@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from functools import lru_cache
+from zlib import crc32
 
 from osprotocol._lifecycle.state import RunState
 from osprotocol._values.json import decode, encode
 
-_RUNS_AT_ONCE = 250
+_ANY_WORKFLOW = -1
+_RUNS_AT_ONCE, _MOST_WORKFLOWS = 230, 50
 """This many fit into the 8000 bytes of a notification."""
 
 
@@ -23,6 +26,7 @@ class NotifyPayload:
         has_deleted: runs were deleted.
         has_workers: workers joined, changed or left.
         is_urgent: a process may wait for it. Otherwise it only reports the progress of a worker's runs, and is batched.
+        workflows: checksums of the names of those runs' workflows.
     """
 
     first_by_run: dict[int, int] = field(default_factory=dict)
@@ -31,11 +35,22 @@ class NotifyPayload:
     has_deleted: bool = False
     has_workers: bool = False
     is_urgent: bool = True
+    workflows: set[int] = field(default_factory=set)
+
+    def concerns(self, names: Iterable[str]) -> bool:
+        """Return whether it may be about one of these workflows."""
+        return _ANY_WORKFLOW in self.workflows or not self.workflows.isdisjoint(map(_checksum, names))
+
+    def note_ready(self, state: RunState) -> None:
+        """Add a run that has not changed, and that a worker may have missed."""
+        self.ready += 1
+        self.workflows.add(_checksum(state.workflow))
 
     def note(self, state: RunState, first: int) -> None:
         """Add a changed run, with the number of its first new event."""
         self.first_by_run[state.key] = min(first, self.first_by_run.get(state.key, first))
         self.ready += state.ready_at is not None
+        self.workflows.add(_checksum(state.workflow))
         self._note_due(state.due_at)
 
     def _note_due(self, at: int | None) -> None:
@@ -47,6 +62,7 @@ class NotifyPayload:
         for run, first in other.first_by_run.items():
             self.first_by_run[run] = min(first, self.first_by_run.get(run, first))
         self.ready += other.ready
+        self.workflows |= other.workflows or {_ANY_WORKFLOW}
         self._note_due(other.due_at)
         self.has_deleted = self.has_deleted or other.has_deleted
         self.has_workers = self.has_workers or other.has_workers
@@ -57,7 +73,11 @@ class NotifyPayload:
         facts = (self.due_at, self.has_deleted, self.has_workers)
         runs = [*self.first_by_run.items()]
         for start in range(0, max(1, len(runs)), _RUNS_AT_ONCE):
-            yield encode([0 if start else self.ready, *facts, runs[start : start + _RUNS_AT_ONCE]])
+            some: list[tuple[int, object]] = [*runs[start : start + _RUNS_AT_ONCE]]
+            if some and 0 < len(self.workflows) <= _MOST_WORKFLOWS:
+                # Earlier releases accept no further field. They make a dict of the runs, which drops this entry.
+                some.insert(0, (some[0][0], [*self.workflows]))
+            yield encode([0 if start else self.ready, *facts, some])
 
 
 def parse_payloads(texts: Iterable[str]) -> NotifyPayload:
@@ -66,5 +86,11 @@ def parse_payloads(texts: Iterable[str]) -> NotifyPayload:
     for text in texts:
         ready, due_at, has_deleted, has_workers, runs = decode(text)
         ready = len(runs) if ready is True else int(ready)  # release 62416b8 sends only whether there are any
-        merged.add(NotifyPayload(dict(runs), ready, due_at, has_deleted, has_workers))
+        workflows = set(runs[0][1]) if runs and isinstance(runs[0][1], list) else set()
+        merged.add(NotifyPayload(dict(runs), ready, due_at, has_deleted, has_workers, workflows=workflows))
     return merged
+
+
+@lru_cache(4_096)
+def _checksum(workflow: str) -> int:
+    return crc32(workflow.encode())

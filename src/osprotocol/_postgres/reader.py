@@ -76,7 +76,8 @@ class PostgresReader(Reader):
         """Return the rows of a named query, or of SQL that a list view built."""
         self._check()
         values = tuple(arguments)
-        with translated(self._shown):
+        with self._in_use, translated(self._shown):
+            self.used_at = monotonic_s()
             try:
                 return self._retry_if_lost(lambda: self._query(query, values))
             except (UnicodeEncodeError, psycopg.DataError):

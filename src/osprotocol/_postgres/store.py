@@ -7,12 +7,12 @@ import threading
 from collections.abc import Callable
 from operator import attrgetter
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import psycopg
 from psycopg import errors
 
-from osprotocol._clock import Clock
+from osprotocol._clock import Clock, monotonic_s
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.policy import Quota
@@ -34,14 +34,17 @@ from osprotocol._postgres.reader import PostgresReader, with_requests
 from osprotocol._postgres.replication import Replication
 from osprotocol._postgres.transaction import OutdatedError, PostgresTransaction, WrongAssumptionError
 from osprotocol._postgres.watermark import Horizon, Watermark
+from osprotocol._postgres.write_connections import WriteConnections
 from osprotocol._store.fork_guard import ForkGuard
-from osprotocol._store.interface import CommitBatch, merge_changes
+from osprotocol._store.interface import CommitBatch, Interest, merge_changes
 from osprotocol._store.transaction import Change, Operation, Transaction, event_of_row
 from osprotocol.errors import EngineClosedError, OSProtocolError, StoreError
 
 _TRIES: Final = 100
 """Each conflict means that another process made progress, so this bound only guards against our own bugs."""
 _MAX_REMEMBERED: Final = 100_000
+_RESTING_BEAT_S: Final = 15.0
+T = TypeVar("T")
 Save = Callable[[Address, Path, int], None]
 _COLLISIONS = (
     OutdatedError,
@@ -60,6 +63,9 @@ class Store:
         clock: for the instant of each commit.
         durability: ``off`` for tests. Anything else means ``full``, because a server may crash while its workers live.
         save: copies the whole schema into a file.
+
+    Attributes:
+        signal_by_run: for threads that wait for a run; set when it may have changed.
     """
 
     path = None
@@ -73,7 +79,8 @@ class Store:
         self.owned: dict[int, RunState] = {}
         self.owner: int | None = None
         self.after: Callable[[Transaction], None] = lambda transaction: None
-        self.watched_among: Callable[[set[int]], set[int]] = lambda runs: runs
+        self.interest = Interest()
+        self.signal_by_run: dict[int, threading.Event] = {}
         self.has_external_commits = True
         self.ready = 0
         self.due_at: int | None = None
@@ -87,26 +94,25 @@ class Store:
         self._process = ForkGuard()
         self._queries = Queries(address.schema)
         self._channel = f"osprotocol {address.schema}"
-        self._closed = False
+        self._closed = self._has_rested = False
         self._seen_event_by_run: dict[int, int] = {}
         self._newest_seen = 0, 0
         self._newest_written = 0, 0, 0
+        self._scanned = self.watermark.horizon
         self._readings: list[PostgresReader] = []
-        self._writer: Connection | None = self._new_connection()
+        first = self._new_connection()
         try:
-            migrate(self._writer, address)
-            self._keys = Keys(self._writer.backend)
-            self.heartbeat.beat(self._writer, clock)  # so a joining worker can claim orphaned runs at once
-            self.watermark.advance(self._writer)
-            horizon = self.watermark.horizon
-            self._scanned = horizon.above(horizon.last)  # changes before LISTEN are scanned from here
+            migrate(first, address)
+            self._keys = Keys(first.backend)
+            self.heartbeat.beat(first, clock)  # so a joining worker can claim orphaned runs at once
+            self._skip_journal(first)
             if address.listen not in ("", "off"):
                 self._new_listener_connection().close()  # report a wrong URL now
         except BaseException:
-            self._writer.close()
+            first.close()
             raise
         self._failover = Failover(self._new_connection, self._is_behind, self._on_new_server)
-        self._failover.watched(self._writer)
+        self._writers = WriteConnections(self._failover.watched(first), self._failover.reconnect)
         self.here = self._new_reader(self._failover.connect)
         self._listener = NotificationListener(
             address,
@@ -118,6 +124,9 @@ class Store:
             on_changes=self.read_changes,
             on_beat=self.beat,
             on_readable=self.wake_readers,
+            on_rest=self._rest,
+            is_needed=lambda: self.interest.is_waiting(),
+            own_backends=self._writers.backends,
         )
 
     def _new_connection(self) -> Connection:
@@ -183,8 +192,7 @@ class Store:
         self._listener.close()
         for reader in self._readings:
             reader.release()
-        if self._writer is not None:
-            self._writer.close()
+        self._writers.close()
         self._failover.end()
 
     # ------------------------------------------------------------------ writing
@@ -210,15 +218,25 @@ class Store:
                 group.add(self.commit(part))
         return group
 
-    def _try(self, group: CommitBatch) -> OSProtocolError | None:
+    def commit_alone(self, operation: Operation) -> None:
+        """Commit one operation on the calling thread, without `lock`. The event loop is not told of its changes."""
+        failure = self._try(CommitBatch([operation]), is_alone=True)
+        cause = None if failure is None else failure.__cause__
+        if cause is not None and not isinstance(cause, psycopg.Error):
+            operation.error = cause  # a signal handler of the caller has raised it
+
+    def _try(self, group: CommitBatch, *, is_alone: bool = False) -> OSProtocolError | None:
         """Decide and write the whole batch, again after each conflict. Return the error that prevented the commit."""
         operations = group.operations
         doubtful: list[_Sent] = []
         transaction: PostgresTransaction | None = None
+        connection: Connection | None = None
         was_cancelled, may_assume = False, True
         try:
             for _ in range(_TRIES):
-                connection = self._connected()
+                self.check_usable()
+                if connection is None or connection.is_lost:
+                    connection = self._writers.take()
                 transaction = PostgresTransaction(
                     connection, self.address.schema, self._keys, self.owned, self.clock.now()
                 )
@@ -262,11 +280,20 @@ class Store:
                     self.owned.clear()
                 else:
                     merge_changes(group.external_changes, gaps)  # after the changes that notifications announced
-                    self._succeed(group, transaction, unsent)
+                    if not is_alone or all(run.is_new for run in transaction.altered):  # or a scan finds the change
+                        self._succeed(group, transaction)
+                    if unsent is not None:
+                        self._listener.send(unsent)
                     return None
             raise StoreError(self.address.shown, f"{_TRIES} tries in a row conflicted with other processes")
         except Exception as error:  # noqa: BLE001 - any error fails this batch, never the writer's thread
+            if connection is not None:
+                with contextlib.suppress(psycopg.Error):
+                    connection.end("ROLLBACK")
             return self._fail(group, transaction, error)
+        finally:
+            if connection is not None:
+                self._writers.give_back(connection)
 
     def _send(self, connection: Connection, transaction: PostgresTransaction) -> NotifyPayload | None:
         """Commit, and notify other processes in the same round trip. Return the payload that is still unsent."""
@@ -274,7 +301,7 @@ class Store:
             transaction.write()
         payload, last = transaction.notify_payload(self.owner), transaction.last_statement(is_synced=self._is_synced)
         # Behind a pooler, our own notifications could not be distinguished from those of others.
-        if payload is None or not payload.is_urgent or connection.is_pooled:
+        if payload is None or not payload.is_urgent or (connection.is_pooled and not self.is_resting):
             written, is_notified = connection.commit(last)
         else:
             written, is_notified = self._commit_and_notify(connection, last, payload)
@@ -285,7 +312,6 @@ class Store:
     def _commit_and_notify(
         self, connection: Connection, last: Call | None, payload: NotifyPayload
     ) -> tuple[Result | None, bool]:
-        self._listener.writer_backend = connection.backend
         earlier, is_notified = self._listener.take_unsent(), False
         try:
             if earlier is not None:
@@ -298,12 +324,6 @@ class Store:
                 self._listener.send(earlier)
         return written, is_notified
 
-    def _connected(self) -> Connection:
-        self.check_usable()
-        if self._writer is None or self._writer.is_lost:
-            self._writer = self._failover.reconnect()
-        return self._writer
-
     def _check_proven(self, connection: Connection, transaction: PostgresTransaction) -> None:
         assumed = dict(transaction.unproven())
         if assumed and dict(connection.rows("latest_events", (list(assumed),))) != assumed:
@@ -313,16 +333,13 @@ class Store:
         failure = failure_of(error, self.address.shown)
         failure.__cause__ = error if failure is not error else failure.__cause__
         self.owned.clear()
-        if self._writer is not None:
-            with contextlib.suppress(psycopg.Error):
-                self._writer.end("ROLLBACK")
         # The claims may have been committed, so the claimer releases these runs.
         group.doubtful = [] if transaction is None else [state for state, _ in transaction.claimed]
         for operation in group.operations:
             operation.error = failure
         return failure
 
-    def _succeed(self, group: CommitBatch, transaction: PostgresTransaction, unsent: NotifyPayload | None) -> None:
+    def _succeed(self, group: CommitBatch, transaction: PostgresTransaction) -> None:
         self.commits += 1
         group.changes = transaction.committed()
         group.claimed = transaction.claimed_runs()
@@ -337,8 +354,6 @@ class Store:
                 self._remember(state)
         if transaction.has_deleted:
             self._newest_seen = 0, 0
-        if unsent is not None:
-            self._listener.send(unsent)
 
     def _remember(self, state: RunState) -> None:
         """Note that this process has seen a run up to its current event."""
@@ -346,7 +361,8 @@ class Store:
         self._seen_event_by_run[state.key] = state.event
         self._newest_seen = state.key, state.event
         if len(self._seen_event_by_run) > _MAX_REMEMBERED:
-            del self._seen_event_by_run[next(iter(self._seen_event_by_run))]
+            for key in list(self._seen_event_by_run)[: _MAX_REMEMBERED // 10]:
+                self._seen_event_by_run.pop(key, None)
 
     def _read_gaps(self, connection: Connection, transaction: PostgresTransaction) -> dict[int, Change]:
         """Return the changes that other processes made to a transaction's runs before it, if they are unseen here."""
@@ -357,7 +373,7 @@ class Store:
             for key, first in firsts.items()
             if self._seen_event_by_run.get(key, first) < first - 1
         }
-        missed = self.watched_among(set(gaps)) | (gaps.keys() & self.owned.keys()) if gaps else set[int]()
+        missed = self._watched_among(set(gaps), is_served=True) if gaps else set[int]()
         rows = connection.rows("events_beyond", (list(missed), [gaps[key] for key in missed])) if missed else []
         return {
             key: Change(before, [event for event in events if event.number < firsts[key]])
@@ -398,13 +414,25 @@ class Store:
         has_deleted = payload is not None and payload.has_deleted
         if has_deleted:
             self._newest_seen = 0, 0  # that run may be deleted
-        wanted = self.watched_among(set(touched)) | (touched.keys() & self.owned.keys())
+        for key in touched if self.signal_by_run else ():
+            if (signal := self.signal_by_run.get(key)) is not None:
+                signal.set()
+        if not self.interest.is_interested():
+            self._scanned = scanned
+            self.deletions += has_deleted
+            self.external_commits += 1
+            return
+        workflows = self.interest.workflows()
+        is_served = payload is None or workflows is None or payload.concerns(workflows)
+        wanted = self._watched_among(set(touched), is_served=is_served)
         states, events = self._read_since(
             connection, {key: self._seen_event_by_run.get(key, touched[key] - 1) for key in wanted}
         )
-        ready, due = connection.rows("work_left")[0] if payload is None else (payload.ready, payload.due_at)
+        ready, due = connection.rows("work_left")[0] if payload is None else (payload.ready * is_served, payload.due_at)
         if ready and payload is None and is_polling:
             ready = max(1, sum(first == 1 for first in touched.values()))  # no count was sent: count new runs
+        if wanted and self.owner is None and self.interest.is_waiting():
+            self.follow()
         with self.lock:
             if self.failovers != failovers:
                 return  # the new server may lack these changes; the next scan finds those that it has
@@ -416,6 +444,15 @@ class Store:
             self.has_external_commits = self.has_external_commits or payload is None or payload.has_workers
         self._scanned = scanned
         self.wake_readers()
+
+    def _watched_among(self, runs: set[int], *, is_served: bool) -> set[int]:
+        return self.interest.watched_among(runs, is_served) | (runs & self.owned.keys())
+
+    def _skip_journal(self, connection: Connection) -> None:
+        """Let the next scan begin at the present end of the journal."""
+        self.watermark.advance(connection)
+        horizon = self.watermark.horizon
+        self._scanned = horizon.above(horizon.last)
 
     def _read_since(
         self, connection: Connection, known: dict[int, int]
@@ -434,9 +471,20 @@ class Store:
 
     def _missed(self, connection: Connection) -> tuple[Horizon, dict[int, int]]:
         """Scan the journal. Return how far, and the runs with unseen changes, each with its first new event."""
-        self.watermark.advance(connection)
+        if self._has_rested and self.owner is None:
+            self._skip_journal(connection)
+            for signal in self.signal_by_run.copy().values():
+                signal.set()
+        else:
+            self.watermark.advance(connection)
         horizon = self.watermark.horizon.above(self._scanned.settled)
         rows = connection.rows("runs_changed_after", (self._scanned.unchanged_until(horizon),))
+        new = self.interest.newly_watched.copy()  # their notifications may have come too early
+        if watched := self._watched_among(new, is_served=False):
+            latest = connection.rows("latest_events", (numbers(list(watched)),))
+            rows = [(run, last, last) for run, last in latest] + rows
+        self.interest.newly_watched -= new
+        self._has_rested = False
         return horizon, {run: first for run, first, last in rows if self._seen_event_by_run.get(run, 0) < last}
 
     def _queue_change(self, state: RunState, events: list[Event]) -> None:
@@ -468,6 +516,43 @@ class Store:
         used = sorted((one for one in self._readings if one is not self.here), key=attrgetter("used_at"))
         for reader in used[:-1]:
             reader.release_if_idle()
+        self._writers.close_spare()
+
+    def _rest(self) -> None:
+        """Keep only one connection, and the clock right. Called regularly on the listener's thread while it rests."""
+        self._has_rested = True
+        new = self.interest.newly_watched.copy()
+        if not self.interest.is_waiting():
+            self.interest.newly_watched -= new
+        for reader in self._readings:
+            reader.release_if_idle()
+        self._writers.close_spare()
+        if monotonic_s() - self.heartbeat.beaten_at > _RESTING_BEAT_S:
+            self.on_idle_connection(self.beat)
+
+    def on_idle_connection(self, use: Callable[[Connection], T]) -> T | None:
+        """Call a function with the writer's connection. Return None if that is in use or lost."""
+        connection = self._writers.take_idle()
+        if connection is not None:
+            try:
+                with contextlib.suppress(psycopg.Error):  # the next commit or read reports it
+                    return use(connection)
+            finally:
+                self._writers.give_back(connection)
+        return None
+
+    def last_event(self, key: int, connection: Connection) -> Event | None:
+        """Return the newest event of a run, once it is durable."""
+        rows = connection.rows("newest_of_run", (key,))
+        self._replication.confirm(connection)
+        return event_of_row(rows[0]) if rows else None
+
+    @property
+    def is_resting(self) -> bool:
+        return self._listener.is_resting
+
+    def follow(self) -> None:
+        self._listener.stay_awake()
 
     def poll(self) -> dict[int, Change] | None:
         """Return the changes of other processes; None while a commit is in progress."""

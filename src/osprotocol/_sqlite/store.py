@@ -45,7 +45,7 @@ from osprotocol._sqlite.space import free_some
 from osprotocol._sqlite.transaction import Ids, SqliteTransaction
 from osprotocol._sqlite.upgrade import upgrade, warn_of_restate_copy
 from osprotocol._store.fork_guard import ForkGuard
-from osprotocol._store.interface import CommitBatch
+from osprotocol._store.interface import CommitBatch, Interest
 from osprotocol._store.transaction import Change, Operation, Transaction, event_of_row
 from osprotocol._values.json import encode
 from osprotocol.errors import (
@@ -73,6 +73,7 @@ class Store:
 
     dialect = DIALECT
     is_local = True
+    is_resting = False
     lag_s = 0.0
 
     def __init__(
@@ -108,7 +109,7 @@ class Store:
         self.ready = 0
         self.due_at: int | None = None
         self.external_commits = 0
-        self.watched_among: Callable[[set[int]], set[int]] = lambda runs: runs
+        self.interest = Interest()
         self.commits = 0
         self.deletions = self.failovers = self.losses = 0
         self.owner: int | None = None
@@ -374,7 +375,7 @@ class Store:
         touched: set[Any] = {key for (key,) in connection.execute(QUERIES["runs_since"], (since,))}
         self.external_commits += 1
         self.deletions += 0 in touched
-        mine = self.watched_among(touched) | (touched & self.owned.keys())
+        mine = self.interest.watched_among(touched) | (touched & self.owned.keys())
         ready, due_at = connection.execute(QUERIES["left_to_do"], (encode(list(touched)),)).get
         self.ready += ready
         self.due_at = min((at for at in (self.due_at, due_at) if at is not None), default=None)
@@ -413,6 +414,9 @@ class Store:
     def _has_workers(self) -> bool:
         workers: list[Any] = self._connected().execute(QUERIES["living_workers"]).fetchall()
         return any(self.locks.is_alive(key) for key, *_ in workers)
+
+    def follow(self) -> None:
+        """Do nothing: `poll` reads the file."""
 
     def poll(self) -> dict[int, Change] | None:
         """What other processes did, if the writer is free to look; None when it is not."""

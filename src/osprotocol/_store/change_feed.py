@@ -13,6 +13,8 @@ from osprotocol._store.transaction import Change
 _POLL_S = 0.025
 _SOON_S = 0.001
 """The polling interval with an exact signal: its commit is readable unless one of our own is in flight."""
+_DROPPED_S = 0.005
+"""Code that only starts a run has dropped its handle by then, and needs no connection that listens."""
 _AWAKE_S = 0.5
 _WRITTEN_S = 10.0
 
@@ -38,6 +40,7 @@ class ChangeFeed:
         self._is_wanted = is_wanted
         self._distribute = distribute
         self._handle: asyncio.TimerHandle | None = None
+        self._waking: asyncio.TimerHandle | None = None
         self._stopped = False
         self._watch = watch
         is_exact = watch is not None and watch.is_exact
@@ -51,12 +54,29 @@ class ChangeFeed:
 
     def ensure(self) -> None:
         """Start polling, unless the feed is already active."""
+        if self._store.is_resting and self._waking is None and not self._stopped and self._is_wanted():
+            self._waking = self._loop.call_later(_DROPPED_S, self._wake_store)
         if self._handle is None and not self._asleep and not self._stopped and self._is_wanted():
             self._until_s = max(self._until_s, loop_s(self._loop) + self._awake_s)
             self._handle = self._loop.call_later(self._pause_s, self._poll)
 
+    def _wake_store(self) -> None:
+        self._waking = None
+        if self._store.interest.is_waiting():
+            self._store.follow()
+
     def _poll(self) -> None:
         self._handle = None
+        is_read = self._deliver()
+        if self._stopped or not self._is_wanted():
+            return
+        if self._watch is not None and is_read and loop_s(self._loop) >= self._until_s:
+            self._sleep(self._watch)
+        else:
+            self._handle = self._loop.call_later(self._pause_s, self._poll)
+
+    def _deliver(self) -> bool:
+        """Distribute what other processes have committed. Return False if it cannot be read now."""
         changes = None
         if self._is_free():
             with self._errors.guard("cannot see what other processes commit"):
@@ -66,12 +86,7 @@ class ChangeFeed:
                 self._until_s = loop_s(self._loop) + self._awake_s
             with self._errors.guard("cannot handle a commit of another process"):
                 self._distribute(changes)
-        if self._stopped or not self._is_wanted():
-            return
-        if self._watch is not None and changes is not None and loop_s(self._loop) >= self._until_s:
-            self._sleep(self._watch)
-        else:
-            self._handle = self._loop.call_later(self._pause_s, self._poll)
+        return changes is not None
 
     def _sleep(self, watch: WriteWatcher) -> None:
         watch.drain()
@@ -82,6 +97,10 @@ class ChangeFeed:
 
     def _on_written(self) -> None:
         assert self._watch is not None
+        if self._watch.is_exact:
+            self._watch.drain()
+            if self._deliver():
+                return
         self._loop.remove_reader(self._watch.fileno())
         self._asleep = False
         if self._store.commits == self._commits:
@@ -94,8 +113,8 @@ class ChangeFeed:
 
     def stop(self) -> None:
         self._stopped = True
-        if self._handle is not None:
-            self._handle.cancel()
+        for handle in filter(None, (self._handle, self._waking)):
+            handle.cancel()
         if self._watch is not None:
             if self._asleep:
                 self._loop.remove_reader(self._watch.fileno())

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -73,6 +73,33 @@ class Liveness(Protocol):
         """Return whether the worker's process is alive."""
 
 
+class Interest:
+    """What a process needs to know of other processes' commits; here, everything. Used from any thread.
+
+    Attributes:
+        newly_watched: runs whose earlier changes a store on a server may have let pass. It removes them.
+    """
+
+    def __init__(self) -> None:
+        self.newly_watched: set[int] = set()
+
+    def is_interested(self) -> bool:
+        """Return whether anything on the event loop takes changes."""
+        return True
+
+    def is_waiting(self) -> bool:
+        """As `is_interested`, but the handles of finished runs do not count."""
+        return True
+
+    def workflows(self) -> Iterable[str] | None:
+        """Return the workflows whose runs or callbacks it may execute; None for any."""
+        return None
+
+    def watched_among(self, runs: set[int], is_served: bool = True) -> set[int]:
+        """Return those of some runs whose changes matter. `is_served`: they may belong to its `workflows`."""
+        return runs
+
+
 class Store(Protocol):
     """One process's handle on the database of runs.
 
@@ -82,7 +109,7 @@ class Store(Protocol):
         owner: the key of this process's worker.
         owned: the runs that this worker owns.
         after: called at the end of each transaction, before its commit.
-        watched_among: returns those of some runs whose changes by other processes matter to this one.
+        interest: which changes by other processes matter to this one.
         has_external_commits: another process has committed since this was set to False.
         ready: about how many runs other processes have left unclaimed since this was set to 0.
         due_at: the earliest due instant among the runs that other processes changed since this was set to None.
@@ -95,7 +122,7 @@ class Store(Protocol):
     owner: int | None
     owned: dict[int, RunState]
     after: Callable[[Transaction], None]
-    watched_among: Callable[[set[int]], set[int]]
+    interest: Interest
     has_external_commits: bool
     ready: int
     due_at: int | None
@@ -145,6 +172,13 @@ class Store(Protocol):
 
     def begin_at_once(self, operations: list[Operation]) -> bool:
         """Begin the transaction of the next commit. Returns False if that would wait for another process."""
+
+    @property
+    def is_resting(self) -> bool:
+        """Whether it notices no commits of other processes until `follow` is called."""
+
+    def follow(self) -> None:
+        """Notice the commits of other processes for a while, and then as long as the `interest` waits."""
 
     def poll(self) -> dict[int, Change] | None:
         """Return the changes of other processes; None if they cannot be read right now."""
