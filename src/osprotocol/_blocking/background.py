@@ -9,11 +9,11 @@ import threading
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from contextvars import Context, copy_context
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import osprotocol._engine.signals
 import osprotocol._sqlite.locks  # noqa: F401 - see `at_fork` below
-from osprotocol._blocking.call import has_green_threads
+from osprotocol._blocking.call import has_green_threads, is_greenlet
 from osprotocol._blocking.forks import held_lock, unpatched
 from osprotocol._client import current
 from osprotocol._client.current import Target
@@ -24,6 +24,9 @@ from osprotocol._runtime import django_connections
 from osprotocol._sqlite.database import BUSY_MS, identity_of
 from osprotocol.client import Client
 from osprotocol.connect import connect
+
+if TYPE_CHECKING:
+    from osprotocol._blocking.direct import Direct
 
 _PAUSE_S: Final = BUSY_MS / 1_000 + 5
 """How long a fork waits for the work in progress: longer than a commit waits for a locked file."""
@@ -37,6 +40,7 @@ class _Shared:
     def __init__(self, target: Target) -> None:
         self.users = 0
         self.engine: Any = None
+        self.direct: Direct | None = None
         self._file: tuple[int, int] | None = None
         self.opening = asyncio.get_running_loop().create_task(self._open(target), context=Context())
 
@@ -46,6 +50,10 @@ class _Shared:
         self.engine = engine_of(client)
         if self.engine.capabilities["callbacks"]:
             self.engine.callbacks.off_the_loop = _in_new_thread
+        if hasattr(self.engine, "store") and self.path is None:
+            from osprotocol._blocking.direct import Direct  # a client over HTTP loads no engine
+
+            self.direct = Direct(self.engine, self.engine.store)
         self._file = None if self.path is None else identity_of(self.path)
         return client
 
@@ -139,6 +147,11 @@ class Background:
         finally:
             shared.users -= 1
             self._close_unused()
+
+    def direct(self, target: Target) -> Direct | None:
+        """Return the way to an open database that the calling thread can take by itself, if there is one."""
+        shared = self._shared_by_target.get(target)
+        return None if shared is None or is_greenlet() or threading.get_ident() == self.thread else shared.direct
 
     def _close_unused(self) -> None:
         for shared in self._unclosed.difference(self._shared_by_target.values()):

@@ -54,7 +54,7 @@ class Call(Generic[T]):
         for variable in PASSED_ON:
             self._variables.run(variable.set, variable.get())
         self._variables.run(given_context.set, caller_context() or "")
-        switches = _is_greenlet() and not (keeps_thread is not None and keeps_thread())
+        switches = is_greenlet() and not (keeps_thread is not None and keeps_thread())
         self._wakeup = _GreenletWakeup() if switches else _ThreadWakeup()
         self._ticket = [True]  # taken by the loop to begin, or by the caller to withdraw
         self._jobs: deque[Callable[[], None]] = deque()
@@ -173,7 +173,7 @@ def has_green_threads() -> bool:
     return monkey is not None and bool(monkey.is_module_patched("threading"))
 
 
-def _is_greenlet() -> bool:
+def is_greenlet() -> bool:
     gevent = sys.modules.get("gevent")
     return gevent is not None and (has_green_threads() or isinstance(gevent.getcurrent(), gevent.Greenlet))
 

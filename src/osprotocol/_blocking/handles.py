@@ -12,6 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from osprotocol import _limits
+from osprotocol._blocking.forks import no_fork
 from osprotocol._blocking.mirror import Mirror, mirrored
 from osprotocol._blocking.mirrors import ExecutionMirror, RequestMirror, ScheduleMirror
 from osprotocol._blocking.routes import Route, drop_on_loop
@@ -19,6 +20,7 @@ from osprotocol._client.caller import current_caller
 from osprotocol._client.engine_access import engine_of
 from osprotocol._client.pagination import Listing
 from osprotocol._client.responder import Responder, current_prompt
+from osprotocol._clock import monotonic_s
 from osprotocol._schedule import Schedule
 from osprotocol.client import Client
 from osprotocol.errors import InvalidOptionError, NoClientError, RunNotFoundError, UncommittedRunError
@@ -27,6 +29,9 @@ from osprotocol.protocol.request import Request
 from osprotocol.protocol.run import RunStatus
 from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.workflow import Workflow
+
+if TYPE_CHECKING:
+    from osprotocol._blocking.direct import Direct, Started
 
 T = TypeVar("T")
 R_co = TypeVar("R_co", covariant=True)
@@ -40,6 +45,8 @@ class BlockingExecution(ExecutionMirror[R_co]):
         self._id = run_id
         self._workflow = workflow
         self._is_committed = False
+        self._started: tuple[Direct, Started] | None = None
+        self._result: str | None = None
         self._error: Exception | None = None
         self._held: list[Execution[R_co]] = []
         self._home: tuple[int, asyncio.AbstractEventLoop] | None = None
@@ -102,15 +109,24 @@ class BlockingExecution(ExecutionMirror[R_co]):
             RunCancelledError: the run was cancelled.
             UncommittedRunError: the run was started in a transaction that is not committed.
         """
+        left_s = seconds = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
+        direct, started, self._started = self._way.direct(), self._started, None
+        if started is not None and started[0] is direct and not self._held:  # not after a fork or a close
+            began_s = monotonic_s()
+            self._result = started[1].quick_result(seconds)
+            left_s = None if seconds is None else seconds - (monotonic_s() - began_s)
+        if self._result is not None and self._workflow is not None:
+            with no_fork():
+                output: R_co = self._workflow.output.load(self._result)
+            return output
 
         async def result(client: Client) -> R_co:
             execution = await self._source(client)
             if timeout is not None:
                 notices = engine_of(client).notices
                 notices.await_result(self._id)
-                if not (status := await execution.wait(timeout)).is_final:
+                if not (status := await execution.wait(left_s)).is_final:
                     notices.give_up_result(self._id)
-                    seconds = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
                     advice = "; is a worker running for its workflow?" if status is RunStatus.PENDING else ""
                     raise TimeoutError(f"run {self._id} is still {status.value} after {seconds:g} s{advice}")
             return await execution.result

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from contextvars import Context
 from dataclasses import dataclass
-from typing import Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from osprotocol._blocking.background import background
 from osprotocol._blocking.call import Call, LoopBlockedError, reject_own_loop
@@ -18,6 +18,9 @@ from osprotocol.client import Client
 from osprotocol.connect import target_of
 from osprotocol.errors import BlockingCallError, EngineClosedError, ForkedProcessError
 from osprotocol.workflow import OwnCode, running
+
+if TYPE_CHECKING:
+    from osprotocol._blocking.direct import Direct
 
 T = TypeVar("T")
 
@@ -56,6 +59,10 @@ class Route(ABC):
         """Return the route of a start."""
         return self
 
+    def direct(self) -> Direct | None:
+        """Return what spares a start or a result the way through the loop, if anything does."""
+        return None
+
 
 @dataclass(frozen=True)
 class OwnRoute(Route):
@@ -65,6 +72,10 @@ class OwnRoute(Route):
 
     def client(self) -> AbstractAsyncContextManager[Client]:
         return background().client(self.target)
+
+    def direct(self) -> Direct | None:
+        reject_workflow_code()
+        return background().direct(self.target)
 
     def _wait_for(self, function: Callable[[], Awaitable[T]], waits: bool) -> T:
         own = background()

@@ -35,6 +35,11 @@ class Starts:
 
     def store(self) -> Handles:
         """Store the runs, and return their handles."""
+        run, direct = self.runs[0], None if self.is_many else self.route.direct()
+        if direct is not None and (started := direct.start(run.workflow, run._data, self.options)) is not None:
+            handle = BlockingExecution(self.route, started.id, run.workflow)
+            handle._started, handle._is_committed = (direct, started), True
+            return [handle]
         return self.route.call(self._store_many if self.is_many else self._store_one)
 
     async def _store_one(self, client: Client) -> Handles:

@@ -1,0 +1,111 @@
+"""A blocking start and a quick result on PostgreSQL need no other thread's help."""
+
+import asyncio
+from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
+
+import pytest
+
+import osprotocol
+from osprotocol import blocking, connect, task
+from osprotocol._blocking import direct
+from osprotocol._blocking.call import Call
+from osprotocol._postgres.connection import Connection
+from osprotocol.errors import IdempotencyConflictError, RunFailedError
+from tests.postgres import test_blocking
+
+url = test_blocking.url
+
+
+@task(name="direct.share")
+def share(people: int) -> Decimal:
+    return Decimal(3) / people
+
+
+@task(name="direct.repeat")
+def repeat(times: int) -> str:
+    return "a" * times
+
+
+@pytest.fixture
+def runs(url):
+    blocking().runs()
+    return blocking()
+
+
+def finish(url, run):
+    async def work():
+        async with connect(url) as worker:
+            await (await worker.get(run.id)).wait()
+
+    asyncio.run(work())
+    return run
+
+
+def before_next_commit(monkeypatch, act):
+    commit = Connection.commit
+
+    def once(*args):
+        monkeypatch.setattr(Connection, "commit", commit)
+        act()
+        return commit(*args)
+
+    monkeypatch.setattr(Connection, "commit", once)
+
+
+def test_a_start_and_its_typed_result_do_not_use_the_loop(runs, url, monkeypatch):
+    monkeypatch.delattr(Call, "wait")
+    assert finish(url, runs.start(share, 2)).result() == Decimal("1.5")
+
+
+def test_a_caller_that_waits_is_woken_without_the_loop(runs, url, monkeypatch):
+    monkeypatch.setattr(direct, "_QUICK_S", 3_600)
+    monkeypatch.delattr(Call, "wait")
+    run = runs.start(share, 1)
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(finish, url, run)
+        assert run.result() == 3
+
+
+def test_a_failure_is_raised(runs, url):
+    with pytest.raises(RunFailedError, match="DivisionByZero"):
+        finish(url, runs.start(share, 0)).result()
+
+
+def test_a_large_result_is_whole(runs, url):
+    assert finish(url, runs.start(repeat, 200_000)).result() == "a" * 200_000
+
+
+def test_a_timeout_names_the_status(runs):
+    with pytest.raises(TimeoutError, match=r"still pending after 0\.01 s"):
+        runs.start(share, 1).result(0.01)
+
+
+def test_a_key_is_used_once(runs):
+    keyed = share.with_options(key="one")
+    assert osprotocol.start(keyed, 1) == osprotocol.start(keyed, 1)
+    with pytest.raises(IdempotencyConflictError):
+        osprotocol.start(keyed, 2)
+
+
+def test_each_start_of_many_threads_is_stored(runs):
+    with ThreadPoolExecutor(8) as pool:
+        ids = list(pool.map(lambda number: osprotocol.start(share, number), range(200)))
+    assert sorted(ids) == sorted(run.id for run in runs.runs())
+
+
+def test_a_signal_handler_may_start_a_run_during_a_start(runs, monkeypatch):
+    before_next_commit(monkeypatch, lambda: osprotocol.start(share, 2))
+    osprotocol.start(share, 1)
+    assert len(list(runs.runs())) == 2
+
+
+@pytest.mark.parametrize("kind", [KeyboardInterrupt, TimeoutError])
+def test_an_interrupt_reaches_the_caller_and_spoils_no_later_start(runs, monkeypatch, kind):
+    def interrupt():
+        raise kind
+
+    before_next_commit(monkeypatch, interrupt)
+    with pytest.raises(kind):
+        osprotocol.start(share, 1)
+    assert [osprotocol.start(share, 2)] == [run.id for run in runs.runs()]
