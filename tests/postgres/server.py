@@ -62,6 +62,7 @@ class Server:
         if self._user is not None:
             shutil.chown(self._folder, self._user, self._user)
         self._data = self._folder / "data"
+        self.log = self._folder / "log"
         self.port = port or free_port()
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -89,7 +90,7 @@ class Server:
         """Start it, and wait until it answers."""
         settings = " ".join(f"-c {name}={value}" for name, value in _SETTINGS.items())
         options = f"-p {self.port} -k {self._folder} {settings}"
-        log = str(self._folder / "log")
+        log = str(self.log)
         self._run("pg_ctl", "start", "-w", "-t", str(int(PATIENCE_S)), "-D", str(self._data), "-l", log, "-o", options)
 
     def stop(self, how: str = "fast") -> None:

@@ -45,6 +45,8 @@ _SETTINGS: dict[str, Any] = {
     "fallback_application_name": "osprotocol",
 }
 """Unless the URL says something else."""
+_GROWTH_CHECK_S = 0.02
+"""How long a connection waits for answers, in all, between two checks of whether the tables have outgrown its plans."""
 _COMMIT = Call("COMMIT")
 _SERVER = "extract(epoch FROM pg_catalog.pg_postmaster_start_time())::pg_catalog.text"
 _OTHER_SERVER = "osprotocol.the_server_has_changed"
@@ -97,6 +99,7 @@ class Connection:
         server: tells one server from another, and from itself before it was started again.
         backend: the server's process for it.
         is_pooled: a pooler is in between: the next statement may be another session's.
+        replans: it drops its plans when a table has grown. This needs a migrated schema.
         asked_at: when the statement was sent that has no answer yet, in seconds of `monotonic_s`; else infinity.
     """
 
@@ -109,6 +112,7 @@ class Connection:
         self._mode = "READ COMMITTED"
         self._unsent: list[Dumped] = []
         self._keeps_plans = self._waits_for_standby = False
+        self.replans, self._waited_s, self._table_sizes = False, 0.0, ""
         self.session = _connect(address, url or address.url)
         self._server_check = ""
         warned_by = self._warned_by = set[str | None]()
@@ -155,7 +159,7 @@ class Connection:
         """Plan each statement once, for a connection on which all of them find a few rows by an index."""
         if not self.is_pooled and not self._keeps_plans:
             self.execute(set_config(KEPT_PLANS, is_local=False))
-            self._keeps_plans = True
+            self._keeps_plans = self.replans = True
 
     def execute(self, sql: str, arguments: Sequence[object] = ()) -> Result:
         """Execute one statement of translated SQL."""
@@ -183,11 +187,17 @@ class Connection:
         """Send statements after those that were deferred. The last few may be `optional`, and fail."""
         dumped = [self._pipeline.dump(call) for call in calls]
         deferred, self._unsent = self._unsent, []
+        is_due = self.replans and self._waited_s >= _GROWTH_CHECK_S and not self.in_transaction
+        if is_due:
+            deferred.append(self._pipeline.dump(self.call("replan_if_grown", self._table_sizes)))
         self.asked_at = monotonic_s()
         try:
             results, error = self._pipeline.exchange(deferred + dumped)
         finally:
+            self._waited_s += monotonic_s() - self.asked_at
             self.asked_at = inf
+        if is_due and error is None:
+            self._waited_s, [(self._table_sizes,)] = 0.0, results[len(deferred) - 1].rows
         if isinstance(error, errors.UndefinedObject) and _OTHER_SERVER in str(error):
             self.close()
             raise psycopg.OperationalError("the pooler leads to another server now")

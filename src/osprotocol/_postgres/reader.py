@@ -58,6 +58,7 @@ class PostgresReader(Reader):
     def _connected(self) -> Connection:
         if self._reader is None or self._reader.is_lost:
             self._reader = self._connect()
+            self._reader.replans = not self._reader.is_pooled
             self.server = self._reader.server
         return self._reader
 

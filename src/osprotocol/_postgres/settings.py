@@ -14,6 +14,10 @@ REQUIRED: Final = {
     "transform_null_equals": "off",
     "bytea_output": "hex",
     "extra_float_digits": "1",
+    # It cannot stop at a LIMIT, and never marks the dead entries of an index, which a queue is full of.
+    "enable_bitmapscan": "off",
+    "enable_seqscan": "off",  # the statistics may be from before a burst
+    "jit": "off",  # tables without an index now seem costly enough to compile for
     "client_min_messages": "warning",  # only a warning says that a commit has not waited for the standby
 }
 TRANSACTION_DEFAULTS: Final = {
@@ -22,13 +26,7 @@ TRANSACTION_DEFAULTS: Final = {
     "default_transaction_read_only": "off",
 }
 """For a session of our own. Behind a pooler, ``BEGIN`` says the same."""
-KEPT_PLANS: Final = {
-    "plan_cache_mode": "force_generic_plan",
-    # A plan that was made while a table was small would read all of it, until the server next analyzes the table.
-    "enable_seqscan": "off",
-    "enable_bitmapscan": "off",  # it also never marks the dead entries of an index, which a queue is full of
-    "jit": "off",  # tables without an index now seem costly enough to compile for
-}
+KEPT_PLANS: Final = {"plan_cache_mode": "force_generic_plan"}
 """To plan a commit or a claim takes longer than to execute it."""
 NO_TIMEOUTS: Final = {"statement_timeout": "0", "lock_timeout": "0"}
 """For work that a timeout has cancelled once, or that cannot be repeated."""

@@ -3,8 +3,9 @@
 -- what was sent.
 
 -- Whoever changes the same runs waits here, at their rows, which all lock in the order of their keys.
+-- Unlike `=`, ANY allows no hash or merge join, which would read the whole table.
 -- name: changed
-UPDATE runs r SET {runs_taken} FROM {rows} WHERE r.key = d.key RETURNING 1;
+UPDATE runs r SET {runs_taken} FROM {rows} WHERE r.key = ANY(ARRAY[d.key]) RETURNING 1;
 
 -- name: made
 INSERT INTO runs ({columns}) SELECT * FROM {rows};

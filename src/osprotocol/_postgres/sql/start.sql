@@ -47,10 +47,11 @@ WITH given AS (
 ), active AS (
   SELECT r.key, r.id, r.workflow, r.created_at, false AS is_queued FROM {schema}.runs r
   WHERE r.line = (SELECT line FROM given) AND r.placed_at IS NOT NULL AND r.ended_at IS NULL AND r.cancel = 'none'
+  AND (r.placed_at IS NOT NULL OR {schema}.costly(r.key))
   UNION ALL
   SELECT r.key, r.id, r.workflow, r.created_at, true FROM {schema}.runs r
   WHERE r.line = (SELECT line FROM given) AND r.placed_at IS NULL AND r.ended_at IS NULL
-  AND (r.wake_at IS NULL OR r.wake_at <= (SELECT now FROM given))
+  AND (r.wake_at IS NULL OR r.wake_at <= (SELECT now FROM given)) AND (r.placed_at IS NULL OR {schema}.costly(r.key))
 )
 SELECT pg_catalog.concat(a.key, ' ', a.id) FROM active a, given g WHERE a.workflow = g.workflow AND (
   (SELECT pg_catalog.count(*) FROM active) >= g.runs

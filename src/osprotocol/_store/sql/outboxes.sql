@@ -43,8 +43,8 @@ ON CONFLICT (webhook, run, event) DO NOTHING;
 -- The first of each run: the others wait for it.
 -- name: due_deliveries
 SELECT event, run, id, at, body, tries, failing_since, next_at, problem FROM deliveries d
-WHERE webhook = ?1 AND next_at <= ?2 AND NOT EXISTS (
-  SELECT 1 FROM deliveries e WHERE e.webhook = ?1 AND e.run = d.run AND e.event < d.event AND e.next_at IS NOT NULL
+WHERE webhook = ?1 AND next_at <= ?2 AND event <= (
+  SELECT e.event FROM deliveries e WHERE e.webhook = ?1 AND e.run = d.run AND e.next_at + 0 IS NOT NULL ORDER BY e.event LIMIT 1
 ) ORDER BY next_at, event LIMIT ?3;
 
 -- name: failed_deliveries

@@ -1,5 +1,6 @@
 -- Named queries in what SQLite and PostgreSQL both understand: "-- name: x" begins one. Column lists that must match a
 -- tuple are filled in by the loader. Where a store needs other words, its own sql/queries.sql has a query by that name.
+-- The comment "indexed" before a condition is a hint for PostgreSQL: see _postgres/queries.py.
 
 -- name: load_run
 SELECT {runs_now} FROM runs WHERE key = ?;
@@ -59,7 +60,7 @@ WHERE run = ? AND type IN ('run.completed', 'run.failed') ORDER BY number DESC L
 SELECT workflow, id, ready_at FROM runs WHERE ready_at IS NOT NULL AND workflow > ? ORDER BY workflow, deaths, ready_at LIMIT 1;
 
 -- name: count_ready
-SELECT count(*) FROM runs WHERE ready_at IS NOT NULL AND workflow = ?;
+SELECT count(*) FROM runs WHERE /* indexed */ (ready_at IS NOT NULL) AND workflow = ?;
 
 -- name: ready_by_workflow
 SELECT workflow, count(*), min(ready_at) FROM runs WHERE ready_at IS NOT NULL GROUP BY workflow;
@@ -73,20 +74,20 @@ WHERE due_at <= ? AND owner IS NULL AND ready_at IS NULL AND pause_at IS NULL GR
 SELECT key FROM runs WHERE due_at <= ?1 AND (owner IS NULL OR owner = ?2 OR due_at <= ?3) ORDER BY due_at LIMIT ?4;
 
 -- name: next_due
-SELECT min(due_at) FROM runs WHERE due_at > ?;
+SELECT (SELECT due_at FROM runs WHERE due_at > ? ORDER BY due_at LIMIT 1);
 
 -- name: due_elsewhere
-SELECT min(due_at) FROM runs WHERE due_at > ?1 AND due_at <= ?2 AND owner <> ?3;
+SELECT min(due_at) FROM runs WHERE due_at > ?1 AND due_at <= ?2 AND coalesce(owner, ?3) <> ?3;
 
 -- name: children
-SELECT key FROM runs WHERE parent = ? AND ended_at IS NULL;
+SELECT key FROM runs WHERE parent = ? AND /* indexed */ (parent IS NOT NULL) AND ended_at IS NULL;
 
 -- name: waiting_children
 SELECT {runs_now} FROM runs WHERE parent = ? AND status = 'awaiting';
 
 -- name: attention_below
 WITH RECURSIVE above (request, run) AS (
-  SELECT key, run FROM requests WHERE status = 'open' AND kind = 'attention'
+  SELECT key, run FROM requests WHERE status = 'open' AND /* indexed */ (kind = 'attention')
   UNION ALL SELECT above.request, r.parent FROM above JOIN runs r ON r.key = above.run WHERE r.status || '' = 'awaiting'
 )
 SELECT (SELECT id FROM runs WHERE key = q.run), q.id, q.prompt FROM requests q
@@ -399,7 +400,7 @@ SELECT id, at, by, via, action, run, request, detail, hash FROM audit ORDER BY i
 SELECT hash FROM audit WHERE id = ?;
 
 -- name: waits_for
-SELECT {requests} FROM requests WHERE topic = ? AND status = 'open' ORDER BY key;
+SELECT {requests} FROM requests WHERE topic = ? AND /* indexed */ (topic IS NOT NULL) AND status = 'open' ORDER BY key;
 
 -- name: add_message
 INSERT INTO messages (sent_as, topic, value, by, at, event, is_shared) VALUES (?, ?, ?, ?, ?, ?, ?)
@@ -438,7 +439,7 @@ SELECT key FROM messages WHERE sent_as IN (?1, ?2) AND topic || '' = ?3 AND even
 UPDATE messages SET value = 'null', event = -1 WHERE key = ?;
 
 -- name: oldest_message
-SELECT at FROM messages WHERE key = (SELECT min(key) FROM messages);
+SELECT at FROM messages WHERE key > 0 ORDER BY key LIMIT 1;
 
 -- The newest stays, so that SQLite gives no key twice.
 -- name: forget_messages
