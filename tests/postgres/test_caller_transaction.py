@@ -12,8 +12,11 @@ import psycopg
 import pytest
 
 from osprotocol import Context, RunOptions, Workflow, connect, workflow
+from osprotocol._postgres import listener
+from osprotocol._postgres.notify_payload import parse_payloads
 from osprotocol.errors import InvalidOptionError, UncommittedRunError
 from osprotocol.protocol.limit import Limit
+from tests.patience import PATIENCE_S
 from tests.postgres.harness import new_schema
 from tests.postgres.server import Server
 
@@ -96,6 +99,40 @@ async def test_the_run_and_the_callers_row_exist_both_or_neither(url: str, opene
         assert [run.id async for run in client.runs()] == [kept.id]
     with psycopg.connect(url.partition("?")[0]) as reader:
         assert reader.execute(f"SELECT run FROM {orders(url)}").fetchall() == [(kept.id,)]
+
+
+@pytest.mark.parametrize("opened", [psycopg_sync, psycopg_async, alchemy_session, alchemy_async])
+async def test_another_connection_notifies_of_the_committed_runs(url: str, opened: Callable[[str], Any]) -> None:
+    """A notification in the caller's transaction would serialize the commits."""
+    with psycopg.connect(url.partition("?")[0], autocommit=True) as hearer:
+        hearer.execute(f'LISTEN "osprotocol {url.rpartition("=")[2]}"')
+        async with connect(url, worker=False) as client, opened(url) as (connection, execute):
+            await _done(execute(f"INSERT INTO {orders(url)} VALUES (pg_backend_pid())"))
+            for ending in ("ROLLBACK TO", "RELEASE"):
+                await _done(execute("SAVEPOINT part"))
+                await client.start(enlisted.with_options(connection=connection), 1)
+                await _done(execute(f"{ending} part"))
+        [heard] = hearer.notifies(timeout=PATIENCE_S, stop_after=1)
+        [(caller, key)] = hearer.execute(f"SELECT run::int, key FROM {orders(url)}, {url.rpartition('=')[2]}.runs")
+    assert heard.pid != caller
+    assert parse_payloads([heard.payload]).first_by_run == {key: 1}
+
+
+async def test_a_run_begins_without_a_scan_while_an_older_transaction_is_open(url: str, monkeypatch: Any) -> None:
+    monkeypatch.setattr(listener, "_CHECK_EVERY_S", 3_600.0)
+    async with connect(url) as client, psycopg_sync(url) as (older, _):
+        await client.start(enlisted.with_options(connection=older), 1)
+        async with psycopg_sync(url) as (connection, _):
+            execution = await client.start(enlisted.with_options(connection=connection), 2)
+        assert await execution.result == 4
+
+
+async def test_a_scan_finds_the_run_of_a_starter_that_is_gone(url: str, monkeypatch: Any) -> None:
+    monkeypatch.setattr(listener, "_CHECK_EVERY_S", 0.05)
+    async with connect(url) as worker:
+        async with psycopg_sync(url) as (connection, _), connect(url, worker=False) as starter:
+            execution = await starter.start(enlisted.with_options(connection=connection, limit=Limit(runs=1)), 2)
+        assert await (await worker.get(execution.id)).result == 4
 
 
 async def _done(outcome: Any) -> None:

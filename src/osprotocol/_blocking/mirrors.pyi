@@ -19,15 +19,7 @@ from osprotocol.client import Labels, Statuses
 from osprotocol.documents import File
 from osprotocol.protocol._wire import Instant
 from osprotocol.protocol.approval import ApprovalConfig
-from osprotocol.protocol.events import (
-    BulkResult,
-    Event,
-    LogLine,
-    Part,
-    StepRecord,
-    WorkerInfo,
-    WorkflowInfo,
-)
+from osprotocol.protocol.events import BulkResult, Event, LogLine, Part, StepRecord, WorkerInfo, WorkflowInfo
 from osprotocol.protocol.failures import COLUMNS, Failures, Histogram
 from osprotocol.protocol.large import LargeValue
 from osprotocol.protocol.request import Approval, Delegation, RequestKind, RequestStatus, Response

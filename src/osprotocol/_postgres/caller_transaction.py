@@ -17,7 +17,7 @@ from osprotocol._engine.runs.admission import SIDE
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.policy import Quota, parse_policy, with_starters
 from osprotocol._lifecycle.state import RUN_COLUMNS, Decision, Event, RunState, row_of
-from osprotocol._postgres.notify_payload import NotifyPayload
+from osprotocol._postgres.caller_commits import CallerCommits
 from osprotocol._store.queries import read_queries, scalar
 from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import checksum
@@ -117,22 +117,20 @@ async def _awaited(outcome: Any) -> Any:
     return await outcome if inspect.isawaitable(outcome) else outcome
 
 
-async def store_start(query: Query, decision: Decision, channel: str) -> RunState | None:
-    """Store the decision of a start, with a notification that is sent when the caller commits.
+async def store_start(query: Query, decision: Decision, commits: CallerCommits) -> RunState | None:
+    """Store the decision of a start. The workers are notified after the caller has committed.
 
     Return the run, with the key and input digest of the existing one if its id is taken; None if its key is taken.
     """
-    state, payload = decision.state, NotifyPayload()
-    payload.note(state, 1)
+    state = decision.state
     events = [(state.key, *event, checksum(state.key, event)) for event in decision.events]
     # As ASCII, which every client_encoding can carry: the caller's settings are not ours to change.
     values = {
         "run": json.dumps({name: _plain(one) for name, one in zip(RUN_COLUMNS, row_of(state), strict=True)}),
         "events": json.dumps([dict(zip(_EVENT_COLUMNS, event, strict=True)) for event in events]),
-        "channel": channel,
-        "news": next(iter(payload.texts())),
     }
-    if await query("start", values) is not None:
+    if (transaction := await query("start", values)) is not None:
+        commits.add(int(transaction), state)
         return state
     known = _key_and_text(await query("known", {"id": json.dumps([state.id])}))
     return None if known is None else state.but(key=known[0], input_digest=known[1])

@@ -19,6 +19,7 @@ from osprotocol._lifecycle.policy import Quota
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._postgres.address import Address
 from osprotocol._postgres.arrays import numbers, texts
+from osprotocol._postgres.caller_commits import CallerCommits
 from osprotocol._postgres.caller_transaction import add_starters, find_joined, query_on, store_start
 from osprotocol._postgres.change_queue import ChangeQueue
 from osprotocol._postgres.connection import CANCELLED, Connection, failure_of, log_repeat
@@ -114,6 +115,7 @@ class Store:
         self._failover = Failover(self._new_connection, self._is_behind, self._on_new_server)
         self._writers = WriteConnections(self._failover.watched(first), self._failover.reconnect)
         self.here = self._new_reader(self._failover.connect)
+        self._caller_commits = CallerCommits(self._failover.connect, self._channel)
         self._listener = NotificationListener(
             address,
             self.watermark,
@@ -189,6 +191,7 @@ class Store:
             if self._closed:
                 return
             self._closed = True
+        self._caller_commits.close()
         self._listener.close()
         for reader in self._readings:
             reader.release()
@@ -391,7 +394,7 @@ class Store:
         while True:
             now = self.clock.now()
             decision = decide(None, start._replace(key=self._keys.next(now, 0)), now)
-            state = await store_start(query, decision, self._channel)
+            state = await store_start(query, decision, self._caller_commits)
             if state is not None:
                 return state, state.key == decision.state.key
 

@@ -14,7 +14,7 @@ WITH made AS (
        pg_catalog.json_populate_recordset(CAST(NULL AS {schema}.journal), CAST({events} AS json)) AS e
   WHERE began IS NOT NULL
 )
-SELECT key, pg_catalog.pg_notify({channel}, {news}) FROM made;
+SELECT CAST(CAST(pg_catalog.pg_current_xact_id() AS text) AS bigint) FROM made;
 
 -- name: known
 SELECT pg_catalog.concat(key, ' ', input_digest) FROM {schema}.runs WHERE id = CAST({id} AS json) ->> 0;

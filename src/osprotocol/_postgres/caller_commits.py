@@ -1,0 +1,97 @@
+"""`CallerCommits`: sends the notification for a run in a caller's transaction, once that has committed.
+
+A ``NOTIFY`` inside the transaction would make the application commit one transaction at a time. Not every driver has a
+hook for its commit, so a thread asks the server. If this process ends first, the workers' regular scan finds the run.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from typing import Final
+
+from osprotocol._clock import monotonic_s
+from osprotocol._error_log import ErrorLog
+from osprotocol._lifecycle.state import RunState
+from osprotocol._postgres.arrays import numbers
+from osprotocol._postgres.connection import Connection, translated
+from osprotocol._postgres.notify_payload import NotifyPayload
+
+_SHORTEST_S, _LONGEST_S = 0.002, 0.1
+"""The bounds of the pause between two checks, which is a quarter of the time since the newest transaction was added."""
+_IDLE_S: Final = 2.0
+"""How long the thread and its connection outlive the last transaction, and the pause after an error."""
+
+
+class CallerCommits:
+    """Watches the open transactions that have started runs. This process hears the notifications like any other."""
+
+    def __init__(self, connect: Callable[[], Connection], channel: str) -> None:
+        self._connect, self._channel = connect, channel
+        self._changed = threading.Condition()
+        self._runs_by_transaction: dict[int, list[RunState]] = {}
+        self._thread: threading.Thread | None = None
+        self._added_at = 0.0
+        self._closing = False
+        self._errors = ErrorLog()
+
+    def add(self, transaction: int, run: RunState) -> None:
+        """Notify the workers of a run when the transaction with that id has ended, unless the run was rolled back."""
+        with self._changed:
+            if transaction not in self._runs_by_transaction:
+                if not self._runs_by_transaction or self._pause_s() > _SHORTEST_S:
+                    self._changed.notify()
+                self._added_at = monotonic_s()
+            self._runs_by_transaction.setdefault(transaction, []).append(run)
+            if self._thread is None:
+                self._thread = threading.Thread(target=self._work, name="osprotocol-caller-commits", daemon=True)
+                self._thread.start()
+
+    def close(self) -> None:
+        """Check a last time, and end the thread."""
+        with self._changed:
+            self._closing, thread = True, self._thread
+            self._changed.notify()
+        if thread is not None:
+            thread.join()
+
+    def _work(self) -> None:
+        connection, is_last = None, False
+        while not is_last and self._wait():
+            is_last = self._closing
+            try:
+                if connection is None or connection.is_lost:
+                    connection = self._connect()
+                with translated(connection.shown):
+                    self._check(connection)
+            except Exception as error:  # noqa: BLE001 - the workers' scan finds these runs
+                self._errors.report("cannot notify the workers of runs that a transaction has started", error)
+                with self._changed:
+                    self._runs_by_transaction.clear()
+                    self._changed.wait_for(lambda: self._closing, _IDLE_S)
+        if connection is not None:
+            connection.close()
+
+    def _wait(self) -> bool:
+        """Wait until the next check is due. Return False if the thread is no longer needed."""
+        with self._changed:
+            self._changed.wait_for(lambda: self._runs_by_transaction or self._closing, _IDLE_S)
+            if not self._runs_by_transaction:
+                self._thread = None
+                return False
+            if not self._closing:
+                self._changed.wait(self._pause_s())
+            return True
+
+    def _pause_s(self) -> float:
+        return min(max(_SHORTEST_S, (monotonic_s() - self._added_at) / 4), _LONGEST_S)
+
+    def _check(self, connection: Connection) -> None:
+        ended = connection.rows("ended_transactions", (numbers(list(self._runs_by_transaction)),))
+        with self._changed:
+            run_by_key = {run.key: run for (one,) in ended for run in self._runs_by_transaction.pop(one)}
+        payload = NotifyPayload()
+        for key, _ in connection.rows("latest_events", (numbers(list(run_by_key)),)) if ended else ():
+            payload.note(run_by_key[key], 1)
+        if payload.first_by_run:
+            connection.rows("ring", (self._channel, list(payload.texts())))
