@@ -166,9 +166,7 @@ def test_the_doctor_names_settings_that_lose_results(server: Server) -> None:
     assert (level, "synchronous_commit is off" in message) == ("bad", True)
 
 
-def test_the_doctor_names_a_transaction_that_holds_vacuum_back(
-    server: Server, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_the_doctor_names_a_transaction_that_holds_vacuum_back(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     """With the process, and with what ends it."""
     monkeypatch.setattr(doctor, "_LONG_S", 0)
     url = f"{server.url}?schema={new_schema()}"
