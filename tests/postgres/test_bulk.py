@@ -14,6 +14,7 @@ from osprotocol.errors import CancelVetoedError
 from osprotocol.protocol.limit import Limit
 from tests.http.servers import PERSON, Served
 from tests.postgres.harness import connect_shared, empty_databases
+from tests.processes.waiting import until
 
 pytestmark = pytest.mark.postgres
 
@@ -155,3 +156,21 @@ async def test_each_run_gets_the_verdict_of_its_before_cancel_in_another_process
             for number in range(3):
                 await worker.start(judged, number)
             assert [one.code for one in await client.cancel_many() if not one.ok] == [CancelVetoedError.code]
+
+
+async def test_without_a_limit_a_worker_still_begins_the_runs_in_their_order(database):
+    begun = []
+
+    async def note(ctx: Context, number: int) -> None:
+        begun.append(number)
+
+    flows = [workflow(name=f"bulk-{name}")(note) for name in ("even", "odd")]
+    with database() as url:
+        async with connect(url, worker=False) as client:
+            for number in range(10):
+                await client.start(flows[number % 2], number)
+            await client.cancel_many()
+            await client.retry_many(status="cancelled")
+        async with connect(url, concurrency=1):
+            await until(lambda: len(begun) == 10)
+    assert begun == list(range(10))

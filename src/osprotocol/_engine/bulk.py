@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from bisect import bisect_right
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import accumulate
@@ -13,15 +13,17 @@ from typing import NamedTuple
 from osprotocol import _limits
 from osprotocol._client.bulk import PAUSING, families_in_order, rejected
 from osprotocol._client.verdict import Verdict
+from osprotocol._clock import Clock
 from osprotocol._engine.change_router import ChangeRouter
 from osprotocol._engine.runs import retry_fork
 from osprotocol._engine.views.lookup import Find, find_each
+from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.state import RunState
 from osprotocol._lifecycle.votes import check_person
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.reader_pool import ReaderPool
-from osprotocol._store.transaction import REPLY_KEPT_US, Transaction
+from osprotocol._store.transaction import Transaction
 from osprotocol._store.writer import Writer
 from osprotocol.engine import Acting, acting
 from osprotocol.errors import CorruptDatabaseError, OSProtocolError, RunNotFoundError
@@ -42,8 +44,8 @@ class _Member(NamedTuple):
 class BulkAction:
     """One command for many runs. Each run is an operation of its own, so its rejection affects no other."""
 
-    def __init__(self, writer: Writer, router: ChangeRouter, command: c.Steering, new_id: Callable[[], str]) -> None:
-        self._writer, self._router, self._command, self._new_id = writer, router, command, new_id
+    def __init__(self, writer: Writer, router: ChangeRouter, clock: Clock, ids: Ids, command: c.Steering) -> None:
+        self._writer, self._router, self._clock, self._ids, self._command = writer, router, clock, ids, command
         self._batch: list[_Member] = []
         self._size = _limits.PAGE_SIZE
         self._transaction: Transaction | None = None
@@ -81,7 +83,7 @@ class BulkAction:
         """Act on one run of the batch. Return None if it has to wait for the next batch."""
         name, run, _ = self._batch[number]
         command, verdict, message = self._command, Verdict(), None
-        new_id = self._new_id() if isinstance(command, c.RetryRun) else ""
+        new_id = self._ids.run_id(self._clock.now()) if isinstance(command, c.RetryRun) else ""
 
         def watch(state: object) -> None:
             if isinstance(state, RunState) and state.cancel == "asked":
@@ -113,6 +115,7 @@ class BulkAction:
             self._prefetch(transaction, self._batch[number : self._size])
         if number >= self._size:
             return None
+        transaction.now = max(transaction.now, self._clock.now())  # workers claim runs by the instant they got ready
         try:
             return self._decide(transaction, self._batch[number], new_id)
         except CorruptDatabaseError as damage:  # raising it would fail the whole batch
@@ -131,7 +134,7 @@ class BulkAction:
         return state
 
     def _prefetch(self, transaction: Transaction, members: Sequence[_Member]) -> None:
-        runs, since = [one.run for one in members], transaction.now - REPLY_KEPT_US
+        runs, since = [one.run for one in members], transaction.replies_since
         keys = [(run.key,) for run in runs]
         transaction.prefetch("find_reply", ((who.reply_key, since) for _, _, who in members if who and who.reply_key))
         transaction.preload(key for run in runs for key in (run.key, run.parent) if key is not None)

@@ -410,8 +410,7 @@ class EmbeddedEngine:
 
     def steer(self, run_ids: Sequence[str], command: c.Steering, find: Find = find_run) -> AsyncIterator[BulkResult]:
         self._check_open()
-        action = BulkAction(self.writer, self.router, command, lambda: self.ids.run_id(self.clock.now()))
-        return action.results(self.readers, run_ids, find)
+        return BulkAction(self.writer, self.router, self.clock, self.ids, command).results(self.readers, run_ids, find)
 
     async def send(self, message: Message, run_id: str | None = None) -> int:
         who, by = acting.get(), message.by or self.person

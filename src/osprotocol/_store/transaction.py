@@ -191,7 +191,8 @@ class Transaction(ABC):
     """The `failures` that are caused by the written data, and not by the state of the database."""
 
     def __init__(self, cache: Cache, now: int) -> None:
-        self.now = now
+        self.now = now  # a bulk action advances it between its runs
+        self.replies_since = now - REPLY_KEPT_US
         self.claimed: list[tuple[RunState, list[Event]]] = []
         self._cache = cache
         self._runs: dict[int, Altered] = {}
@@ -469,7 +470,7 @@ class Transaction(ABC):
             DuplicateRequestError: an earlier change has used the key.
         """
         key = None if who is None else who.reply_key
-        if key is not None and (key in self._replies or self.rows("find_reply", key, self.now - REPLY_KEPT_US)):
+        if key is not None and (key in self._replies or self.rows("find_reply", key, self.replies_since)):
             raise DuplicateRequestError(key)
 
     def _targets(self, source: RunState, target: str) -> list[int]:
