@@ -32,25 +32,28 @@ def numbers(column: Sequence[int | None]) -> Numbers:
     if not column:
         return Numbers(_HEAD.pack(0, 0, _BIGINT, 0, 1)[:12])
     pack = _NUMBER.pack
-    cells = [_NULL if value is None else pack(8, value) for value in column]
-    return Numbers(_HEAD.pack(1, 1, _BIGINT, len(cells), 1) + b"".join(cells))
+    cell_by_value = {value: _NULL if value is None else pack(8, value) for value in set(column)}
+    return Numbers(_array(_BIGINT, column, cell_by_value))
 
 
 def texts(column: Sequence[str | None]) -> Texts:
     """Texts, or None."""
     if not column:
         return Texts(_HEAD.pack(0, 0, _TEXT, 0, 1)[:12])
-    cells = [_HEAD.pack(1, 1, _TEXT, len(column), 1)]
-    pack = _LENGTH.pack
-    for value in column:
-        if value is None:
-            cells.append(_NULL)
-        else:
-            data = value.encode()
-            if b"\0" in data:
-                data = data.replace(b"\0", NO_NUL.encode())
-            cells += (pack(len(data)), data)
-    return Texts(b"".join(cells))
+    cell_by_value: dict[str | None, bytes] = dict.fromkeys(set(column), _NULL)
+    for value in cell_by_value:
+        if value is not None:
+            data = value.replace("\0", NO_NUL).encode()
+            cell_by_value[value] = _LENGTH.pack(len(data)) + data
+    return Texts(_array(_TEXT, column, cell_by_value))
+
+
+def _array(kind: int, column: Sequence[Any], cell_by_value: dict[Any, bytes]) -> bytes:
+    """Most columns of a commit have few distinct values, so each is converted once."""
+    head = _HEAD.pack(1, 1, kind, len(column), 1)
+    if len(cell_by_value) == 1:
+        return head + cell_by_value[column[0]] * len(column)
+    return head + b"".join(map(cell_by_value.__getitem__, column))
 
 
 def cells(row: Sequence[Any], are_numbers: Sequence[bool]) -> list[bytes | None]:
