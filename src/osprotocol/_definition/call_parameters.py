@@ -40,6 +40,7 @@ class CallParameters(Parameters):
         self._names, self._defaults = tuple(types), defaults
         self._signature = Signature(parameters)
         self._is_decorated = is_decorated
+        self._are_plain = all(one.kind is Parameter.POSITIONAL_OR_KEYWORD for one in parameters)
 
     @cached_property
     def schema(self) -> dict[str, Any] | None:
@@ -58,6 +59,8 @@ class CallParameters(Parameters):
         return self._codec.dump(values, report or self._warn)[0]
 
     def _values(self, arguments: Arguments) -> dict[str, Any]:
+        if self._are_plain and not arguments[1] and len(arguments[0]) == len(self._names):
+            return dict(zip(self._names, arguments[0], strict=True))
         try:
             bound = self._signature.bind(*arguments[0], **arguments[1])
         except TypeError as error:
@@ -73,6 +76,8 @@ class CallParameters(Parameters):
 
     def _arguments(self, values: dict[str, Any]) -> Arguments:
         positional = values.pop(_POSITIONAL, None)
+        if self._are_plain and positional is None and tuple(values) == self._names:
+            return tuple(values.values()), {}
         defaults = self._defaults_before_positional(values) if self._is_decorated else self._defaults
         bound = BoundArguments(self._signature, {**defaults, **values})
         args, kwargs = bound.args, bound.kwargs

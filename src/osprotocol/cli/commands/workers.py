@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import gc
 from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from osprotocol import _limits
+from osprotocol._exit import process_exit
 from osprotocol._platform import check_embedded
 from osprotocol.cli.django_project import has_app, or_project
 from osprotocol.cli.environment import ConfigurableCommand
@@ -92,6 +94,8 @@ async def worker(
             raise CommandError(f"this worker would execute nothing: all workflows have a queue; use --queue {queues}")
         settings: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
         show_warnings()
+        if process_exit.is_ours:
+            gc.freeze()  # or every thousand runs, a full collection walks all imported modules
         with Interrupts(grace_s) as interrupts:
             async with (
                 session.connect(worker=True, create=True, queues=served.queues, **settings) as client,
