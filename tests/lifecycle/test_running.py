@@ -323,7 +323,7 @@ def test_answering_retry_clears_the_deaths() -> None:
     """The run gets its three chances again."""
     story = SITUATIONS["stopped after three crashes"]()
     story.do(c.Respond("ann", '"retry"'))
-    assert (story.state.deaths, story.state.ready_at) == (0, story.now)
+    assert (story.state.deaths, story.state.ready_at) == (0, story.state.created_at - 1)
 
 
 def test_a_poison_run_that_is_being_cancelled_ends() -> None:
@@ -448,7 +448,7 @@ def test_a_childs_end_wakes_its_parent() -> None:
     """Its result can be taken up."""
     story = SITUATIONS["child run waiting"]()
     story.do(c.ChildChanged("child1", "1", "waiting", "ended"))
-    assert (story.state.children_waiting, story.state.ready_at) == (0, story.now)
+    assert (story.state.children_waiting, story.state.ready_at) == (0, story.state.created_at - 1)
 
 
 # ------------------------------------------------------------------------------------------------ claiming
@@ -460,7 +460,7 @@ def test_a_wake_that_the_attempt_has_not_seen_survives_its_parking() -> None:
     seen = story.state.event
     story.do(c.Vote("ann", True))
     story.do(c.Yield(story.state.epoch, seen, release=True))
-    assert story.state.ready_at == story.now
+    assert story.state.ready_at == story.state.created_at - 1
 
 
 def test_a_wake_that_the_attempt_has_seen_is_taken_up() -> None:

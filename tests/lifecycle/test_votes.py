@@ -190,7 +190,7 @@ def test_expiry_lets_the_code_go_on() -> None:
     """The timer expires the request, and the run may be claimed."""
     story = asked(timeout_ms=1_000)
     story.do(c.TimerDue(), after_us=1_000 * MS)
-    assert (story.state.status, story.state.ready_at) == (RunStatus.IN_PROGRESS, story.now)
+    assert (story.state.status, story.state.ready_at) == (RunStatus.IN_PROGRESS, story.state.created_at - 1)
 
 
 def test_expiry_does_not_stand_still_in_a_pause() -> None:
@@ -236,7 +236,7 @@ def test_a_gate_holds_the_run() -> None:
     story = Story().ask(position=None)
     assert story.state.ready_at is None
     story.do(c.Vote("ann", True))
-    assert story.state.ready_at == story.now
+    assert story.state.ready_at == story.state.created_at - 1
 
 
 def test_a_rejected_gate_cancels_a_run_that_never_started_at_once() -> None:

@@ -20,6 +20,7 @@ from osprotocol._postgres.transaction import PostgresTransaction
 from osprotocol._store.transaction import Transaction
 from tests.postgres.harness import empty_databases
 from tests.postgres.server import Server
+from tests.store.answered import check_answered_runs_go_before_newer_ones
 from tests.store.growth import ask, check_inboxes_have_what_the_judge_allows, growing, keyed, opened, teams
 
 pytestmark = pytest.mark.postgres
@@ -150,3 +151,8 @@ async def test_ten_times_the_runs_take_no_more_round_trips(database: Any, statem
                 await act()
                 counts.append(sum("pg_notify" not in sql for sql in statements))
     assert 0 < counts[1] <= counts[0] + 2, Counter(statements).most_common(1)
+
+
+async def test_answered_runs_go_before_newer_ones(database: Any) -> None:
+    with database() as url:
+        await check_answered_runs_go_before_newer_ones(url)

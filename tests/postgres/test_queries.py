@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import json
+import re
 from collections.abc import Iterator
 
 import apsw
 import apsw.ext
 import pytest
 
+from osprotocol import RunStatus
 from osprotocol._lifecycle.state import REQUEST_COLUMNS, RUN_COLUMNS
 from osprotocol._postgres.address import read_address
+from osprotocol._postgres.migrations import MIGRATIONS
 from osprotocol._postgres.queries import QUERIES, Queries
 from osprotocol._postgres.store import Store
 from osprotocol._sqlite import database
@@ -94,3 +98,24 @@ def test_the_schema_is_in_front_of_each_table() -> None:
     text = Queries("mine")["forget_workers"]
     assert text.count('"mine".') == 3
     assert read_address("postgresql://h/db?schema=mine&sslmode=require").url == "postgresql://h/db?sslmode=require"
+
+
+def test_the_check_of_runs_accepts_the_same_rows_as_those_of_version_1(store: Store) -> None:
+    table = MIGRATIONS[1].partition("CREATE TABLE {schema}.runs")[2].partition("\n);")[0] + ",\n"
+    checks = re.findall(r"CHECK (\(.*?\)),\n", table, flags=re.DOTALL)
+    valid: dict[str, object] = dict.fromkeys(RUN_COLUMNS, 0) | {"event": 1, "status": "pending", "cancel": "none"}
+    nullable = ("owner", "ready_at", "due_at", "ended_at", "pause_at", "pause_settled_at")
+    valid |= dict.fromkeys(nullable)
+    changes: list[dict[str, object]] = [{"id": ""}, {"workflow": "x" * 129}, {"cancel": "asked"}]
+    changes += [{column: value} for column in RUN_COLUMNS if column != "deaths" for value in (-1, 0, 1, 2)]
+    others: list[dict[str, object]] = [{}, {"owner": 1}, {"pause_at": 1}]
+    kinds: list[dict[str, object]] = [
+        {"status": status.value, "ended_at": at} for status in RunStatus for at in (None, 1)
+    ]
+    rows = [valid | kind | change for kind in (*others, *kinds) for change in changes]
+    schema = store.address.schema
+    query = (
+        f"SELECT DISTINCT {' AND '.join(checks)}, {schema}.is_valid_run(r) "
+        f"FROM json_populate_recordset(NULL::{schema}.runs, ?::json) r"
+    )
+    assert sorted(store.here.rows(query, [json.dumps(rows)])) == [(False, False), (True, True)]

@@ -194,14 +194,7 @@ def large_scans(node: dict[str, Any]) -> Iterator[str]:
         yield from large_scans(below)
 
 
-@pytest.mark.parametrize(
-    ("finished", "analyzed"),
-    [
-        (0, "before"),
-        (20, "before"),
-        *(pytest.param(*one, marks=pytest.mark.long) for one in ((0, "never"), (5_000, "before"), (20, "after"))),
-    ],
-)
+@pytest.mark.parametrize(("finished", "analyzed"), [(0, "never"), (0, "before"), (20, "before"), (20, "after")])
 async def test_no_statement_reads_a_burst(
     server: Server, monkeypatch: pytest.MonkeyPatch, finished: int, analyzed: str
 ) -> None:

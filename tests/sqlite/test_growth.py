@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Awaitable, Callable
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -15,9 +15,11 @@ from osprotocol import Client, Limit, connect
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._engine.runs import admission, schedules
 from osprotocol._engine.views import snapshots
-from osprotocol._engine.views.lists import RequestPage
+from osprotocol._engine.views.lists import RequestPage, last_prunable_key, prunable_keys
 from osprotocol._sqlite import space
-from osprotocol.engine import RequestFilter
+from osprotocol._sqlite.database import open_connection
+from osprotocol.engine import Filter, RequestFilter
+from tests.store.answered import check_answered_runs_go_before_newer_ones
 from tests.store.growth import ask, bulky, check_inboxes_have_what_the_judge_allows, growing, opened, teams
 from tests.store.stores import sqlite_of
 
@@ -155,3 +157,28 @@ async def test_a_large_file_of_a_release_is_not_rewritten_beside_a_worker(
             assert size_of(path) > 1_200_000
         await client.prune(older_than=timedelta(hours=-1))
         assert size_of(path) < 600_000
+
+
+async def test_answered_runs_go_before_newer_ones(tmp_path: Path) -> None:
+    await check_answered_runs_go_before_newer_ones(tmp_path / "runs.db")
+
+
+async def test_pruning_nothing_reads_no_newer_runs(tmp_path: Path) -> None:
+    async def fill(client: Client, rows: int) -> None:
+        await client.start_many(growing, range(rows))
+        await client.cancel_many(workflow="growing")
+
+    def read(engine: EmbeddedEngine) -> None:
+        old, store = Filter(ended_before=datetime(2020, 1, 1, tzinfo=UTC)), engine.store
+        assert prunable_keys(store.here, old, store.dialect, 0, last_prunable_key(store.here, old), 10) == []
+
+    assert await growth(tmp_path, fill, read) < 1.1
+
+
+def test_the_log_shrinks_after_it_has_grown(tmp_path: Path) -> None:
+    (tmp_path / "runs.db").touch()
+    with contextlib.closing(open_connection(tmp_path / "runs.db", "off")) as connection:
+        connection.execute("CREATE TABLE notes AS SELECT zeroblob(20 << 20)")
+        peak = (tmp_path / "runs.db-wal").stat().st_size
+        connection.execute("INSERT INTO notes VALUES (1)")
+        assert (tmp_path / "runs.db-wal").stat().st_size <= 16 << 20 < peak

@@ -25,7 +25,7 @@ from osprotocol._engine.runs.start import accept, accept_many, accept_within
 from osprotocol._engine.views import events as listing
 from osprotocol._engine.views import failures as endings
 from osprotocol._engine.views import schedules as schedule_views
-from osprotocol._engine.views.lists import RequestPage, RunPage, prunable_keys
+from osprotocol._engine.views.lists import RequestPage, RunPage, last_prunable_key, prunable_keys
 from osprotocol._engine.views.lookup import Find, find_request, find_run
 from osprotocol._engine.views.parts import PartsReader
 from osprotocol._engine.views.snapshots import StoredUpdate, whole_update, wire_request, with_whole_value
@@ -40,6 +40,7 @@ from osprotocol._engine.worker.membership import Membership, evict, reap_dead
 from osprotocol._engine.worker.shutdown import Shutdown
 from osprotocol._engine.worker.timers import DueTimers
 from osprotocol._engine.worker.worker import Worker
+from osprotocol._error_log import ErrorLog
 from osprotocol._exit import process_exit
 from osprotocol._ids import Ids
 from osprotocol._lifecycle import commands as c
@@ -418,15 +419,15 @@ class EmbeddedEngine:
         if is_large(message.value):
             message = message._replace(value=placeholder_for(message.value.encode()))
             self.writer.has_large = True
-        if run_id is None:
-            self._check_open()
-            return await self.writer.execute(
-                lambda transaction: messages.send(transaction, message, by, who), force_sync=True
-            )
-        key = await self._key_of(run_id)
-        return await self.writer.execute(
-            lambda transaction: messages.send_to(transaction, key, message, by, who), force_sync=True
+        self._check_open()
+        send = partial(messages.send) if run_id is None else partial(messages.send_to, key=await self._key_of(run_id))
+        received, outcome = await self.writer.execute(
+            lambda one: (send(one, message=message, by=by, who=who), message_scope.forget_old(one)), force_sync=True
         )
+        if outcome == "stale":
+            with ErrorLog().guard("cannot delete old messages"):  # this one is sent
+                await message_scope.renew(self.readers, self.writer, self.clock.now())
+        return received
 
     async def schedules(self) -> list[ScheduleInfo]:
         await self._yield_to_loop()
@@ -616,15 +617,17 @@ class EmbeddedEngine:
             who = dataclasses.replace(who, reply_key=None)  # a prune is several independent commits
         self.run_logs.flush()
         chosen = dataclasses.replace(only or Filter(), ended_before=older_than)
-        find = partial(prunable_keys, filter=chosen, dialect=self.store.dialect, limit=_PRUNE_AT_ONCE)
+        last = await self.readers.read(partial(last_prunable_key, filter=chosen))
+        find = partial(prunable_keys, filter=chosen, dialect=self.store.dialect, last=last, limit=_PRUNE_AT_ONCE)
         after = 0
         while keys := await self.readers.read(partial(find, after=after)):
             some = partial(retention.prune, keys=keys, before=before, who=who)
             removed += await self.writer.execute(some, force_sync=True)
             after = keys[-1]
         await self.writer.execute(retention.forget_expired, force_sync=True)
-        while await self.writer.execute(message_scope.forget_old, force_sync=True):
-            pass
+        while (outcome := await self.writer.execute(message_scope.forget_old, force_sync=True)) != "none":
+            if outcome == "stale":
+                await message_scope.renew(self.readers, self.writer, self.clock.now())
         self.router.notify_deleted()
         await retention.reclaim_space(self.store, self._backend.new_thread())
         return removed

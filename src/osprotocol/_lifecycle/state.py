@@ -72,7 +72,7 @@ class RunState:
         event: number of its last event.
         executing: code or a step of it executes now.
         wake: number of the event that gave its code something to do and that no attempt has taken up yet.
-        ready_at: since when a worker may claim it; None when there is nothing to claim. Derived.
+        ready_at: its place in the workers' queue, as an instant; None when there is nothing to claim. Derived.
         due_at: when a timer of it is due next. Derived.
         wake_at: when a sleep of the parked code ends; before the first attempt, when the run is to begin.
         retry_at: when the next attempt begins; before the first, when the rate of its line allows the next start.

@@ -171,12 +171,22 @@ class Transition:
         if state.ended_at is not None or state.owner is not None or not _is_ready(state, held):
             state.ready_at = None
         elif not state.ready_at:
-            state.ready_at = self.now - state.head_start
+            # The microsecond puts it before the rest of its batch, and tells the metrics that it has not waited since.
+            state.ready_at = (state.created_at - 1 if self._is_answered() else self.now) - state.head_start
         state.updated_at = self.now
         state.due_at = None if state.ended_at is not None else _due_at(state, held)
         if state.parent is not None:
             self._notify_parent(state)
         return made_of(Decision, (state, self.events, self.requests, self.followups, self.reply, self.error))
+
+    def _is_answered(self) -> bool:
+        """Return whether a person, a message or a child makes the run ready, which then goes before newer runs."""
+        state = self.state
+        return any(
+            (event.type in ("request.closed", "child.ended") and (event.number == state.wake or not state.attempt))
+            or (event.type == "run.parked" and 0 < state.wake < event.number)  # the answer came while it was parking
+            for event in self.events
+        )
 
     def _record_status(self, status: RunStatus) -> None:
         """Record a status change on the decision's last event, or on an event of its own."""

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
-from typing import Any, NamedTuple
+from collections.abc import Callable, Collection, Iterable
+from typing import Any, Literal, NamedTuple
 
 from osprotocol._clock import US_PER_S
 from osprotocol._lifecycle.state import RunState
 from osprotocol._store.queries import ALL_ROWS, scalar
+from osprotocol._store.reader import Reader
+from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Transaction, run_of_row
+from osprotocol._store.writer import Writer
 from osprotocol._values.json import decode, encode
 
 KEPT_US = 7 * 86_400 * US_PER_S
@@ -37,7 +40,15 @@ class Scope(NamedTuple):
         return (*(self.inherited if key == state.root_of_keys else ()), (key, ALL_ROWS))
 
 
-def scope_of(transaction: Transaction, state: RunState) -> Scope:
+class _Snapshot(NamedTuple):
+    """A reader, with the methods of a transaction that `scope_of` needs."""
+
+    rows: Callable[..., list[tuple[Any, ...]]]
+    find: Callable[[str], RunState | None]
+    state: Callable[[int], RunState]
+
+
+def scope_of(transaction: Transaction | _Snapshot, state: RunState) -> Scope:
     """Return the scope of a stored run."""
     first, inherited, since = state, list[tuple[str, int]](), None
     while first.origin is not None:
@@ -71,14 +82,14 @@ def prefetch_scopes(transaction: Transaction, states: list[RunState]) -> None:
         states = list(map(run_of_row, sources))
 
 
-def _origin(transaction: Transaction, state: RunState) -> dict[str, Any]:
+def _origin(transaction: Transaction | _Snapshot, state: RunState) -> dict[str, Any]:
     """Return the stored origin of a run. A state in memory lacks what `detach` has added."""
     rows = transaction.rows("origin_of_run", state.key)
     origin: dict[str, Any] = decode(scalar(rows, state.origin))
     return origin
 
 
-def _accepted(transaction: Transaction, state: RunState) -> int:
+def _accepted(transaction: Transaction | _Snapshot, state: RunState) -> int:
     event: int = scalar(transaction.rows("first_event", state.key) or transaction.rows("last_event"))
     return event
 
@@ -125,26 +136,37 @@ def _keys_of(transaction: Transaction, states: Iterable[RunState]) -> set[str]:
     return keys
 
 
-def forget_old(transaction: Transaction) -> bool:
+def forget_old(transaction: Transaction) -> Literal["none", "some", "stale"]:
     """Delete a batch of the messages that are over a week old and in the scope of no run that can still execute.
 
-    Return whether there were any.
+    Return whether there were any, or that the watermark is stale. Only one caller learns that, and must `renew` it.
     """
     now, oldest = transaction.now, transaction.rows("oldest_message")
     if not oldest or scalar(oldest) >= now - KEPT_US:
-        return False
+        return "none"
     stored = transaction.rows("find_setting", _WATERMARK)
     watermark, found_at = decode(scalar(stored)) if stored else (0, 0)
     if abs(now - found_at) >= _RECHECK_US:
-        watermark, found_at = _watermark(transaction), now
-        transaction.execute("put_setting", _WATERMARK, encode([watermark, found_at]))
+        transaction.execute("put_setting", _WATERMARK, encode([0, now]))
+        return "stale"
     if not transaction.execute("forget_messages", min(now, found_at) - KEPT_US, watermark):
-        return False
+        return "none"
     transaction.release_values({digest for (digest,) in transaction.rows("delete_uses_of_messages")})
-    return True
+    return "some"
 
 
-def _watermark(transaction: Transaction) -> int:
+async def renew(readers: ReaderPool, writer: Writer, now: int) -> None:
+    """Compute the watermark in a reader, so that commits continue. Then store it, and delete a batch of messages."""
+    watermark = await readers.read(_watermark)
+
+    def store(transaction: Transaction) -> None:
+        transaction.execute("put_setting", _WATERMARK, encode([watermark, now]))
+        forget_old(transaction)
+
+    await writer.execute(store, force_sync=True)
+
+
+def _watermark(reader: Reader) -> int:
     """Return the earliest start of a scope among the runs that are unfinished, failed or cancelled."""
-    states = map(transaction.state, transaction.keys("retryable_roots"))
-    return min((scope_of(transaction, state).since for state in states), default=ALL_ROWS)
+    runs = _Snapshot(reader.query, reader.find, lambda key: run_of_row(reader.query("load_run", key)[0]))
+    return min((scope_of(runs, runs.state(key)).since for (key,) in reader.rows("retryable_roots")), default=ALL_ROWS)

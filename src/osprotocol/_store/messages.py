@@ -9,7 +9,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.request_checks import topic_of
 from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState, RunState
-from osprotocol._store.message_scope import forget_old, prefetch_scopes, scope_of
+from osprotocol._store.message_scope import prefetch_scopes, scope_of
 from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import LogRow, Transaction
 from osprotocol._values.json import decode, digest, encode
@@ -32,7 +32,6 @@ def send(transaction: Transaction, message: Message, by: str, who: Acting | None
     transaction.lock(topic)
     if _was_sent(transaction, message):
         return 0
-    forget_old(transaction)
     number = _store(transaction, message, by)
     transaction.use_value(-number, message.value)
     detail = {"name": message.name, "key": message.key}

@@ -19,6 +19,8 @@ _LONG = ("payload", "schema", "answer")
 """The large columns of a request, which not every query needs."""
 _IS_READY = "ready_at IS NOT NULL"
 _IS_READY_CHILD = f"{_IS_READY} AND parent IS NOT NULL"
+_READY_SINCE = "CASE WHEN ready_at = created_at - head_start - 1 THEN updated_at - head_start ELSE ready_at END"
+"""The ``ready_at`` of an answered run is only its place in the queue: see transition.py."""
 IN_PAST_CHAPTER = """EXISTS (
   SELECT 1 FROM runs p JOIN journal chapter ON chapter.run = p.key AND chapter.number = p.chapter
   JOIN journal started ON started.run = r.key AND started.number = 1
@@ -82,6 +84,7 @@ def load_queries(package: str, greatest: str) -> dict[str, str]:
         "{runs_values}": ", ".join("?" * len(RUN_COLUMNS)),
         "{runs_assign}": ", ".join(f"{column} = ?" for column in MUTABLE_COLUMNS),
         "{in_past_chapter}": IN_PAST_CHAPTER,
+        "{ready_since}": _READY_SINCE,
         "{deaths}": DEATHS,
         "{newest_format}": str(NEWEST_FORMAT),
         "{audit}": AUDIT_COLUMNS,

@@ -127,15 +127,22 @@ class RunPage:
         return page
 
 
-def prunable_keys(reader: Reader, filter: Filter, dialect: Dialect, after: int, limit: int) -> list[int]:
+def last_prunable_key(reader: Reader, filter: Filter) -> int:
+    """Return a bound for `prunable_keys`, from indexes, so that it does not read all the newer runs."""
+    roots, values = _ended(filter)
+    last_root = reader.rows(f"SELECT coalesce(max(key + 0), 0) FROM ({roots}) e", values)  # noqa: S608 - fixed
+    return int(max(scalar(last_root, 0), scalar(reader.query("last_child_of_chapters", values[-1]))))
+
+
+def prunable_keys(reader: Reader, filter: Filter, dialect: Dialect, after: int, last: int, limit: int) -> list[int]:
     """Return the next keys of the runs that match a filter and may be pruned without a parent.
 
     A child run may be once its parent has begun a later chapter.
     """
     where, values = conditions(filter, dialect)
-    condition = " AND ".join(("r.key > ?", *where, f"(r.parent IS NULL OR {IN_PAST_CHAPTER})"))
+    condition = " AND ".join(("r.key > ? AND r.key <= ?", *where, f"(r.parent IS NULL OR {IN_PAST_CHAPTER})"))
     sql = f"SELECT r.key FROM runs r WHERE {condition} ORDER BY r.key LIMIT {limit}"  # noqa: S608 - fixed
-    return [key for (key,) in reader.rows(sql, (after, *values))]
+    return [key for (key,) in reader.rows(sql, (after, last, *values))]
 
 
 def _shown_run(reader: Reader, row: tuple[Any, ...]) -> RunSnapshot:

@@ -57,13 +57,14 @@ SELECT number, at, type, status, position, name, digest, started_at, value, titl
 WHERE run = ? AND type IN ('run.completed', 'run.failed') ORDER BY number DESC LIMIT 1;
 
 -- name: next_ready_workflow
-SELECT workflow, id, ready_at FROM runs WHERE ready_at IS NOT NULL AND workflow > ? ORDER BY workflow, deaths, ready_at LIMIT 1;
+SELECT workflow, id, {ready_since} FROM runs WHERE ready_at IS NOT NULL AND workflow > ?
+ORDER BY workflow, deaths, ready_at LIMIT 1;
 
 -- name: count_ready
 SELECT count(*) FROM runs WHERE /* indexed */ (ready_at IS NOT NULL) AND workflow = ?;
 
 -- name: ready_by_workflow
-SELECT workflow, count(*), min(ready_at) FROM runs WHERE ready_at IS NOT NULL GROUP BY workflow;
+SELECT workflow, count(*), min({ready_since}) FROM runs WHERE /* indexed */ (ready_at IS NOT NULL) GROUP BY workflow;
 
 -- Grouped by an expression, or the database would read all runs in the order of their workflows.
 -- name: due_by_workflow
@@ -157,6 +158,12 @@ SELECT count(*), coalesce(sum(length(message) + coalesce(length(fields), 0)), 0)
 
 -- name: in_past_chapter
 SELECT key FROM runs r WHERE key = ? AND {in_past_chapter};
+
+-- The newest child that ended before an instant, of the runs with several chapters.
+-- name: last_child_of_chapters
+SELECT coalesce(max((SELECT max(key + 0) FROM runs WHERE parent = above.parent AND ended_at + 0 < ?)), 0)
+FROM (SELECT min(parent) AS parent FROM runs WHERE parent > 0 GROUP BY runs.parent) AS above
+WHERE (SELECT chapter FROM runs WHERE key = above.parent) > 1;
 
 -- name: family
 WITH RECURSIVE family (key) AS (SELECT CAST(?1 AS bigint) UNION ALL SELECT r.key FROM runs r JOIN family f ON r.parent = f.key)
