@@ -24,10 +24,18 @@ _IDLE_S: Final = 2.0
 
 
 class CallerCommits:
-    """Watches the open transactions that have started runs. This process hears the notifications like any other."""
+    """Watches the open transactions that have started runs. This process hears the notifications like any other.
 
-    def __init__(self, connect: Callable[[], Connection], channel: str) -> None:
-        self._connect, self._channel = connect, channel
+    Args:
+        connect: opens a connection of its own.
+        borrow: calls a function with an open connection and returns its result; else returns something false.
+        channel: of the notifications.
+    """
+
+    def __init__(
+        self, connect: Callable[[], Connection], borrow: Callable[[Callable[[Connection], bool]], object], channel: str
+    ) -> None:
+        self._connect, self._borrow, self._channel = connect, borrow, channel
         self._changed = threading.Condition()
         self._runs_by_transaction: dict[int, list[RunState]] = {}
         self._thread: threading.Thread | None = None
@@ -60,6 +68,8 @@ class CallerCommits:
         while not is_last and self._wait():
             is_last = self._closing
             try:
+                if connection is None and self._borrow(self._check):
+                    continue
                 if connection is None or connection.is_lost:
                     connection = self._connect()
                 with translated(connection.shown):
@@ -86,7 +96,7 @@ class CallerCommits:
     def _pause_s(self) -> float:
         return min(max(_SHORTEST_S, (monotonic_s() - self._added_at) / 4), _LONGEST_S)
 
-    def _check(self, connection: Connection) -> None:
+    def _check(self, connection: Connection) -> bool:
         ended = connection.rows("ended_transactions", (numbers(list(self._runs_by_transaction)),))
         with self._changed:
             run_by_key = {run.key: run for (one,) in ended for run in self._runs_by_transaction.pop(one)}
@@ -95,3 +105,4 @@ class CallerCommits:
             payload.note(run_by_key[key], 1)
         if payload.first_by_run:
             connection.rows("ring", (self._channel, list(payload.texts())))
+        return True

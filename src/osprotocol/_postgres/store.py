@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import threading
 from collections.abc import Callable
 from operator import attrgetter
 from pathlib import Path
@@ -16,14 +15,14 @@ from osprotocol._clock import Clock, monotonic_s
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.decide import decide
 from osprotocol._lifecycle.policy import Quota
-from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._lifecycle.state import RunState
 from osprotocol._postgres.address import Address
-from osprotocol._postgres.arrays import numbers, texts
+from osprotocol._postgres.arrays import texts
 from osprotocol._postgres.caller_commits import CallerCommits
 from osprotocol._postgres.caller_transaction import add_starters, find_joined, query_on, store_start
-from osprotocol._postgres.change_queue import ChangeQueue
 from osprotocol._postgres.connection import CANCELLED, Connection, failure_of, log_repeat
 from osprotocol._postgres.failover import Failover
+from osprotocol._postgres.follower import Follower
 from osprotocol._postgres.heartbeat import Heartbeat
 from osprotocol._postgres.keys import Keys
 from osprotocol._postgres.listener import NotificationListener
@@ -31,19 +30,16 @@ from osprotocol._postgres.migrations import migrate
 from osprotocol._postgres.notify_payload import NotifyPayload
 from osprotocol._postgres.pipeline import Call, Result
 from osprotocol._postgres.queries import DIALECT, Queries
-from osprotocol._postgres.reader import PostgresReader, with_requests
-from osprotocol._postgres.replication import Replication
+from osprotocol._postgres.reader import PostgresReader
 from osprotocol._postgres.transaction import OutdatedError, PostgresTransaction, WrongAssumptionError
-from osprotocol._postgres.watermark import Horizon, Watermark
 from osprotocol._postgres.write_connections import WriteConnections
 from osprotocol._store.fork_guard import ForkGuard
-from osprotocol._store.interface import CommitBatch, Interest, merge_changes
-from osprotocol._store.transaction import Change, Operation, Transaction, event_of_row
+from osprotocol._store.interface import CommitBatch, merge_changes
+from osprotocol._store.transaction import Change, Operation, Transaction
 from osprotocol.errors import EngineClosedError, OSProtocolError, StoreError
 
 _TRIES: Final = 100
 """Each conflict means that another process made progress, so this bound only guards against our own bugs."""
-_MAX_REMEMBERED: Final = 100_000
 _RESTING_BEAT_S: Final = 15.0
 T = TypeVar("T")
 Save = Callable[[Address, Path, int], None]
@@ -56,7 +52,7 @@ _COLLISIONS = (
 )
 
 
-class Store:
+class Store(Follower):
     """The database as one process has it open.
 
     Args:
@@ -64,9 +60,6 @@ class Store:
         clock: for the instant of each commit.
         durability: ``off`` for tests. Anything else means ``full``, because a server may crash while its workers live.
         save: copies the whole schema into a file.
-
-    Attributes:
-        signal_by_run: for threads that wait for a run; set when it may have changed.
     """
 
     path = None
@@ -74,32 +67,17 @@ class Store:
     is_local = False
 
     def __init__(self, address: Address, clock: Clock, durability: str = "full", save: Save | None = None) -> None:
+        super().__init__()
         self.address = address
         self.clock = clock
-        self.lock = threading.Lock()
-        self.owned: dict[int, RunState] = {}
-        self.owner: int | None = None
         self.after: Callable[[Transaction], None] = lambda transaction: None
-        self.interest = Interest()
-        self.signal_by_run: dict[int, threading.Event] = {}
-        self.has_external_commits = True
-        self.ready = 0
-        self.due_at: int | None = None
-        self.external_commits = self.deletions = self.commits = self.failovers = self.losses = 0
-        self._replication = Replication()
         self.heartbeat = Heartbeat(self._replication)
-        self.watermark = Watermark()
-        self.change_queue = ChangeQueue()
         self._is_synced = durability != "off"
         self._save = save
         self._process = ForkGuard()
         self._queries = Queries(address.schema)
         self._channel = f"osprotocol {address.schema}"
-        self._closed = self._has_rested = False
-        self._seen_event_by_run: dict[int, int] = {}
-        self._newest_seen = 0, 0
-        self._newest_written = 0, 0, 0
-        self._scanned = self.watermark.horizon
+        self._closed = False
         self._readings: list[PostgresReader] = []
         first = self._new_connection()
         try:
@@ -115,7 +93,12 @@ class Store:
         self._failover = Failover(self._new_connection, self._is_behind, self._on_new_server)
         self._writers = WriteConnections(self._failover.watched(first), self._failover.reconnect)
         self.here = self._new_reader(self._failover.connect)
-        self._caller_commits = CallerCommits(self._failover.connect, self._channel)
+        self._caller_commits = CallerCommits(
+            self._failover.connect,
+            # A process that listens must hear them too, and it ignores what its write connections send.
+            lambda check: self.is_resting and self.on_idle_connection(check),
+            self._channel,
+        )
         self._listener = NotificationListener(
             address,
             self.watermark,
@@ -138,25 +121,6 @@ class Store:
         listener_url = self.address.listen
         url = None if listener_url in ("", "off") else listener_url
         return Connection(self.address, self._queries, url=url)
-
-    def _is_behind(self, connection: Connection) -> bool:
-        """Return whether a server lacks the last event that this process has seen, and so is no longer the primary."""
-        run, event = self._newest_seen
-        return event > 0 and dict(connection.rows("latest_events", ([run],))).get(run, 0) < event
-
-    def _on_new_server(self, connection: Connection) -> None:
-        """Forget the events that a failover has lost: their runs will use the same numbers again."""
-        connection.rows("skip_event_ids", (self.watermark.horizon.last,))  # cursors that we gave out stay valid
-        seen = self._seen_event_by_run.copy()
-        lost = {run: last for run, last in connection.rows("latest_events", (numbers(list(seen)),)) if last < seen[run]}
-        self._seen_event_by_run.update(lost)
-        self._newest_seen = 0, 0
-        self.owned.clear()
-        self.has_external_commits = True
-        run, number, at = self._newest_written  # another process may have used its number already
-        self.losses += bool(lost or connection.rows("is_other_event", (run, number, at)))
-        self.failovers += 1
-        self.wake_readers()
 
     def set_close_timeout(self, seconds: float) -> None:
         """Stop waiting for an unresponsive server `seconds` from now."""
@@ -358,32 +322,6 @@ class Store:
         if transaction.has_deleted:
             self._newest_seen = 0, 0
 
-    def _remember(self, state: RunState) -> None:
-        """Note that this process has seen a run up to its current event."""
-        self._seen_event_by_run.pop(state.key, None)
-        self._seen_event_by_run[state.key] = state.event
-        self._newest_seen = state.key, state.event
-        if len(self._seen_event_by_run) > _MAX_REMEMBERED:
-            for key in list(self._seen_event_by_run)[: _MAX_REMEMBERED // 10]:
-                self._seen_event_by_run.pop(key, None)
-
-    def _read_gaps(self, connection: Connection, transaction: PostgresTransaction) -> dict[int, Change]:
-        """Return the changes that other processes made to a transaction's runs before it, if they are unseen here."""
-        # A change without events, such as a repeated vote, may also have seen newer ones.
-        firsts = {run.state.key: run.state.event - len(run.events) + 1 for run in transaction.altered}
-        gaps = {
-            key: self._seen_event_by_run[key]
-            for key, first in firsts.items()
-            if self._seen_event_by_run.get(key, first) < first - 1
-        }
-        missed = self._watched_among(set(gaps), is_served=True) if gaps else set[int]()
-        rows = connection.rows("events_beyond", (list(missed), [gaps[key] for key in missed])) if missed else []
-        return {
-            key: Change(before, [event for event in events if event.number < firsts[key]])
-            for key, events in _by_run(rows).items()
-            if (before := transaction.before(key)) is not None
-        }
-
     async def join_within(self, connection: Any, start: Start, quota: Quota) -> tuple[int, str] | None:
         """Return key and id of the run that a start joins, as the caller's connection sees the queue."""
         return await find_joined(query_on(connection, self.address.schema), start, quota, self.clock.now())
@@ -403,111 +341,6 @@ class Store:
         await add_starters(query_on(connection, self.address.schema), key, names)
 
     # --------------------------------------------------------- other processes
-
-    def read_changes(self, connection: Connection, payload: NotifyPayload | None, is_polling: bool = False) -> None:
-        """Read the changes of other processes. Called on the listener's thread.
-
-        Args:
-            connection: of that thread.
-            payload: their notification; None to scan for changes that were not notified.
-            is_polling: no notification reaches this process.
-        """
-        failovers = self.failovers
-        scanned, touched = self._missed(connection) if payload is None else (self._scanned, payload.first_by_run)
-        has_deleted = payload is not None and payload.has_deleted
-        if has_deleted:
-            self._newest_seen = 0, 0  # that run may be deleted
-        for key in touched if self.signal_by_run else ():
-            if (signal := self.signal_by_run.get(key)) is not None:
-                signal.set()
-        if not self.interest.is_interested():
-            self._scanned = scanned
-            self.deletions += has_deleted
-            self.external_commits += 1
-            return
-        workflows = self.interest.workflows()
-        is_served = payload is None or workflows is None or payload.concerns(workflows)
-        wanted = self._watched_among(set(touched), is_served=is_served)
-        states, events = self._read_since(
-            connection, {key: self._seen_event_by_run.get(key, touched[key] - 1) for key in wanted}
-        )
-        ready, due = connection.rows("work_left")[0] if payload is None else (payload.ready * is_served, payload.due_at)
-        if ready and payload is None and is_polling:
-            ready = max(1, sum(first == 1 for first in touched.values()))  # no count was sent: count new runs
-        if wanted and self.owner is None and self.interest.is_waiting():
-            self.follow()
-        with self.lock:
-            if self.failovers != failovers:
-                return  # the new server may lack these changes; the next scan finds those that it has
-            for key, state in states.items():
-                self._queue_change(state, events.get(key, []))
-            self.ready += ready
-            self.due_at = min((at for at in (self.due_at, due) if at is not None), default=None)
-            self.deletions += has_deleted or len(states) < len(wanted)
-            self.has_external_commits = self.has_external_commits or payload is None or payload.has_workers
-        self._scanned = scanned
-        self.wake_readers()
-
-    def _watched_among(self, runs: set[int], *, is_served: bool) -> set[int]:
-        return self.interest.watched_among(runs, is_served) | (runs & self.owned.keys())
-
-    def _skip_journal(self, connection: Connection) -> None:
-        """Let the next scan begin at the present end of the journal."""
-        self.watermark.advance(connection)
-        horizon = self.watermark.horizon
-        self._scanned = horizon.above(horizon.last)
-
-    def _read_since(
-        self, connection: Connection, known: dict[int, int]
-    ) -> tuple[dict[int, RunState], dict[int, list[Event]]]:
-        """Return the current states of some runs, and their events after the `known` ones."""
-        if not known:
-            return {}, {}
-        keys = numbers(list(known))
-        runs, events = connection.execute_all(
-            connection.call("states", keys), connection.call("events_beyond", keys, numbers(list(known.values())))
-        )
-        states = with_requests(connection, runs.rows)
-        if events.rows:
-            self._replication.confirm(connection)
-        return states, _by_run(events.rows)
-
-    def _missed(self, connection: Connection) -> tuple[Horizon, dict[int, int]]:
-        """Scan the journal. Return how far, and the runs with unseen changes, each with its first new event."""
-        if self._has_rested and self.owner is None:
-            self._skip_journal(connection)
-            for signal in self.signal_by_run.copy().values():
-                signal.set()
-        else:
-            self.watermark.advance(connection)
-        horizon = self.watermark.horizon.above(self._scanned.settled)
-        rows = connection.rows("runs_changed_after", (self._scanned.unchanged_until(horizon),))
-        new = self.interest.newly_watched.copy()  # their notifications may have come too early
-        if watched := self._watched_among(new, is_served=False):
-            latest = connection.rows("latest_events", (numbers(list(watched)),))
-            rows = [(run, last, last) for run, last in latest] + rows
-        self.interest.newly_watched -= new
-        self._has_rested = False
-        return horizon, {run: first for run, first, last in rows if self._seen_event_by_run.get(run, 0) < last}
-
-    def _queue_change(self, state: RunState, events: list[Event]) -> None:
-        """Queue another process's change of a run, unless it was seen already."""
-        known = self._seen_event_by_run.get(state.key, 0)
-        fresh = [event for event in events if known < event.number <= state.event]
-        if not fresh:
-            return
-        self.change_queue.add(state.key, Change(state, fresh))
-        self._remember(state)
-        if state.key in self.owned:
-            if state.owner != self.owner:
-                del self.owned[state.key]
-            else:
-                self.owned[state.key] = state
-
-    def wake_readers(self) -> None:
-        """Signal that something new can be read."""
-        self.external_commits += 1
-        self.change_queue.notify()
 
     def beat(self, connection: Connection) -> None:
         """Send a heartbeat, read the other workers', and close idle connections. Called on the listener's thread."""
@@ -543,12 +376,6 @@ class Store:
             finally:
                 self._writers.give_back(connection)
         return None
-
-    def last_event(self, key: int, connection: Connection) -> Event | None:
-        """Return the newest event of a run, once it is durable."""
-        rows = connection.rows("newest_of_run", (key,))
-        self._replication.confirm(connection)
-        return event_of_row(rows[0]) if rows else None
 
     @property
     def is_resting(self) -> bool:
@@ -591,13 +418,6 @@ class Store:
         """Copy everything into a new file, as of one commit."""
         assert self._save is not None, "whoever makes a client of it gives it"
         self._save(self.address, target, now)
-
-
-def _by_run(rows: list[tuple[Any, ...]]) -> dict[int, list[Event]]:
-    events: dict[int, list[Event]] = {}
-    for run, *columns in rows:
-        events.setdefault(run, []).append(event_of_row(columns))
-    return events
 
 
 class _Sent:

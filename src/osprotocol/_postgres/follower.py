@@ -1,0 +1,215 @@
+"""`Follower`: the part of the PostgreSQL store that reads what other processes have committed."""
+
+from __future__ import annotations
+
+import threading
+from abc import ABC, abstractmethod
+from typing import Any, Final
+
+from osprotocol._lifecycle.state import Event, RunState
+from osprotocol._postgres.arrays import numbers
+from osprotocol._postgres.change_queue import ChangeQueue
+from osprotocol._postgres.connection import Connection
+from osprotocol._postgres.notify_payload import NotifyPayload
+from osprotocol._postgres.reader import with_requests
+from osprotocol._postgres.replication import Replication
+from osprotocol._postgres.transaction import PostgresTransaction
+from osprotocol._postgres.watermark import Horizon, Watermark
+from osprotocol._store.interface import Interest
+from osprotocol._store.transaction import Change, event_of_row
+
+_MAX_REMEMBERED: Final = 100_000
+
+
+class Follower(ABC):
+    """Knows up to which event this process has seen each run, and queues the later ones for the event loop.
+
+    Attributes:
+        signal_by_run: for threads that wait for a run; set when it may have changed.
+    """
+
+    def __init__(self) -> None:
+        self.lock = threading.Lock()
+        self.owned: dict[int, RunState] = {}
+        self.owner: int | None = None
+        self.interest = Interest()
+        self.signal_by_run: dict[int, threading.Event] = {}
+        self.has_external_commits = True
+        self.ready = 0
+        self.due_at: int | None = None
+        self.external_commits = self.deletions = self.commits = self.failovers = self.losses = 0
+        self._replication = Replication()
+        self.watermark = Watermark()
+        self.change_queue = ChangeQueue()
+        self._seen_event_by_run: dict[int, int] = {}
+        self._newest_seen = 0, 0
+        self._newest_written = 0, 0, 0
+        self._scanned = self.watermark.horizon
+        self._has_rested = False
+
+    @abstractmethod
+    def follow(self) -> None:
+        """Keep listening for a while."""
+
+    def read_changes(self, connection: Connection, payload: NotifyPayload | None, is_polling: bool = False) -> None:
+        """Read the changes of other processes. Called on the listener's thread.
+
+        Args:
+            connection: of that thread.
+            payload: their notification; None to scan for changes that were not notified.
+            is_polling: no notification reaches this process.
+        """
+        failovers = self.failovers
+        scanned, touched = self._missed(connection) if payload is None else (self._scanned, payload.first_by_run)
+        has_deleted = payload is not None and payload.has_deleted
+        if has_deleted:
+            self._newest_seen = 0, 0  # that run may be deleted
+        for key in touched if self.signal_by_run else ():
+            if (signal := self.signal_by_run.get(key)) is not None:
+                signal.set()
+        if not self.interest.is_interested():
+            self._scanned = scanned
+            self.deletions += has_deleted
+            self.external_commits += 1
+            return
+        workflows = self.interest.workflows()
+        is_served = payload is None or workflows is None or payload.concerns(workflows)
+        wanted = self._watched_among(set(touched), is_served=is_served)
+        states, events = self._read_since(
+            connection, {key: self._seen_event_by_run.get(key, touched[key] - 1) for key in wanted}
+        )
+        ready, due = connection.rows("work_left")[0] if payload is None else (payload.ready * is_served, payload.due_at)
+        if ready and payload is None and is_polling:
+            ready = max(1, sum(first == 1 for first in touched.values()))  # no count was sent: count new runs
+        if wanted and self.owner is None and self.interest.is_waiting():
+            self.follow()
+        with self.lock:
+            if self.failovers != failovers:
+                return  # the new server may lack these changes; the next scan finds those that it has
+            for key, state in states.items():
+                self._queue_change(state, events.get(key, []))
+            self.ready += ready
+            self.due_at = min((at for at in (self.due_at, due) if at is not None), default=None)
+            self.deletions += has_deleted or len(states) < len(wanted)
+            self.has_external_commits = self.has_external_commits or payload is None or payload.has_workers
+        self._scanned = scanned
+        self.wake_readers()
+
+    def _watched_among(self, runs: set[int], *, is_served: bool) -> set[int]:
+        return self.interest.watched_among(runs, is_served) | (runs & self.owned.keys())
+
+    def _skip_journal(self, connection: Connection) -> None:
+        """Let the next scan begin at the present end of the journal."""
+        self.watermark.advance(connection)
+        horizon = self.watermark.horizon
+        self._scanned = horizon.above(horizon.last)
+
+    def _read_since(
+        self, connection: Connection, known: dict[int, int]
+    ) -> tuple[dict[int, RunState], dict[int, list[Event]]]:
+        """Return the current states of some runs, and their events after the `known` ones."""
+        if not known:
+            return {}, {}
+        keys = numbers(list(known))
+        runs, events = connection.execute_all(
+            connection.call("states", keys), connection.call("events_beyond", keys, numbers(list(known.values())))
+        )
+        states = with_requests(connection, runs.rows)
+        if events.rows:
+            self._replication.confirm(connection)
+        return states, _by_run(events.rows)
+
+    def _missed(self, connection: Connection) -> tuple[Horizon, dict[int, int]]:
+        """Scan the journal. Return how far, and the runs with unseen changes, each with its first new event."""
+        if self._has_rested and self.owner is None:
+            self._skip_journal(connection)
+            for signal in self.signal_by_run.copy().values():
+                signal.set()
+        else:
+            self.watermark.advance(connection)
+        horizon = self.watermark.horizon.above(self._scanned.settled)
+        rows = connection.rows("runs_changed_after", (self._scanned.unchanged_until(horizon),))
+        new = self.interest.newly_watched.copy()  # their notifications may have come too early
+        if watched := self._watched_among(new, is_served=False):
+            latest = connection.rows("latest_events", (numbers(list(watched)),))
+            rows = [(run, last, last) for run, last in latest] + rows
+        self.interest.newly_watched -= new
+        self._has_rested = False
+        return horizon, {run: first for run, first, last in rows if self._seen_event_by_run.get(run, 0) < last}
+
+    def _queue_change(self, state: RunState, events: list[Event]) -> None:
+        """Queue another process's change of a run, unless it was seen already."""
+        known = self._seen_event_by_run.get(state.key, 0)
+        fresh = [event for event in events if known < event.number <= state.event]
+        if not fresh:
+            return
+        self.change_queue.add(state.key, Change(state, fresh))
+        self._remember(state)
+        if state.key in self.owned:
+            if state.owner != self.owner:
+                del self.owned[state.key]
+            else:
+                self.owned[state.key] = state
+
+    def wake_readers(self) -> None:
+        """Signal that something new can be read."""
+        self.external_commits += 1
+        self.change_queue.notify()
+
+    def last_event(self, key: int, connection: Connection) -> Event | None:
+        """Return the newest event of a run, once it is durable."""
+        rows = connection.rows("newest_of_run", (key,))
+        self._replication.confirm(connection)
+        return event_of_row(rows[0]) if rows else None
+
+    def _remember(self, state: RunState) -> None:
+        """Note that this process has seen a run up to its current event."""
+        self._seen_event_by_run.pop(state.key, None)
+        self._seen_event_by_run[state.key] = state.event
+        self._newest_seen = state.key, state.event
+        if len(self._seen_event_by_run) > _MAX_REMEMBERED:
+            for key in list(self._seen_event_by_run)[: _MAX_REMEMBERED // 10]:
+                self._seen_event_by_run.pop(key, None)
+
+    def _read_gaps(self, connection: Connection, transaction: PostgresTransaction) -> dict[int, Change]:
+        """Return the changes that other processes made to a transaction's runs before it, if they are unseen here."""
+        # A change without events, such as a repeated vote, may also have seen newer ones.
+        firsts = {run.state.key: run.state.event - len(run.events) + 1 for run in transaction.altered}
+        gaps = {
+            key: self._seen_event_by_run[key]
+            for key, first in firsts.items()
+            if self._seen_event_by_run.get(key, first) < first - 1
+        }
+        missed = self._watched_among(set(gaps), is_served=True) if gaps else set[int]()
+        rows = connection.rows("events_beyond", (list(missed), [gaps[key] for key in missed])) if missed else []
+        return {
+            key: Change(before, [event for event in events if event.number < firsts[key]])
+            for key, events in _by_run(rows).items()
+            if (before := transaction.before(key)) is not None
+        }
+
+    def _is_behind(self, connection: Connection) -> bool:
+        """Return whether a server lacks the last event that this process has seen, and so is no longer the primary."""
+        run, event = self._newest_seen
+        return event > 0 and dict(connection.rows("latest_events", ([run],))).get(run, 0) < event
+
+    def _on_new_server(self, connection: Connection) -> None:
+        """Forget the events that a failover has lost: their runs will use the same numbers again."""
+        connection.rows("skip_event_ids", (self.watermark.horizon.last,))  # cursors that we gave out stay valid
+        seen = self._seen_event_by_run.copy()
+        lost = {run: last for run, last in connection.rows("latest_events", (numbers(list(seen)),)) if last < seen[run]}
+        self._seen_event_by_run.update(lost)
+        self._newest_seen = 0, 0
+        self.owned.clear()
+        self.has_external_commits = True
+        run, number, at = self._newest_written  # another process may have used its number already
+        self.losses += bool(lost or connection.rows("is_other_event", (run, number, at)))
+        self.failovers += 1
+        self.wake_readers()
+
+
+def _by_run(rows: list[tuple[Any, ...]]) -> dict[int, list[Event]]:
+    events: dict[int, list[Event]] = {}
+    for run, *columns in rows:
+        events.setdefault(run, []).append(event_of_row(columns))
+    return events
