@@ -57,7 +57,7 @@ SELECT number, at, type, status, position, name, digest, started_at, value, titl
 WHERE run = ? AND type IN ('run.completed', 'run.failed') ORDER BY number DESC LIMIT 1;
 
 -- name: next_ready_workflow
-SELECT workflow, id, {ready_since} FROM runs WHERE ready_at IS NOT NULL AND workflow > ?
+SELECT workflow, id, {ready_since} AS since FROM runs WHERE ready_at IS NOT NULL AND workflow > ?
 ORDER BY workflow, deaths, ready_at LIMIT 1;
 
 -- name: count_ready
