@@ -85,18 +85,17 @@ async def test_a_key_that_was_pruned_and_used_again_unnoticed_leads_to_the_new_r
 
 
 @pytest.mark.usefixtures("only_when_told")
-async def test_a_worker_of_another_queue_sends_nothing_for_a_run(url, trips):
+async def test_a_worker_of_another_queue_does_not_search_for_a_run(url, trips):
     async with connect(f"{url}&application_name=other", queues=["reports"]) as other, connect(url, worker=False) as web:
-        store, counts = other._engine.store, []
-        for number in range(10):  # some meet what the worker does besides
-            trips.clear()
+        store = other._engine.store
+        for number in range(30):
             heard = store.external_commits
             await web.start_many(mail, [number])
             await until(lambda heard=heard: other._engine.router._external_commits > heard)
             await other._engine.writer.drain()
-            counts.append(len(trips["other"]))
-        assert sorted(counts)[5] == 0
         await (await web.start(report)).result
+    searches = [trip for trip in trips["other"] if "osprotocol.locked" in "".join(trip)]
+    assert 0 < len(searches) < 10  # a few when it joins, and one for its own run
 
 
 def test_release_0_2_0_reads_the_same_runs_from_a_notification_with_workflows():
