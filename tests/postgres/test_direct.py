@@ -4,6 +4,7 @@ import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 
+import psycopg
 import pytest
 
 import osprotocol
@@ -28,7 +29,8 @@ def repeat(times: int) -> str:
 
 
 @pytest.fixture
-def runs(url):
+def runs(url, monkeypatch):
+    monkeypatch.setattr(direct, "_QUICK_S", 3_600)
     blocking().runs()
     return blocking()
 
@@ -59,7 +61,6 @@ def test_a_start_and_its_typed_result_do_not_use_the_loop(runs, url, monkeypatch
 
 
 def test_a_caller_that_waits_is_woken_without_the_loop(runs, url, monkeypatch):
-    monkeypatch.setattr(direct, "_QUICK_S", 3_600)
     monkeypatch.delattr(Call, "wait")
     run = runs.start(share, 1)
     with ThreadPoolExecutor(1) as pool:
@@ -109,3 +110,20 @@ def test_an_interrupt_reaches_the_caller_and_spoils_no_later_start(runs, monkeyp
     with pytest.raises(kind):
         osprotocol.start(share, 1)
     assert [osprotocol.start(share, 2)] == [run.id for run in runs.runs()]
+
+
+def test_a_timeout_holds_while_the_server_does_not_answer(runs, url, server, monkeypatch):
+    monkeypatch.setattr(direct, "_QUICK_S", 0.05)
+    run = runs.start(share, 1)
+    with psycopg.connect(server.url) as owner:
+        owner.execute(f"LOCK TABLE {url.rpartition('=')[2]}.journal")
+        with pytest.raises(TimeoutError, match="still pending"):
+            run.result(0.01)
+    assert finish(url, run).result() == 3
+
+
+def test_a_handle_keeps_the_status_of_a_run_that_was_deleted_after_its_result(runs, url):
+    run = finish(url, runs.start(share, 1))
+    run.result()
+    runs.delete(run.id)
+    assert run.status == "completed"

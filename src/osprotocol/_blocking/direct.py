@@ -5,12 +5,15 @@ The way through the event loop and the writer takes longer than the commit. All 
 
 from __future__ import annotations
 
+import asyncio
 import threading
+from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from osprotocol._clock import monotonic_s
 from osprotocol._engine.runs.start import StartCommands, accept
+from osprotocol._engine.views.snapshots import StoredUpdate
 from osprotocol._ids import Ids
 from osprotocol._lifecycle.commands import Start
 from osprotocol._lifecycle.state import RunState
@@ -18,6 +21,8 @@ from osprotocol._store.transaction import Operation, Transaction
 from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.large import LARGE_BYTES, large_value_in
 from osprotocol.engine import acting
+from osprotocol.errors import RunNotFoundError, StoreError
+from osprotocol.execution import Execution
 from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.workflow import Workflow
 
@@ -25,6 +30,7 @@ if TYPE_CHECKING:
     from osprotocol._engine.engine import EmbeddedEngine
     from osprotocol._postgres.store import Store
 
+T = TypeVar("T")
 _QUICK_S: Final = 1.0
 _ON_ITS_WAY: Final = ("run.started", "run.claimed", "step.completed")
 
@@ -34,32 +40,45 @@ class Started:
 
     def __init__(self, store: Store, state: RunState, is_new: bool) -> None:
         self.id = state.id
-        self._store, self._key = store, state.key
+        self.result: str | None = None
+        self._store, self._state = store, state
         self._changed = threading.Event() if is_new else None
         if self._changed is not None:
             store.signal_by_run[state.key] = self._changed
 
-    def __del__(self) -> None:
-        if self._changed is not None:
-            self._store.signal_by_run.pop(self._key, None)
-
-    def quick_result(self, timeout_s: float | None) -> str | None:
-        """Return the stored result if the run soon completes with a small one; else None."""
-        if self._changed is None:
+    async def attach(self, engine: Any, workflow: Workflow[..., T] | None) -> Execution[T] | None:
+        """On the loop: return a handle that follows the run; None if the engine is not the one that started it."""
+        if getattr(engine, "store", None) is not self._store:
             return None
+        execution = Execution(engine, workflow)
+        execution._begin(StoredUpdate(self._store.here, self._state))
+        if not self._state.is_final:
+            engine.router.watch(self._state.key, execution._on_update)
+        deleted = (RunNotFoundError,) if self._state.is_final else ()
+        with suppress(TimeoutError, StoreError, *deleted):  # like any handle, it then shows what it knew last
+            async with asyncio.timeout(_QUICK_S):
+                await execution.refresh()
+        return execution
+
+    def wait_briefly(self, timeout_s: float | None) -> None:
+        """Set `result` if the run soon completes with a small one. Only the first call waits."""
         store, until = self._store, monotonic_s() + min(_QUICK_S, _QUICK_S if timeout_s is None else timeout_s)
+        changed, self._changed = self._changed, None
+        if changed is None:
+            return
         if store.is_resting:
-            self._changed.set()  # it may have ended long ago, and then nothing needs to listen
-        while True:
-            if not (store.is_resting and self._changed.is_set()):
-                store.follow()
-            if not self._changed.wait(until - monotonic_s()):
-                return None
-            self._changed.clear()
-            event = store.on_idle_connection(partial(store.last_event, self._key))
+            changed.set()  # it may have ended long ago, and then nothing needs to listen
+        else:
+            store.follow()
+        while changed.wait(until - monotonic_s()):
+            changed.clear()
+            event = store.on_idle_connection(partial(store.last_event, self._state.key, _QUICK_S))
+            if event is not None and event.status is RunStatus.COMPLETED and not large_value_in(event.value or ""):
+                self._state = self._state.but(status=event.status, ended_at=event.at, ready_at=None)
+                self.result = event.value
             if event is None or event.type not in _ON_ITS_WAY or monotonic_s() > until:
-                value = event.value if event is not None and event.status is RunStatus.COMPLETED else None
-                return None if value is None or large_value_in(value) else value
+                return
+            store.follow()
 
 
 class _Start(Operation):
@@ -87,14 +106,12 @@ class Direct:
         may_wait = options.limit or default.limit or options.connection is not None
         if needs_loop or may_wait or len(data) > LARGE_BYTES:
             return None
-        if not engine.writer.is_idle or not self._lock.acquire(blocking=False):
+        if not engine.writer.is_idle or self._lock.locked():
             return None
-        try:
+        with self._lock:
             start = self._commands.build(workflow, data, options, None, engine.person)
             operation = _Start(self._store, workflow, start)
             self._store.commit_alone(operation)
-        finally:
-            self._lock.release()
         if operation.error is not None:
             raise operation.error
         started: Started = operation.result

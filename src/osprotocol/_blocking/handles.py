@@ -46,7 +46,6 @@ class BlockingExecution(ExecutionMirror[R_co]):
         self._workflow = workflow
         self._is_committed = False
         self._started: tuple[Direct, Started] | None = None
-        self._result: str | None = None
         self._error: Exception | None = None
         self._held: list[Execution[R_co]] = []
         self._home: tuple[int, asyncio.AbstractEventLoop] | None = None
@@ -72,6 +71,10 @@ class BlockingExecution(ExecutionMirror[R_co]):
     async def _source(self, client: Client) -> Execution[R_co]:
         if self._error is not None:
             raise self._error
+        if self._started is not None and not self._held:
+            attached = await self._started[1].attach(engine_of(client), self._workflow)
+            if attached is not None and not self._held:
+                self._hold(attached)
         if not self._held or engine_of(self._held[0]) is not engine_of(client):  # after a commit, a fork or a close
             try:
                 found = client.get(self._id) if self._workflow is None else client.get(self._id, self._workflow)
@@ -110,15 +113,16 @@ class BlockingExecution(ExecutionMirror[R_co]):
             UncommittedRunError: the run was started in a transaction that is not committed.
         """
         left_s = seconds = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
-        direct, started, self._started = self._way.direct(), self._started, None
-        if started is not None and started[0] is direct and not self._held:  # not after a fork or a close
-            began_s = monotonic_s()
-            self._result = started[1].quick_result(seconds)
-            left_s = None if seconds is None else seconds - (monotonic_s() - began_s)
-        if self._result is not None and self._workflow is not None:
-            with no_fork():
-                output: R_co = self._workflow.output.load(self._result)
-            return output
+        if self._started is not None and self._workflow is not None:
+            direct, started = self._started
+            if self._way.direct() is direct and not self._held:  # not after a fork or a close
+                began_s = monotonic_s()
+                started.wait_briefly(seconds)
+                left_s = None if seconds is None else seconds - (monotonic_s() - began_s)
+            if started.result is not None:
+                with no_fork():
+                    output: R_co = self._workflow.output.load(started.result)
+                return output
 
         async def result(client: Client) -> R_co:
             execution = await self._source(client)

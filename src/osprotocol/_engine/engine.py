@@ -93,6 +93,7 @@ from osprotocol.workflow import Workflow, find_workflow, known_workflows
 
 T = TypeVar("T")
 _EVENTS_AT_ONCE = 500
+_OBSERVE_WORKERS_S = 600.0
 _CACHED_KEYS = 1_000
 _STARTS_AT_ONCE = 250
 _PRUNE_AT_ONCE = 100
@@ -667,7 +668,7 @@ class EmbeddedEngine:
         rows = await self.readers.read_small(
             lambda reader: reader.rows_for_display("all_workers", (_limits.PAGE_SIZE,))
         )
-        self.store.follow()  # only a process that observes heartbeats sees that one has stopped
+        self.store.follow(_OBSERVE_WORKERS_S)  # for the next call: only an observer sees that a heartbeat has stopped
         return [worker_info(row, self.clock.now(), self.store.liveness.is_alive) for row in rows]
 
     async def evict(self, worker_id: str) -> int:

@@ -343,6 +343,15 @@ class Connection:
                 self.execute_all(Call("ROLLBACK TO inner_part"), Call("RELEASE inner_part"))
             raise
 
+    @contextlib.contextmanager
+    def timeout(self, seconds: float) -> Iterator[None]:
+        """Give the connection up if the server is silent for this long inside."""
+        self._pipeline.timeout_ms = 1_000 * seconds
+        try:
+            yield
+        finally:
+            self._pipeline.timeout_ms = None
+
     def notifications(self) -> Iterator[tuple[int, str]]:
         """Those that have come since the last time, each with the backend that sent it."""
         self.session.pgconn.consume_input()

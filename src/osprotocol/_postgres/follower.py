@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from abc import ABC, abstractmethod
 from typing import Any, Final
+from weakref import WeakValueDictionary
 
 from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._postgres.arrays import numbers
@@ -33,7 +34,7 @@ class Follower(ABC):
         self.owned: dict[int, RunState] = {}
         self.owner: int | None = None
         self.interest = Interest()
-        self.signal_by_run: dict[int, threading.Event] = {}
+        self.signal_by_run = WeakValueDictionary[int, threading.Event]()
         self.has_external_commits = True
         self.ready = 0
         self.due_at: int | None = None
@@ -123,7 +124,7 @@ class Follower(ABC):
         """Scan the journal. Return how far, and the runs with unseen changes, each with its first new event."""
         if self._has_rested and self.owner is None:
             self._skip_journal(connection)
-            for signal in self.signal_by_run.copy().values():
+            for signal in filter(None, (one() for one in self.signal_by_run.valuerefs())):
                 signal.set()
         else:
             self.watermark.advance(connection)
@@ -156,10 +157,11 @@ class Follower(ABC):
         self.external_commits += 1
         self.change_queue.notify()
 
-    def last_event(self, key: int, connection: Connection) -> Event | None:
+    def last_event(self, key: int, timeout_s: float, connection: Connection) -> Event | None:
         """Return the newest event of a run, once it is durable."""
-        rows = connection.rows("newest_of_run", (key,))
-        self._replication.confirm(connection)
+        with connection.timeout(timeout_s):
+            rows = connection.rows("newest_of_run", (key,))
+            self._replication.confirm(connection)
         return event_of_row(rows[0]) if rows else None
 
     def _remember(self, state: RunState) -> None:

@@ -107,9 +107,9 @@ class NotificationListener:
 
     # -------------------------------------------------------------- any thread
 
-    def stay_awake(self) -> None:
+    def stay_awake(self, at_least_s: float) -> None:
         """Listen for a while, and from then on as long as it is needed."""
-        self._awake_until = monotonic_s() + _LINGER_S
+        self._awake_until = max(self._awake_until, monotonic_s() + max(at_least_s, _LINGER_S))
         if self.is_resting:
             self._wakeup.set()
 

@@ -48,6 +48,7 @@ class Pipeline:
 
     Attributes:
         prepares: whether a statement that is sent a second time is kept in the session.
+        timeout_ms: how long to wait for an answer; None for no limit.
     """
 
     def __init__(self, session: psycopg.Connection[Any]) -> None:
@@ -56,6 +57,7 @@ class Pipeline:
         self._names: dict[_Form, bytes | None] = {}
         self._prepared = 0
         self.prepares = False
+        self.timeout_ms: float | None = None
 
     def exchange(self, statements: Sequence[Dumped]) -> tuple[list[Result], psycopg.Error | None]:
         """The results of the statements up to the first that fails, and its error. Those after it are not executed.
@@ -121,7 +123,8 @@ class Pipeline:
             waiting.register(wire.socket, select.POLLIN)
             while True:
                 while wire.is_busy():
-                    waiting.poll()
+                    if not waiting.poll(self.timeout_ms):
+                        raise psycopg.OperationalError("the server does not answer")
                     wire.consume_input()
                 answer = wire.get_result()
                 if answer is not None and answer.status == _END:

@@ -381,8 +381,8 @@ class Store(Follower):
     def is_resting(self) -> bool:
         return self._listener.is_resting
 
-    def follow(self) -> None:
-        self._listener.stay_awake()
+    def follow(self, at_least_s: float = 0.0) -> None:
+        self._listener.stay_awake(at_least_s)
 
     def poll(self) -> dict[int, Change] | None:
         """Return the changes of other processes; None while a commit is in progress."""

@@ -415,7 +415,7 @@ class Store:
         workers: list[Any] = self._connected().execute(QUERIES["living_workers"]).fetchall()
         return any(self.locks.is_alive(key) for key, *_ in workers)
 
-    def follow(self) -> None:
+    def follow(self, at_least_s: float = 0.0) -> None:
         """Do nothing: `poll` reads the file."""
 
     def poll(self) -> dict[int, Change] | None:

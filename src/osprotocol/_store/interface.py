@@ -177,7 +177,7 @@ class Store(Protocol):
     def is_resting(self) -> bool:
         """Whether it notices no commits of other processes until `follow` is called."""
 
-    def follow(self) -> None:
+    def follow(self, at_least_s: float = 0.0) -> None:
         """Notice the commits of other processes for a while, and then as long as the `interest` waits."""
 
     def poll(self) -> dict[int, Change] | None:
