@@ -31,6 +31,8 @@ RunIds = Annotated[
 ]
 Act = Callable[[Execution[Any]], Awaitable[str]]
 """Applies an action to a run, and returns a description of the result."""
+Find = Callable[[Client, RunFilter], AsyncIterator[RunSnapshot]]
+"""Unused; earlier releases have this name."""
 
 
 @command("pause")
