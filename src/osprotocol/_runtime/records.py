@@ -134,21 +134,21 @@ class ReusableRecords:
     """Records that lost their position. Each is taken once: first at the same position, then the oldest equal."""
 
     def __init__(self) -> None:
-        self._all: dict[int, Recorded] = {}
+        self.by_id: dict[int, Recorded] = {}
         self._index: dict[Hashable, dict[int, Recorded]] = {}
         self._sizes: dict[int, None] = {}
         self.last_taken = "0"
 
     def __len__(self) -> int:
-        return len(self._all)
+        return len(self.by_id)
 
     def __iter__(self) -> Iterator[Recorded]:
         """Oldest first."""
-        return iter(sorted(self._all.values(), key=lambda one: one.last.number))
+        return iter(sorted(self.by_id.values(), key=lambda one: one.last.number))
 
     def add(self, recorded: Recorded) -> None:
         """Make a record reusable."""
-        self._all[id(recorded)] = recorded
+        self.by_id[id(recorded)] = recorded
         if recorded.kind == "step":
             self._sizes[_size_of(recorded.digest)] = None
         for key in _keys_of(recorded):
@@ -156,7 +156,7 @@ class ReusableRecords:
 
     def remove(self, recorded: Recorded) -> None:
         """Remove a record that was reused."""
-        del self._all[id(recorded)]
+        del self.by_id[id(recorded)]
         self.last_taken = self.last_taken if recorded.kind == "value" else recorded.position
         for key in _keys_of(recorded):
             del self._index[key][id(recorded)]

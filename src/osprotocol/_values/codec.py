@@ -244,11 +244,11 @@ class Codec(Generic[T]):
         if self._is_exact or self.annotation is Any:
             return value
         within = Allowance(self.what, "VALUE_BYTES")
-        is_iterator = is_single_use(value) and isinstance(value, Iterable)
+        is_iterator = type(value) not in (dict, list) and is_single_use(value) and isinstance(value, Iterable)
         if is_iterator and (get_origin(self.annotation) or self.annotation) in (list, tuple, set, frozenset):
             return self.drain(within.drain(value))
         try:
-            value = _Drained(*self._validated(value, within))
+            value = tuple.__new__(_Drained, self._validated(value, within))
         except InvalidValueError:
             if within.error is None:
                 raise

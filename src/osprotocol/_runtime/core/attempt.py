@@ -473,7 +473,7 @@ class Attempt:
         """Deliver what is next, if all branches are suspended."""
         if self.runnable or self.unwinding or self.spreading_cancels or self.is_parked:
             return
-        if not self.replay.is_over or self.replay.unclaimed:
+        if self.replay.cursor < len(self.replay.order) or self.replay.unclaimed:
             self._replay_next()
         elif self.busy and not (self._deliveries or self._gated_waits or self._agenda) and self.state.cancel == "none":
             return  # it only waits for a step or a commit

@@ -112,7 +112,7 @@ async def execute_step(
     if arguments.content is not None:
         call.copies = copied(*call.original_arguments)
     uncertain = None
-    if recorded is None and replay.reusable:
+    if recorded is None and replay.reusable.by_id:
         await attempt.pass_boundary(branch, durable=False)
         uncertain = find_reusable(replay, call.position, call.name, call.identify())
         if uncertain is not None and uncertain.likeness is Likeness.SAME:
@@ -125,7 +125,7 @@ async def execute_step(
             note_divergence(replay, call.position)
             if find_undone(replay, call.position, call.name, call.identify()) is None:
                 uncertain = await find_doubt(attempt, branch, call)
-    if recorded is not None or replay.undone or replay.displaced:
+    if recorded is not None or replay.undone.by_id or replay.displaced:
         call.find_key(recorded)
     if definition.title is not None:
         recorded_title = None if recorded is None else recorded.last.title
