@@ -365,6 +365,8 @@ class Store(Follower):
         self._writers.close_spare()
         if monotonic_s() - self.heartbeat.beaten_at > _RESTING_BEAT_S:
             self.on_idle_connection(self.beat)
+            if self.on_idle_connection(self._is_behind):
+                self._newest_seen = 0, 0  # that run was deleted
 
     def on_idle_connection(self, use: Callable[[Connection], T]) -> T | None:
         """Call a function with the writer's connection. Return None if that is in use or lost."""
