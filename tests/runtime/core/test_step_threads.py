@@ -44,3 +44,16 @@ async def test_a_call_fails_if_no_thread_can_start(monkeypatch):
         call = threads.StepThreads(1, lambda: None).submit(int)
     with pytest.raises(RuntimeError, match="new thread"):
         await call
+
+
+async def test_each_call_with_a_timeout_has_a_thread_at_once(monkeypatch):
+    async with after_a_quick_call(monkeypatch) as pool:
+        ended, calls = threading.Event(), []
+        for _ in range(20):
+            pool.is_next_urgent = True
+            calls.append(pool.submit(ended.wait))
+        with pool._lock:
+            waiting = len(pool._jobs) - pool._waking
+        ended.set()
+        await asyncio.gather(*calls)
+    assert waiting <= 0

@@ -36,9 +36,9 @@ class StepThreads(Executor):
     Python does not wait for these threads at exit. In a `ThreadPoolExecutor`, a hung call would keep one of its
     threads, and the process, for ever.
 
-    Only one thread is being woken at a time, and it wakes the next before it calls its function. While calls are
-    quick, that one only watches the queue shrink. So one thread does a burst of them, and the loop gets their results
-    together: threads that take turns with the GIL on several cores would cost more than the calls.
+    While calls are quick, one thread does a burst of them, and the loop gets their results together: threads that take
+    turns with the GIL on several cores would cost more than the calls. A second thread watches, and gives each waiting
+    call a thread as soon as the queue stalls.
 
     Args:
         concurrency: of the worker. As many steps execute at once and idle threads are kept, or fewer with Django.
@@ -48,6 +48,7 @@ class StepThreads(Executor):
         slots: a step holds one until it ends or is abandoned.
         abandoned: the names of the steps that were abandoned and still execute.
         is_exhausted: there are more of them than `ABANDONED_THREADS`.
+        is_next_urgent: the next call gets a thread at once, because its timeout is running.
     """
 
     def __init__(self, concurrency: int, on_recovered: Callable[[], None]) -> None:
@@ -63,32 +64,39 @@ class StepThreads(Executor):
         self._jobs: deque[_Job] = deque()
         self._outcomes: deque[_Outcome] = deque()
         self._idle: list[SimpleQueue[bool]] = []
-        self._is_waking = self._is_settling = self._are_quick = False
+        self._waking = 0
+        self.is_next_urgent = self._is_settling = self._are_quick = False
         self._threads: set[threading.Thread] = set()
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Any:
         """Call a function in a thread. Returns a future of the loop, which `run_in_executor` passes on."""
         future = self._loop.create_future()
         self._jobs.append((future, partial(fn, *args, **kwargs)))
-        self._wake_one()
+        is_urgent, self.is_next_urgent = self.is_next_urgent, False
+        self._wake(for_each=is_urgent or not self._are_quick)
         return future
 
-    def _wake_one(self, is_patient: bool = False) -> None:
-        with self._lock:
-            if self._is_waking or not self._jobs:
-                return
-            self._is_waking = True
-            if self._idle:
-                self._idle.pop().put(is_patient)
-                return
+    def _wake(self, *, for_each: bool = False, is_patient: bool = False) -> None:
+        """Make sure that a thread is on its way to the waiting jobs, or one for each of them."""
+        while True:
+            with self._lock:
+                if self._waking >= (len(self._jobs) if for_each else bool(self._jobs)):
+                    return
+                self._waking += 1
+                if self._idle:
+                    self._idle.pop().put(is_patient)
+                    continue
+            self._start_thread(is_patient)
+
+    def _start_thread(self, is_patient: bool) -> None:
         thread = threading.Thread(target=self._work, args=(is_patient,), name="osprotocol-step", daemon=True)
         try:
             thread.start()
         except RuntimeError as error:  # the system allows no more threads
             with self._lock:
-                self._is_waking = False
-                while self._jobs:
-                    self._outcomes.append((self._jobs.popleft()[0], None, error))
+                self._waking -= 1
+                if self._jobs:
+                    self._outcomes.append((self._jobs.pop()[0], None, error))
             self._wake_loop()
         else:
             self._threads.add(thread)
@@ -99,13 +107,13 @@ class StepThreads(Executor):
         thread._daemonic = False  # type: ignore[attr-defined]
         wakeup: SimpleQueue[bool] = SimpleQueue()
         while True:
-            while is_patient and self._jobs:
-                waiting = len(self._jobs)
+            while is_patient and (waiting := len(self._jobs)):
                 with suppress(Empty):
                     wakeup.get(timeout=_PATIENCE_S)
-                is_patient = self._are_quick = waiting - len(self._jobs) >= _PATIENCE_S / _QUICK_S
-            self._is_waking = False
-            self._wake_loop()
+                if self._jobs and waiting - len(self._jobs) < _PATIENCE_S / _QUICK_S:
+                    is_patient = self._are_quick = False
+                    self._wake_loop()
+                    self._wake(for_each=True)
             if not self._do_all(wakeup):
                 break
             is_patient = wakeup.get()
@@ -113,14 +121,16 @@ class StepThreads(Executor):
 
     def _do_all(self, wakeup: SimpleQueue[bool]) -> bool:
         """Run jobs until there are none. Return whether the thread is kept."""
+        woken = 1
         while True:
             with self._lock:
+                self._waking, woken = self._waking - woken, 0
                 job = self._jobs.popleft() if self._jobs else None
                 stays = job is None and len(self._idle) < self._size
                 if stays:  # idle first, so that the next step of the run gets this thread
                     self._idle.append(wakeup)
-            self._wake_one(self._are_quick)
-            if job is None or not self._is_waking:  # or the next thread does
+            self._wake(is_patient=True)
+            if job is None or not (self._jobs and self._are_quick):  # or the thread that takes the last job does
                 self._wake_loop()
             if job is None:
                 return stays

@@ -424,6 +424,7 @@ async def _in_thread(
             return run()
 
     has_django = DJANGO in sys.modules
+    attempt.worker.threads.is_next_urgent = call.definition.options.timeout is not None
     future = attempt.loop.run_in_executor(attempt.worker.threads, run_and_release if has_django else run)
     if attempt.state.line is not None or attempt.state.parent is not None:
         attempt.threads[future] = call.name, call.position
