@@ -40,6 +40,7 @@ class Pooler:
 
     def __init__(self, server: int, role: str = "osp") -> None:
         self._role = role
+        self._starting = threading.Lock()
         self.port = free_port()
         self._folder = Path(tempfile.mkdtemp(prefix="osp-pooler-"))
         self._folder.chmod(0o755)
@@ -68,8 +69,9 @@ class Pooler:
         """Start it, and wait until it answers."""
         assert PGBOUNCER is not None, "it is not installed"
         user = "postgres" if os.geteuid() == 0 else None  # it refuses to run as root
-        self._process = subprocess.Popen([PGBOUNCER, "-q", self._settings], user=user, stderr=subprocess.DEVNULL)
-        wait_for_port(self.port)
+        with self._starting:
+            self._process = subprocess.Popen([PGBOUNCER, "-q", self._settings], user=user, stderr=subprocess.DEVNULL)
+            wait_for_port(self.port)
 
     def kill(self) -> None:
         """Cut all connections through it."""
@@ -85,5 +87,6 @@ class Pooler:
     def lead_to(self, server: int) -> None:
         """Send everybody to another server from now on."""
         self._write(server)
-        if self._process is not None:
-            self._process.send_signal(signal.SIGHUP)
+        with self._starting:  # the signal would end it before it has set its handler
+            if self._process is not None:
+                self._process.send_signal(signal.SIGHUP)
