@@ -10,24 +10,23 @@ from osprotocol._runtime.core import threads
 
 
 @asynccontextmanager
-async def after_a_quick_call(monkeypatch):
-    monkeypatch.setattr(threads, "monotonic_s", lambda: 0.0)  # every call that ends was quick
+async def after_a_quick_call():
     made = threads.StepThreads(100, lambda: None)
     await made.submit(int)
     yield made
     made.shutdown()
 
 
-async def test_calls_that_wait_for_each_other_all_begin_among_quick_ones(monkeypatch):
-    async with after_a_quick_call(monkeypatch) as pool:
+async def test_calls_that_wait_for_each_other_all_begin_among_quick_ones():
+    async with after_a_quick_call() as pool:
         barrier = threading.Barrier(20)
         results = await asyncio.gather(*(pool.submit(one) for one in [int, barrier.wait] * 20))
         assert sorted(results[1::2]) == list(range(20))
 
 
 @pytest.mark.parametrize("slow_calls", [1, 3])
-async def test_a_result_does_not_wait_for_the_next_call_of_its_thread(monkeypatch, slow_calls):
-    async with after_a_quick_call(monkeypatch) as pool:
+async def test_a_result_does_not_wait_for_the_next_call_of_its_thread(slow_calls):
+    async with after_a_quick_call() as pool:
         ended = threading.Event()
         quick, *slow = (pool.submit(one) for one in [int, *[ended.wait] * slow_calls])
         assert await quick == 0
@@ -46,8 +45,8 @@ async def test_a_call_fails_if_no_thread_can_start(monkeypatch):
         await call
 
 
-async def test_each_call_with_a_timeout_has_a_thread_at_once(monkeypatch):
-    async with after_a_quick_call(monkeypatch) as pool:
+async def test_each_call_with_a_timeout_has_a_thread_at_once():
+    async with after_a_quick_call() as pool:
         ended, calls = threading.Event(), []
         for _ in range(20):
             pool.is_next_urgent = True

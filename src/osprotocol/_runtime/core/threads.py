@@ -15,7 +15,6 @@ from queue import Empty, SimpleQueue
 from typing import Any, ParamSpec, TypeAlias, TypeVar
 
 from osprotocol import _limits
-from osprotocol._clock import monotonic_s
 from osprotocol._runtime.core.slots import Slots
 from osprotocol._runtime.django_connections import step_threads
 
@@ -65,7 +64,7 @@ class StepThreads(Executor):
         self._outcomes: deque[_Outcome] = deque()
         self._idle: list[SimpleQueue[bool]] = []
         self._waking = 0
-        self.is_next_urgent = self._is_settling = self._are_quick = False
+        self.is_next_urgent = self._is_settling = False
         self._threads: set[threading.Thread] = set()
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Any:
@@ -73,7 +72,7 @@ class StepThreads(Executor):
         future = self._loop.create_future()
         self._jobs.append((future, partial(fn, *args, **kwargs)))
         is_urgent, self.is_next_urgent = self.is_next_urgent, False
-        self._wake(for_each=is_urgent or not self._are_quick)
+        self._wake(for_each=is_urgent)
         return future
 
     def _wake(self, *, for_each: bool = False, is_patient: bool = False) -> None:
@@ -111,7 +110,7 @@ class StepThreads(Executor):
                 with suppress(Empty):
                     wakeup.get(timeout=_PATIENCE_S)
                 if self._jobs and waiting - len(self._jobs) < _PATIENCE_S / _QUICK_S:
-                    is_patient = self._are_quick = False
+                    is_patient = False
                     self._wake_loop()
                     self._wake(for_each=True)
             if not self._do_all(wakeup):
@@ -130,19 +129,17 @@ class StepThreads(Executor):
                 if stays:  # idle first, so that the next step of the run gets this thread
                     self._idle.append(wakeup)
             self._wake(is_patient=True)
-            if job is None or not (self._jobs and self._are_quick):  # or the thread that takes the last job does
+            if job is None or not self._jobs:  # or the watcher does, or the thread that takes the last job
                 self._wake_loop()
             if job is None:
                 return stays
             self._call(*job)
 
     def _call(self, future: asyncio.Future[Any], function: Callable[[], Any]) -> None:
-        began_s = monotonic_s()
         try:
             self._outcomes.append((future, function(), None))
         except BaseException as error:  # noqa: BLE001 - the future passes it to the caller
             self._outcomes.append((future, None, error))
-        self._are_quick = monotonic_s() - began_s < _QUICK_S
 
     def _wake_loop(self) -> None:
         if self._outcomes and not self._is_settling:
