@@ -57,7 +57,8 @@ class Node:
             "scope": "osp",
             "name": self.name,
             "restapi": {"listen": f"127.0.0.1:{self._rest}", "connect_address": f"127.0.0.1:{self._rest}"},
-            "etcd3": {"host": f"127.0.0.1:{etcd}"},
+            # With "etcd3", Patroni 3.0.2 lets a leader that thaws overwrite its successor's lock, which loses commits.
+            "etcd": {"host": f"127.0.0.1:{etcd}"},
             "bootstrap": {
                 "dcs": {
                     "ttl": _LEASE_S,
@@ -158,6 +159,7 @@ class Cluster:
             "listen-peer-urls": peer,
             "initial-advertise-peer-urls": peer,
             "initial-cluster": f"default={peer}",
+            "enable-v2": "true",
         }
         command = [str(shutil.which("etcd")), *(f"--{name}={value}" for name, value in options.items())]
         with (self._logs / "etcd.log").open("ab") as log:
