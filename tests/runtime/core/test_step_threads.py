@@ -56,3 +56,10 @@ async def test_each_call_with_a_timeout_has_a_thread_at_once():
         ended.set()
         await asyncio.gather(*calls)
     assert waiting <= 0
+
+
+async def test_no_thread_is_left_after_a_shutdown():
+    before = set(threading.enumerate())
+    async with after_a_quick_call():
+        pass
+    assert not [one for one in set(threading.enumerate()) - before if one.name == "osprotocol-step"]

@@ -162,9 +162,11 @@ class StepThreads(Executor):
         """End the idle threads now, and the others after their call. No call is cancelled."""
         with self._lock:
             idle, self._idle, self._size = self._idle, [], 0
+            self._waking += len(idle)
+        threads = list(self._threads) if wait else []
         for wakeup in idle:
             wakeup.put(False)
-        for thread in list(self._threads) if wait else ():
+        for thread in threads:
             thread.join()
 
     def abandon(self, call: asyncio.Future[Any], run_id: str, step: str) -> None:
