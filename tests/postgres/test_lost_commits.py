@@ -11,7 +11,7 @@ import pytest
 
 from osprotocol import Context, connect, workflow
 from osprotocol._postgres import failover
-from osprotocol.errors import RequestNotFoundError, StoreError
+from osprotocol.errors import RequestNotFoundError, RunNotFoundError, StoreError
 from tests.postgres.pooler import PGBOUNCER, Pooler
 from tests.postgres.server import Server
 from tests.postgres.test_failover import url_of
@@ -57,6 +57,7 @@ async def test_nothing_that_waits_for_a_run_hangs(primary: Server, standby: Serv
         execution = await client.start(rewound)
         await asyncio.to_thread(stop_replicating, primary, standby)
         over_http, events = await remote.get(execution.id), list[Any]()
+        lost = [await one.start(rewound) for one in (client, remote)]
         ending = [drain(one, []) for one in (execution.parts(), over_http.parts(), over_http.events())]
         waiting = asyncio.gather(
             execution.result(),
@@ -74,6 +75,9 @@ async def test_nothing_that_waits_for_a_run_hangs(primary: Server, standby: Serv
         await until(lambda: not execution.requests and not over_http.requests)
         with pytest.raises((RequestNotFoundError, StoreError)):
             await gate
+        for one in lost:
+            with pytest.raises(RunNotFoundError):
+                await one.result
         with pytest.raises(StoreError):
             await stream
         async with connect(url):

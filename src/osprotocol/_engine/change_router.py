@@ -31,6 +31,7 @@ class ChangeRouter(Interest):
         listeners: are called with the updates of single runs.
         feed: delivers the commits of other processes.
         membership: set if this process executes runs.
+        on_failover: called when another server has taken over, which may lack commits.
     """
 
     def __init__(
@@ -54,6 +55,7 @@ class ChangeRouter(Interest):
         self._deletions = self._external_commits = self._failovers = self._losses = 0
         self._outdated: set[int] = set()
         self._is_reloading = False
+        self.on_failover: list[Callable[[], None]] = []
         self.listeners = Listeners()
         self.membership: Membership | None = None
         self.feed = ChangeFeed(store, self.is_interested, lambda: writer.is_settled, self.distribute, watch)
@@ -136,6 +138,8 @@ class ChangeRouter(Interest):
         """Distrust what this process knows of runs: the new server may lack their last events."""
         self._failovers, self._outdated = self._store.failovers, set(self.listeners)
         self._on_deleted()
+        for call in self.on_failover:
+            call()
         if self._store.losses != self._losses and self.membership is not None:
             self._losses = self._store.losses
             self.membership.start_over()  # the worker may own runs again that it has parked or completed

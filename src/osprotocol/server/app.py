@@ -65,6 +65,7 @@ def create_app(client: Client, books: Services, settings: ServerSettings) -> Fas
     app = api()
     engine, services = cast("EmbeddedEngine", engine_of(client)), books
     hub = Hub(engine, settings)
+    engine.router.on_failover.append(hub._finish_all)  # clients then read their runs again, also those just started
     app.state.shared = AppState(client, engine, services, settings, hub)
     app.state.authenticator = Authenticator(settings, services)
     metrics = app.state.metrics = Metrics(hub)
