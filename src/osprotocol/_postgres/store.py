@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import threading
 from collections.abc import Callable
 from operator import attrgetter
 from pathlib import Path
@@ -70,6 +71,7 @@ class Store(Follower):
         super().__init__()
         self.address = address
         self.clock = clock
+        self.sending: threading.Event | None = None
         self.after: Callable[[Transaction], None] = lambda transaction: None
         self.heartbeat = Heartbeat(self._replication)
         self._is_synced = durability != "off"
@@ -267,6 +269,8 @@ class Store(Follower):
         if transaction.has_rows():
             transaction.write()
         payload, last = transaction.notify_payload(self.owner), transaction.last_statement(is_synced=self._is_synced)
+        if (sending := self.sending) is not None:
+            sending.set()
         # Behind a pooler, our own notifications could not be distinguished from those of others.
         if payload is None or not payload.is_urgent or (connection.is_pooled and not self.is_resting):
             written, is_notified = connection.commit(last)

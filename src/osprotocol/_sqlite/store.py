@@ -74,6 +74,7 @@ class Store:
     dialect = DIALECT
     is_local = True
     is_resting = False
+    sending: threading.Event | None = None
     lag_s = 0.0
 
     def __init__(

@@ -106,6 +106,7 @@ class Store(Protocol):
     Attributes:
         dialect: its SQL dialect.
         lock: held during a commit.
+        sending: if there is one, a store on a server sets it when a commit is decided and about to be sent.
         owner: the key of this process's worker.
         owned: the runs that this worker owns.
         after: called at the end of each transaction, before its commit.
@@ -119,6 +120,7 @@ class Store(Protocol):
 
     dialect: Dialect
     lock: threading.Lock
+    sending: threading.Event | None
     owner: int | None
     owned: dict[int, RunState]
     after: Callable[[Transaction], None]

@@ -9,6 +9,7 @@ next batch.
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, TypeVar
@@ -59,6 +60,9 @@ _SMALL = 4
 _WORTH_A_SYNC = 32
 """A longer queue is committed in parts of at least this size, with an iteration of the loop between them."""
 _LEAST_S = 0.000_01
+_MANY_CLAIMS = 16
+_HEAD_START_S = 0.008
+"""How long the loop stands still at most while a worker drains a backlog."""
 
 
 class Writer:
@@ -232,6 +236,12 @@ class Writer:
         self._in_flight -= 1
         self._schedule()  # send what was queued meanwhile before what the callbacks queue
         self._finish(batch)
+        if len(batch.claimed) >= _MANY_CLAIMS and self._queue and not self._store.is_local:
+            # Leave the GIL to the next commit first. Then the server writes it while the claimed runs execute.
+            sending = self._store.sending = threading.Event()
+            self._flush()
+            sending.wait(_HEAD_START_S)
+            self._store.sending = None
 
     async def close(self) -> None:
         """Commit what is queued and end the thread."""

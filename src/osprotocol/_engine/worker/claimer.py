@@ -21,6 +21,7 @@ from osprotocol._runtime.core.host import Host
 from osprotocol._runtime.replay import read_journal
 from osprotocol._runtime.versions import Peer, definitions_elsewhere, is_selected
 from osprotocol._store.interface import CommitBatch, Store
+from osprotocol._store.queries import ALL_ROWS
 from osprotocol._store.transaction import SHORT_JOURNAL_EVENTS, FunctionOperation, Operation, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._values.json import decode, digest, encode
@@ -28,6 +29,7 @@ from osprotocol.errors import FencedError, OSProtocolError
 from osprotocol.workflow import known_workflows
 
 _RETRY_S = 0.2
+_WORTH_A_COMMIT = 50
 
 
 class Ready(NamedTuple):
@@ -61,6 +63,8 @@ class Claimer:
         self._writer = writer
         self._warm = warm
         self.free_slots = concurrency
+        # One half of the slots executes while the server commits the other.
+        self._most_at_once = ALL_ROWS if store.is_local else max(concurrency // 2, _WORTH_A_COMMIT)
         self.selected: frozenset[str] | None = None
         self.unusable: set[int] = set()
         self.on_evicted: Callable[[], None] = lambda: None
@@ -234,7 +238,7 @@ class Claimer:
             return False, has_left
         cheapest = min(costs.get(name, 0) for name in names) if costs else 0
         most = slots if credit >= slots * cheapest or not cheapest else ceil(credit / cheapest)
-        found = self._search(transaction, names, UNSUSPECTED, most)
+        found = self._search(transaction, names, UNSUSPECTED, min(most, self._most_at_once))
         has_more = found.has_suspects and self._claim_suspects(transaction, names)
         for key in found.keys:
             if self._free_slots_in(transaction) <= 0:
