@@ -67,7 +67,8 @@ class Node:
                     "synchronous_mode": True,
                     "synchronous_mode_strict": True,  # what is acknowledged is on two nodes
                     "check_timeline": True,  # a node that has missed a promotion must not lead
-                    "postgresql": {"parameters": _SERVER, "use_pg_rewind": True},
+                    # With slots, Patroni 3.0.2 can wait for a standby whose slot it has yet to create.
+                    "postgresql": {"parameters": _SERVER, "use_pg_rewind": True, "use_slots": False},
                 },
                 "initdb": [{"encoding": "UTF8"}, {"locale": "C.UTF-8"}, {"auth": "trust"}],
             },
