@@ -352,7 +352,7 @@ class OldWorkflow:
 def _input_codec(workflow: Any) -> Any:
     names = workflow.parameters._names
     kind = workflow._annotations.resolve(names[0], workflow.name) if names else None
-    return _find("_values.codec.Codec")(kind, f"input of workflow {workflow.name!r}")
+    return _find("_values.serialization.codec.Codec")(kind, f"input of workflow {workflow.name!r}")
 
 
 class OldOptions:

@@ -37,9 +37,9 @@ from osprotocol._lifecycle.request_checks import (
     check_prompt,
     input_request,
 )
-from osprotocol._values.codec import Codec, codec
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, large_value_in
+from osprotocol._values.serialization.codec import Codec, codec
 from osprotocol.engine import Engine, Update
 from osprotocol.errors import (
     CorruptDatabaseError,

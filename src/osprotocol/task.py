@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, TypeVar, ov
 
 from osprotocol._definition.callables import is_in_class
 from osprotocol._definition.options import StepOptions, task_settings
-from osprotocol._values.annotations import Annotations, parameters_of
+from osprotocol._values.inspection.annotations import Annotations, parameters_of
 from osprotocol.context import Context
 from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.workflow import OwnCode, StepDefinition, Workflow, mark_step, register, running
 
 if TYPE_CHECKING:
     from osprotocol._definition.parameters import Parameters
-    from osprotocol._values.codec import Codec
+    from osprotocol._values.serialization.codec import Codec
     from osprotocol.codec import StepCodec
     from osprotocol.protocol.budget import Budget
     from osprotocol.protocol.cancel import Cancel

@@ -34,7 +34,7 @@ from osprotocol._definition.code_version import digest_of_source
 from osprotocol._definition.options import StepOptions, declared_rule, run_options, step_options, workflow_settings
 from osprotocol._definition.queues import queue_name
 from osprotocol._ids import check_name
-from osprotocol._values.annotations import Annotations, deferred, parameters_of
+from osprotocol._values.inspection.annotations import Annotations, deferred, parameters_of
 from osprotocol.errors import (
     DirectCallError,
     DuplicateWorkflowError,
@@ -53,7 +53,7 @@ if TYPE_CHECKING:
     from osprotocol._definition.parameters import Parameters
     from osprotocol._run import Run
     from osprotocol._text.titles import Title
-    from osprotocol._values.codec import Codec
+    from osprotocol._values.serialization.codec import Codec
     from osprotocol.codec import StepCodec
     from osprotocol.context import Context, CurrentStep
     from osprotocol.execution import Execution
@@ -290,7 +290,10 @@ def _title(option: str, text: str, function: Callable[..., Any], annotations: An
 
 
 def _codec(annotation: Any, what: str) -> Codec[Any]:
-    from osprotocol._values.codec import Codec, codec  # loads pydantic, which takes longer to import than all our code
+    from osprotocol._values.serialization.codec import (  # it loads pydantic
+        Codec,
+        codec,
+    )
 
     # A workflow that only ends chapters never returns, and so says.
     annotation = None if annotation in (NoReturn, Never) else annotation
@@ -301,7 +304,7 @@ def _codec(annotation: Any, what: str) -> Codec[Any]:
 
 
 def _own_codec(codec: StepCodec[Any], what: str) -> Codec[Any]:
-    from osprotocol._values.codec import OwnCodec
+    from osprotocol._values.serialization.codec import OwnCodec
 
     return OwnCodec(codec, what)
 

@@ -28,7 +28,7 @@ from pydantic import (
 from osprotocol import Link
 from osprotocol._lifecycle.schema import Strictness, from_type, problems_in, problems_of
 from osprotocol._lifecycle.schema_graph import moved_to
-from osprotocol._values.codec import Codec
+from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import InvalidValueError
 
 

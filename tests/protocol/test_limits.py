@@ -12,7 +12,7 @@ import pytest
 from osprotocol import ApprovalConfig, Budget, Client, Context, Timeout, _ids, _limits, step, testing, workflow
 from osprotocol._services.services import Services
 from osprotocol._services.webhooks.endpoints import check_url
-from osprotocol._values.given import given_text
+from osprotocol._values.serialization.untyped import given_text
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.reach import Address
 from osprotocol.workflow import Workflow

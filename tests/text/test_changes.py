@@ -9,7 +9,7 @@ import pytest
 
 from osprotocol._text.changes import changes_between, summary
 from osprotocol._text.facts import totals_of
-from osprotocol._values.codec import Codec
+from osprotocol._values.serialization.codec import Codec
 
 
 @pytest.mark.parametrize(

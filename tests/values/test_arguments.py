@@ -24,7 +24,7 @@ from pydantic import BaseModel, ConfigDict, PrivateAttr
 from osprotocol import Retry, step, testing, workflow
 from osprotocol._runtime import old_digests
 from osprotocol._runtime.arguments import Arguments
-from osprotocol._values.copies import Copier
+from osprotocol._values.identity.copies import Copier
 from osprotocol.errors import RunFailedError
 
 Pair = namedtuple("Pair", "items other")

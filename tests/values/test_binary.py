@@ -8,7 +8,7 @@ import pytest
 from pydantic import BaseModel, ConfigDict, Field
 
 from osprotocol._lifecycle.request_checks import payload_text
-from osprotocol._values.codec import Codec
+from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import InvalidValueError
 
 IMAGE = b"\x89PNG\r\n\x1a\n" + bytes(range(256))

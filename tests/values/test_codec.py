@@ -19,10 +19,10 @@ from pydantic import BaseModel, Field, PlainSerializer, SecretBytes, SecretStr, 
 
 from osprotocol import _limits
 from osprotocol._runtime.arguments import arguments_digest
-from osprotocol._values.codec import Codec, codec
-from osprotocol._values.content import canonical
+from osprotocol._values.identity.content import canonical
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import find_problem, path_of
+from osprotocol._values.serialization.codec import Codec, codec
 from osprotocol.errors import InvalidValueError, LimitExceededError, WorkflowDefinitionError
 
 

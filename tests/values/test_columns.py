@@ -22,15 +22,16 @@ from pydantic import BaseModel, ConfigDict, Field, PrivateAttr
 
 from osprotocol import _limits
 from osprotocol._runtime.arguments import Arguments
-from osprotocol._values.codec import Codec
-from osprotocol._values.copies import Copier
-from osprotocol._values.kinds import SCALARS, attributes_of, kind_of
-from osprotocol._values.survey import classes_in, is_too_deep
+from osprotocol._values.identity.copies import Copier
+from osprotocol._values.inspection.kinds import SCALARS, attributes_of, kind_of
+from osprotocol._values.inspection.traversal import classes_in, is_too_deep
+from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import OSProtocolError
 
 _SEEDS = range(150)
-_MODULES = ("_runtime.arguments", *(f"_values.{name}" for name in ("columns", "content", "copies", "roundtrip")))
-_MODULES += ("_values.survey", "_values.whole_content")
+_MODULES = ("_runtime.arguments", "_values.inspection.columns", "_values.inspection.traversal")
+_MODULES += ("_values.identity.content", "_values.identity.bulk_content", "_values.identity.copies")
+_MODULES += ("_values.serialization.roundtrip",)
 
 
 class Role(enum.StrEnum):

@@ -9,7 +9,7 @@ from pydantic import AnyHttpUrl
 from osprotocol import File, Link, _limits
 from osprotocol._text.facts import facts_in
 from osprotocol._values.attachments import attachment_of, describe, link_of
-from osprotocol._values.codec import Codec
+from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import InvalidOptionError, InvalidValueError, LimitExceededError
 
 PDF = File(b"%PDF-1.7\xff", "invoice.pdf")

@@ -11,8 +11,8 @@ import pytest
 from pydantic import BaseModel
 
 from osprotocol import _limits
-from osprotocol._values.codec import Codec
-from osprotocol._values.given import given_text
+from osprotocol._values.serialization.codec import Codec
+from osprotocol._values.serialization.untyped import given_text
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
 BOUNDED = """

@@ -17,8 +17,8 @@ from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, PrivateAttr,
 
 from osprotocol import Context, Execution, step, testing, workflow
 from osprotocol._runtime.operations.children import old_child_digest
-from osprotocol._values.codec import Codec
 from osprotocol._values.redaction import MASK, redact
+from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import InvalidValueError, RunFailedError, WorkflowDefinitionError
 from osprotocol.workflow import Workflow, register
 
@@ -146,7 +146,7 @@ async def test_a_child_that_was_started_with_a_loss_goes_on(monkeypatch: pytest.
             patch.setattr(
                 "osprotocol._runtime.operations.children.child_digest", lambda workflow, data: old_child_digest(data)
             )
-            patch.setattr("osprotocol._values.codec.annex_for", lambda notes: "")
+            patch.setattr("osprotocol._values.serialization.codec.annex_for", lambda notes: "")
             execution = await old.start()
             await client.clock.settle()
         await execution.approve()
@@ -256,8 +256,8 @@ def test_an_undeclared_result_that_cannot_be_stored_says_why(value: Any, said: s
 def test_a_frame_without_pyarrow_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
     frame = pd.DataFrame({"a": [1]})
     monkeypatch.setitem(sys.modules, "pyarrow", None)
-    monkeypatch.delitem(sys.modules, "osprotocol._values.frames", raising=False)
-    monkeypatch.delattr("osprotocol._values.frames", raising=False)
+    monkeypatch.delitem(sys.modules, "osprotocol._values.frames.pandas_arrow", raising=False)
+    monkeypatch.delattr("osprotocol._values.frames.pandas_arrow", raising=False)
     with pytest.raises(InvalidValueError, match="pip install pyarrow"):
         Codec[Any](Any, "value").dump(frame)
 

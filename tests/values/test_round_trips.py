@@ -11,8 +11,8 @@ import pytest
 from pydantic import BaseModel
 
 from osprotocol._values.annex import annex_for, annex_of_field, annexes_in
-from osprotocol._values.codec import Codec
-from osprotocol._values.given import given_text
+from osprotocol._values.serialization.codec import Codec
+from osprotocol._values.serialization.untyped import given_text
 from osprotocol.errors import InvalidValueError
 from tests.values.samples import MODELS, STORED, SUMMER, Change, Tally, User, frame, observed
 

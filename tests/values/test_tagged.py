@@ -20,7 +20,7 @@ import pandas
 import pytest
 from pydantic import BaseModel, ConfigDict, Field, PrivateAttr, SecretStr, field_validator
 
-from osprotocol._values.tagged import UnstorableError, dump_tagged, load_tagged
+from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
 
 T = TypeVar("T")
 

@@ -16,7 +16,7 @@ import pytest
 from osprotocol import testing
 from osprotocol._definition.lambdas import lambdas_in
 from osprotocol._runtime.arguments import MARK, Arguments
-from osprotocol._values.type_tags import class_named
+from osprotocol._values.tagged.data import class_named
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history
 from tests.values.test_retries import WORLD, _fresh_world, behind_a_failure, outcome, question, transfer  # noqa: F401

@@ -11,9 +11,9 @@ from osprotocol._ids import check_name, typed_id
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.request_checks import approval_text
 from osprotocol._values.attachments import Attachment
-from osprotocol._values.given import given_text
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem
+from osprotocol._values.serialization.untyped import given_text
 from osprotocol.documents import File
 from osprotocol.engine import Engine, Message, Update
 from osprotocol.errors import (

@@ -10,7 +10,7 @@ from types import GenericAlias
 from typing import Any, Final, Optional
 
 from osprotocol._definition.parameters import Arguments, Parameters
-from osprotocol._values.codec import Report
+from osprotocol._values.serialization.codec import Report
 from osprotocol.errors import InvalidValueError
 
 _POSITIONAL: Final = "__positional__"

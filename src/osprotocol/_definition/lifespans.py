@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import asynccontextmanager, contextmanager
 from typing import Any, TypeVar
 
-from osprotocol._values.annotations import parameters_of
+from osprotocol._values.inspection.annotations import parameters_of
 from osprotocol.errors import WorkflowDefinitionError
 
 F = TypeVar("F", bound=Callable[[], Any])

@@ -12,17 +12,16 @@ from pydantic_core import PydanticSerializationError, from_json, to_jsonable_pyt
 from typing_extensions import TypedDict
 
 from osprotocol._values.annex import Annexed, annex_of, notes_in, without_annex
-from osprotocol._values.binary import with_any_bytes
-from osprotocol._values.codec import EXACT, Codec, Report
-from osprotocol._values.content import canonical
-from osprotocol._values.durations import with_iso_durations
-from osprotocol._values.ignored import ignored_fields
+from osprotocol._values.identity.content import canonical
+from osprotocol._values.inspection.kinds import kind_of
 from osprotocol._values.json import digest, encode
-from osprotocol._values.kinds import kind_of
-from osprotocol._values.losses import warn_of_losses
-from osprotocol._values.redaction import branches
-from osprotocol._values.roundtrip import Loss, is_same
-from osprotocol._values.schema_refs import resolve
+from osprotocol._values.schemas.durations import with_iso_durations
+from osprotocol._values.schemas.reader import branches, resolve
+from osprotocol._values.serialization.binary import with_any_bytes
+from osprotocol._values.serialization.codec import EXACT, Codec, Report
+from osprotocol._values.serialization.ignored_fields import ignored_fields
+from osprotocol._values.serialization.losses import warn_of_losses
+from osprotocol._values.serialization.roundtrip import Loss, is_same
 from osprotocol.errors import InvalidValueError
 
 _NAMED = "named:"

@@ -11,18 +11,18 @@ from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, from_type, probl
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._values.annex import annex_of
 from osprotocol._values.attachments import contents_of, file_of, has_other_files, link_of
-from osprotocol._values.computed import without_stale
-from osprotocol._values.content import canonical
-from osprotocol._values.copies import Copier
-from osprotocol._values.declared_types import codec_of
-from osprotocol._values.edited import with_notes_of
+from osprotocol._values.edits.computed_fields import without_stale
+from osprotocol._values.edits.revalidation import with_untouched
+from osprotocol._values.edits.unchanged_parts import with_notes_of
+from osprotocol._values.identity.content import canonical
+from osprotocol._values.identity.copies import Copier
+from osprotocol._values.inspection.traversal import classes_in
 from osprotocol._values.json import decode, encode
 from osprotocol._values.json import digest as digest_of
 from osprotocol._values.problems import find_problem
-from osprotocol._values.replacing import replace_parts
-from osprotocol._values.schemas import COMPUTED
-from osprotocol._values.survey import classes_in
-from osprotocol._values.untouched import with_untouched
+from osprotocol._values.serialization.declared_types import codec_of
+from osprotocol._values.serialization.json_schema import COMPUTED
+from osprotocol._values.serialization.substitution import replace_parts
 from osprotocol.documents import FILE, Link, contents_in
 from osprotocol.errors import InvalidAnswerError, InvalidOptionError, InvalidValueError, LimitExceededError
 

@@ -11,10 +11,10 @@ from osprotocol._lifecycle.edits import Editable, shown_digest
 from osprotocol._lifecycle.eligibility import GROUP, check_quorum, identity, is_group
 from osprotocol._lifecycle.schema import from_type
 from osprotocol._values.attachments import with_files
-from osprotocol._values.codec import Codec
-from osprotocol._values.given import given_text
 from osprotocol._values.json import encode
 from osprotocol._values.problems import find_problem
+from osprotocol._values.serialization.codec import Codec
+from osprotocol._values.serialization.untyped import given_text
 from osprotocol.documents import contents_in
 from osprotocol.errors import InvalidOptionError, LimitExceededError
 from osprotocol.protocol.approval import ApprovalConfig

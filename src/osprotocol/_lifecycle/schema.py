@@ -23,9 +23,8 @@ from osprotocol._lifecycle.schema_patterns import (
     keyword_for,
 )
 from osprotocol._values.problems import Problems, path_of
-from osprotocol._values.redaction import OTHER_NAMES
-from osprotocol._values.schema_refs import resolve
-from osprotocol._values.schemas import CONVERTED, DECIMAL
+from osprotocol._values.schemas.reader import OTHER_NAMES, resolve
+from osprotocol._values.serialization.json_schema import CONVERTED, DECIMAL
 
 if TYPE_CHECKING:
     from jsonschema_rs import Validator

@@ -8,7 +8,7 @@ from copy import deepcopy
 from typing import Any, Final, TypeAlias
 
 from osprotocol._lifecycle.schema_patterns import BACKTRACKING_PATTERN
-from osprotocol._values.schema_refs import resolve
+from osprotocol._values.schemas.reader import resolve
 
 Subschema: TypeAlias = dict[str, Any]
 

@@ -39,9 +39,9 @@ from osprotocol._lifecycle.schema import FROM_TYPE, Strictness, problems_in
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._lifecycle.transition import Transition
 from osprotocol._values.annex import annex_of
-from osprotocol._values.durations import with_iso_durations
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import is_large, placeholder_for
+from osprotocol._values.schemas.durations import with_iso_durations
 from osprotocol.errors import (
     AmbiguousRequestError,
     ChannelNotAllowedError,

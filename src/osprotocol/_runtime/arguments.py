@@ -20,14 +20,14 @@ from pydantic_core import to_json
 
 from osprotocol import _limits
 from osprotocol._runtime import old_digests
-from osprotocol._values.annotations import parameters_of
-from osprotocol._values.columns import MANY, IrregularError, flat
-from osprotocol._values.content import as_json, plain
+from osprotocol._values.identity.bulk_content import Pandas2Content, WholeContent
+from osprotocol._values.identity.content import as_json, plain
+from osprotocol._values.inspection.annotations import parameters_of
+from osprotocol._values.inspection.columns import MANY, IrregularError, flat
+from osprotocol._values.inspection.kinds import LIVE, SCALARS, fields_at_default, kind_of, parts_of
+from osprotocol._values.inspection.streams import is_single_use
 from osprotocol._values.json import encode
-from osprotocol._values.kinds import LIVE, SCALARS, fields_at_default, kind_of, parts_of
 from osprotocol._values.redaction import redact
-from osprotocol._values.streams import is_single_use
-from osprotocol._values.whole_content import Pandas2Content, WholeContent
 from osprotocol.errors import InvalidValueError
 
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from osprotocol._values.kinds import attributes_of, kind_of
-from osprotocol._values.snapshots import Difference, public_in
+from osprotocol._values.inspection.kinds import attributes_of, kind_of
+from osprotocol._values.state.snapshots import Difference, public_in
 
 _NAME = re.compile(
     r"(?i)(^_*|(access|api|auth|bearer|refresh)[_-]?)token$|(api[_-]?key|authorization|jwt|password|secret)$"

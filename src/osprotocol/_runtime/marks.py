@@ -10,7 +10,7 @@ import re
 from hashlib import sha256
 from typing import Any, NamedTuple, TypeAlias
 
-from osprotocol._values.content import Content, as_json
+from osprotocol._values.identity.content import Content, as_json
 
 SEPARATOR = "@"
 LOST = f"{SEPARATOR}lost"

@@ -15,7 +15,7 @@ from typing import Any
 from pydantic import BaseModel
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
-from osprotocol._values.content import Content
+from osprotocol._values.identity.content import Content
 
 _SCALARS = frozenset((str, int, float, bool, type(None)))
 _DEPTH = 128

@@ -16,7 +16,7 @@ from weakref import WeakKeyDictionary
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, is_users, text_of
 from osprotocol._text.alerts import Cause
 from osprotocol._values.redaction import redact_text
-from osprotocol._values.type_tags import STAND_IN
+from osprotocol._values.tagged.data import STAND_IN
 from osprotocol.errors import RecordedTraceback, StepFailedError, StepTimedOutError
 
 _MOST_ERRORS, _MOST_FRAMES = 30, 100

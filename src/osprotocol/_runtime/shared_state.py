@@ -17,12 +17,12 @@ from typing import Any, NamedTuple
 
 from osprotocol._runtime.credentials import without_renewals
 from osprotocol._runtime.scope import Scope
-from osprotocol._values.content import Content, TooLargeError, as_json
-from osprotocol._values.kinds import LIVE, attributes_of, is_native, kind_of
-from osprotocol._values.patches import PatchReader, PatchWriter, path_of
-from osprotocol._values.snapshots import ABSENT, Difference, Extent, Node, Snapshot
-from osprotocol._values.type_tags import UnstorableError
-from osprotocol._values.undoing import action_of, undo_of
+from osprotocol._values.identity.content import Content, TooLargeError, as_json
+from osprotocol._values.inspection.kinds import LIVE, attributes_of, is_native, kind_of
+from osprotocol._values.state.patches import PatchReader, PatchWriter, path_of
+from osprotocol._values.state.snapshots import ABSENT, Difference, Extent, Node, Snapshot
+from osprotocol._values.state.undo import action_of, undo_of
+from osprotocol._values.tagged.data import UnstorableError
 from osprotocol.errors import UsageError, WorkflowDefinitionError
 
 _PARTS_PER_TRY = 10_000

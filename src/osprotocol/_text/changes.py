@@ -11,12 +11,13 @@ from typing import Any, Final, NamedTuple
 from osprotocol._text.facts import amounts_in, humanized, is_amount, number_text
 from osprotocol._text.numbers import unambiguous
 from osprotocol._values.attachments import attachment_of, described
-from osprotocol._values.computed import PENDING
-from osprotocol._values.content import canonical
-from osprotocol._values.edited import paired_items
+from osprotocol._values.edits.computed_fields import PENDING
+from osprotocol._values.edits.unchanged_parts import paired_items
+from osprotocol._values.identity.content import canonical
 from osprotocol._values.json import encode
-from osprotocol._values.redaction import MASK, OTHER_NAMES, redact, redact_text, schemas_at
-from osprotocol._values.schemas import DECIMAL
+from osprotocol._values.redaction import MASK, redact, redact_text
+from osprotocol._values.schemas.reader import OTHER_NAMES, schemas_at
+from osprotocol._values.serialization.json_schema import DECIMAL
 from osprotocol.protocol.request import Request
 
 _ABSENT: Final = object()

@@ -16,7 +16,8 @@ from pydantic.json_schema import GenerateJsonSchema
 
 from osprotocol import _limits
 from osprotocol._values.json import encode
-from osprotocol._values.redaction import MASK, branches, is_declared_secret, is_secret_field, redact_text
+from osprotocol._values.redaction import MASK, is_declared_secret, is_secret_field, redact_text
+from osprotocol._values.schemas.reader import branches
 from osprotocol.errors import InvalidOptionError
 
 _FIELD = re.compile(r"[^\W\d]\w*(?:\.\w+|\[[^\[\]]+\])*")

@@ -2,7 +2,7 @@
 
 Every reader of JSON ignores it, and it goes wherever the text goes. It is `_MARK`, followed by the bits of the notes'
 deflated JSON, with a space for 0 and a tab for 1. JSON cannot have a tab in a string, so no value looks like an annex.
-Stored values have this format, so it never changes. `notes.py` says what the notes mean.
+Stored values have this format, so it never changes. `serialization/restoration.py` defines the notes.
 """
 
 from __future__ import annotations

@@ -12,8 +12,8 @@ from typing import Any, Final
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
 from osprotocol import _limits
-from osprotocol._values.kinds import SCALARS, kind_of_class
-from osprotocol._values.survey import PLAIN, levels_of
+from osprotocol._values.inspection.kinds import SCALARS, kind_of_class
+from osprotocol._values.inspection.traversal import PLAIN, levels_of
 from osprotocol.errors import LimitExceededError
 
 _BATCH_ITEMS: Final = 4_096

@@ -8,7 +8,7 @@ from typing import Any
 from pydantic import BaseModel, SecretBytes, SecretStr, ValidationError
 
 from osprotocol import _limits
-from osprotocol._values.kinds import parts_of
+from osprotocol._values.inspection.kinds import parts_of
 
 Problems = tuple[tuple[str, str], ...]
 

@@ -12,16 +12,14 @@ Who sees what:
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from itertools import pairwise
 from typing import Any
 
 from pydantic_core import from_json, to_json
 
-from osprotocol._values.schema_refs import resolve
+from osprotocol._values.schemas.reader import branches, child_schema, resolved
 
-OTHER_NAMES = "x-otherNames"
-"""A key in an object's JSON Schema: maps alternative keys to the name of the property that they are read as."""
 MASK = "[redacted]"
 
 # Texts are untrusted and can be long. A repeating pattern can start at only one position in a word, so a search
@@ -114,7 +112,7 @@ def _redact(value: Any, fully: bool, schema: Any, root: Mapping[str, Any], depth
     if depth > _MAX_DEPTH:
         return MASK
     if schema is not None:
-        schema = _resolved(schema, root)
+        schema = resolved(schema, root)
         if value is not None and is_declared_secret(schema, root):
             return MASK
     if isinstance(value, str):
@@ -124,7 +122,7 @@ def _redact(value: Any, fully: bool, schema: Any, root: Mapping[str, Any], depth
             # A key can be a token too, as in a mapping by token.
             redact_text(str(name)): MASK
             if fully and is_secret_field(name, child)
-            else _redact(child, fully, _child_schema(schema, name, root), root, depth + 1)
+            else _redact(child, fully, child_schema(schema, name, root), root, depth + 1)
             for name, child in value.items()
         }
         same = len(redacted) == len(value) and all(
@@ -133,7 +131,7 @@ def _redact(value: Any, fully: bool, schema: Any, root: Mapping[str, Any], depth
         return value if same else redacted
     if isinstance(value, list | tuple):
         items = [
-            _redact(child, fully, _child_schema(schema, index, root), root, depth + 1)
+            _redact(child, fully, child_schema(schema, index, root), root, depth + 1)
             for index, child in enumerate(value)
         ]
         return value if all(new is old for new, old in zip(items, value, strict=True)) else items
@@ -148,60 +146,9 @@ def is_secret_field(name: object, child: Any) -> bool:
     return kind == "all" or not isinstance(child, int | float)
 
 
-def _resolved(schema: Any, root: Mapping[str, Any]) -> Mapping[str, Any]:
-    for _ in range(20):
-        reference = schema.get("$ref") if isinstance(schema, Mapping) else None
-        if not isinstance(reference, str) or not reference.startswith("#"):
-            break
-        schema = resolve(reference, root)
-    return schema if isinstance(schema, Mapping) else {}
-
-
-def branches(schema: Mapping[str, Any], root: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """Return the schema and its ``anyOf``, ``oneOf`` and ``allOf`` members, recursively, resolving references."""
-    found, pending = list[Mapping[str, Any]](), [schema]
-    while pending and len(found) < 50:
-        one = _resolved(pending.pop(), root)
-        found.append(one)
-        for word in ("anyOf", "oneOf", "allOf"):
-            inner = one.get(word)
-            pending += [part for part in inner if isinstance(part, Mapping)] if isinstance(inner, list) else []
-    return found
-
-
 def is_declared_secret(schema: Mapping[str, Any], root: Mapping[str, Any]) -> bool:
     """Return whether a schema marks a value as secret."""
     return any(one.get("format") == "password" or one.get("writeOnly") is True for one in branches(schema, root))
-
-
-def property_of(schema: Mapping[str, Any], key: Any) -> Any:
-    """Return the property that an object's key denotes: the key itself, unless `OTHER_NAMES` maps it."""
-    others = schema.get(OTHER_NAMES)
-    name = others.get(key) if isinstance(others, Mapping) else None
-    return name if isinstance(name, str) else key
-
-
-def schemas_at(schema: Mapping[str, Any], path: Sequence[object]) -> list[Mapping[str, Any]]:
-    """Return the `branches` that describe the part of a value at a path of keys and indexes."""
-    inner: Any = schema
-    for step in path:
-        inner = _child_schema(inner, step, schema)
-    return branches(inner or {}, schema)
-
-
-def _child_schema(schema: Any, step: object, root: Mapping[str, Any]) -> Any:
-    """Return the schema of a property, by name, or of an item, by index; None if there is none."""
-    found = []
-    for one in branches(schema, root) if schema else ():
-        named, others = one.get("properties"), one.get("additionalProperties")
-        if isinstance(step, int):
-            first, others = one.get("prefixItems"), one.get("items")
-            named = dict(enumerate(first)) if isinstance(first, list) else None
-        name = property_of(one, step)
-        inner = named[name] if isinstance(named, Mapping) and name in named else others
-        if isinstance(inner, Mapping):
-            found.append(inner)
-    return {"anyOf": found} if found else None
 
 
 _PARTIAL_TOKEN = re.compile(

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._runtime.core.running_steps import executing_attempt
 from osprotocol._runtime.scope import Scope, cells_of
-from osprotocol._values.kinds import attributes_of, kind_of
+from osprotocol._values.inspection.kinds import attributes_of, kind_of
 
 T = TypeVar("T")
 _HOLDERS = ("claude_agent_sdk", "mcp")

@@ -24,9 +24,9 @@ from osprotocol._runtime.operations.context import recorded_value
 from osprotocol._runtime.operations.sharing_codec import SharingCodec
 from osprotocol._runtime.operations.steps import NOT_BEFORE
 from osprotocol._runtime.operations.surroundings import BLURRED, TOPIC
-from osprotocol._values.content import Content
+from osprotocol._values.identity.content import Content
+from osprotocol._values.inspection.kinds import attributes_of, kind_of
 from osprotocol._values.json import decode, encode
-from osprotocol._values.kinds import attributes_of, kind_of
 from osprotocol.agents._retry_after import retry_after_us
 from osprotocol.agents.consent import Decision, ask
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for

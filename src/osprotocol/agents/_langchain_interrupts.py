@@ -11,7 +11,7 @@ from pydantic import JsonValue, TypeAdapter, WithJsonSchema
 from pydantic_core import to_json
 
 from osprotocol import _limits
-from osprotocol._values.schema_refs import resolve
+from osprotocol._values.schemas.reader import resolve
 from osprotocol.agents._hosted import about
 from osprotocol.agents._langchain_threads import OwnSaver, interrupts_in
 from osprotocol.agents.consent import consent

@@ -8,7 +8,7 @@ from typing import Any
 from langchain_core import messages
 from langgraph.types import Command, Overwrite, Send
 
-from osprotocol._values.tagged import UnstorableError, dump_tagged, load_tagged
+from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
 from osprotocol.codec import StepCodec
 from osprotocol.errors import InvalidValueError, OSProtocolError
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from langgraph.checkpoint.base import BaseCheckpointSaver
 
-from osprotocol._values.copies import Copier
+from osprotocol._values.identity.copies import Copier
 from osprotocol.agents._langchain_interrupts import Scratch
 from osprotocol.agents._langchain_threads import interrupts_in
 from osprotocol.errors import WorkflowDefinitionError

@@ -12,7 +12,7 @@ from langchain_core.messages import BaseMessage, convert_to_messages
 from langgraph.types import Command, Overwrite, Send
 
 from osprotocol._ids import random_uuid
-from osprotocol._values.kinds import fields_of, kind_of, set_field
+from osprotocol._values.inspection.kinds import fields_of, kind_of, set_field
 from osprotocol.agents._hosted import remembered
 
 _FROM_STATE = "$state"

@@ -41,7 +41,7 @@ from agents.tool import (
 from agents.tool_context import ToolContext
 from pydantic_core import to_jsonable_python
 
-from osprotocol._values.tagged import UnstorableError, dump_tagged, load_tagged
+from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
 from osprotocol.agents._hosted import as_step, is_hosted_recorded, is_old_journal, is_recorded, settings_of, warn
 from osprotocol.agents._openai_models import dump_usage, load_usage
 from osprotocol.agents._openai_proxies import Proxy, awaited, substitute

@@ -7,8 +7,8 @@ from typing import Any
 
 from pydantic_ai.tools import RunContext
 
-from osprotocol._values.content import canonical
-from osprotocol._values.tagged import dump_tagged, load_tagged
+from osprotocol._values.identity.content import canonical
+from osprotocol._values.tagged.objects import dump_tagged, load_tagged
 from osprotocol.agents._pydantic_ai_usage import as_usage, metered
 
 _CHANGES = "osprotocol_changes"

@@ -27,7 +27,7 @@ from pydantic_ai.exceptions import ApprovalRequired, CallDeferred, ModelRetry, T
 from pydantic_ai.tools import RunContext
 from pydantic_ai.toolsets import ToolsetTool, WrapperToolset
 
-from osprotocol._values.tagged import UnstorableError, dump_tagged, load_tagged
+from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
 from osprotocol.agents._hosted import StepSettings, as_step, name_without_suffix, settings_of, warn
 from osprotocol.agents._pydantic_ai_context import ContextChanges
 from osprotocol.agents._pydantic_ai_run import AgentRun, current_run, run_of

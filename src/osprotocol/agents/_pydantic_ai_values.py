@@ -9,7 +9,7 @@ from pydantic_ai import exceptions
 from pydantic_ai.durable_exec import JSON_CODEC, CallToolResult, DurabilityCodec
 from pydantic_core import PydanticSerializationError, to_jsonable_python
 
-from osprotocol._values.tagged import UnstorableError, dump_tagged, load_tagged
+from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
 from osprotocol.agents._hosted import warn
 from osprotocol.codec import StepCodec
 

@@ -17,9 +17,9 @@ from osprotocol._definition.parameters import bare_fields, fields_of, named, onl
 from osprotocol._durations import read_duration
 from osprotocol._text.dates import compact_date, iso_duration, read_date, read_moment, read_time
 from osprotocol._text.numbers import AmbiguousError, Mark, decimal_mark, read_number
-from osprotocol._values import schema_refs
 from osprotocol._values.parsing import parse
-from osprotocol._values.schemas import DECIMAL
+from osprotocol._values.schemas import reader
+from osprotocol._values.serialization.json_schema import DECIMAL
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import say
 from osprotocol.cli.sources import is_json_file, text_of
@@ -141,7 +141,7 @@ def resolve(schema: Any, root: Any = None) -> dict[str, Any]:
         reference = schema.get("$ref")
         variants = schema.get("allOf") or [one for one in schema.get("anyOf", ()) if one != {"type": "null"}]
         if isinstance(reference, str) and reference.startswith("#"):
-            schema = schema_refs.resolve(reference, root)
+            schema = reader.resolve(reference, root)
         elif len(variants) == 1:
             schema = {
                 **{key: schema[key] for key in ("title", "description", "default") if key in schema},

@@ -10,7 +10,7 @@ from typing import Any
 from django.conf import settings
 from django.utils import timezone
 
-from osprotocol._values.type_tags import name_of, subclass_named
+from osprotocol._values.tagged.data import name_of, subclass_named
 from osprotocol.django import tasks_api
 from osprotocol.errors import RunCancelledError, RunFailedError
 from osprotocol.protocol.events import Event

@@ -6,7 +6,7 @@ import re
 from typing import Any, TypeAlias
 
 from osprotocol._runtime.arguments import arguments_digest
-from osprotocol._values.kinds import kind_of, parts_of
+from osprotocol._values.inspection.kinds import kind_of, parts_of
 
 Leaves: TypeAlias = dict[str, str]
 """By path, such as ``.items[2]``: the text of a scalar, or the type and size of what has parts."""

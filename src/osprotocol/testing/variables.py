@@ -17,7 +17,7 @@ from functools import partial
 from types import BuiltinMethodType, CellType, CodeType, FunctionType, MethodType, ModuleType, SimpleNamespace
 from typing import Any
 
-from osprotocol._values.kinds import kind_of
+from osprotocol._values.inspection.kinds import kind_of
 from osprotocol.testing.bytecode import code_of, imports_of, names_in, uses_of
 from osprotocol.testing.leaves import leaves_of
 from osprotocol.testing.places import owner_of

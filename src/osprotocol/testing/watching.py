@@ -17,7 +17,7 @@ from osprotocol._runtime.core.mismatch import Difference
 from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol._runtime.replay import Replay
 from osprotocol._runtime.signals import ChapterEnded
-from osprotocol._values.annotations import parameters_of
+from osprotocol._values.inspection.annotations import parameters_of
 from osprotocol.testing.leaves import Leaves, leaves_of
 from osprotocol.testing.places import owner_of
 from osprotocol.testing.variables import Variables

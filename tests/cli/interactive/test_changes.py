@@ -7,7 +7,7 @@ from decimal import Decimal
 import pytest
 
 from osprotocol._text.numbers import AmbiguousError
-from osprotocol._values.codec import Codec
+from osprotocol._values.serialization.codec import Codec
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.changes import changed_payload
 from osprotocol.cli.values import typed_value, value_for

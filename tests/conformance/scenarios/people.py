@@ -2,7 +2,7 @@
 
 import hashlib
 
-from osprotocol._values.content import canonical
+from osprotocol._values.identity.content import canonical
 from osprotocol.context import Context
 from osprotocol.errors import (
     AmbiguousRequestError,

@@ -8,7 +8,7 @@ BUGS = (
     Bug(
         "the digest of an argument reads its iterator",
         "a step gets its generator emptied, and the run completes with the sum 0",
-        "_values/content.py",
+        "_values/identity/content.py",
         "            self.live.append((path, value))\n",
         '            self.live.append((path, value))\n            list(value if kind == "iterator" else ())\n',
         Cases("oracle", 3, 6),

@@ -20,10 +20,10 @@ from osprotocol._lifecycle.schema import problems_in
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.replay import read_journal
 from osprotocol._store.transaction import checksum
-from osprotocol._values.codec import Codec
 from osprotocol._values.json import encode
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import problems_of
+from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import CorruptDatabaseError, InvalidValueError, OSProtocolError
 from osprotocol.protocol import http
 from osprotocol.protocol.run import RunOptions

@@ -25,10 +25,10 @@ from osprotocol._store.reader_pool import ReaderPool
 from osprotocol._store.transaction import Change, Transaction
 from osprotocol._store.writer import Writer
 from osprotocol._text.alerts import log_redacted
-from osprotocol._values.codec import codec
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, large_value_in, needs_loading, with_loaded_value
 from osprotocol._values.redaction import redact_text
+from osprotocol._values.serialization.codec import codec
 from osprotocol.engine import callback_starters
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.retry import Retry

@@ -22,8 +22,8 @@ from osprotocol._runtime.core.awaitables import ContextOperation, hosting
 from osprotocol._runtime.marks import short_digest, subject_of
 from osprotocol._runtime.scope import Scope
 from osprotocol._runtime.watchers import on_library_task
-from osprotocol._values.content import Content
-from osprotocol._values.kinds import LIVE, SCALARS, attributes_of, kind_of
+from osprotocol._values.identity.content import Content
+from osprotocol._values.inspection.kinds import LIVE, SCALARS, attributes_of, kind_of
 from osprotocol.workflow import OwnCode, running
 
 _UNSTORED = 8

@@ -34,7 +34,7 @@ from osprotocol._store.interface import Store
 from osprotocol._store.reader import last_successor, read_input
 from osprotocol._store.transaction import Operation
 from osprotocol._values.annex import without_annex
-from osprotocol._values.content import Content, as_json
+from osprotocol._values.identity.content import Content, as_json
 from osprotocol._values.json import decode, digest, encode
 from osprotocol._values.large import needs_loading, value_in, with_last_field
 from osprotocol.errors import (

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from osprotocol._values.exceptions import dump_exception, load_exception, with_text
-from osprotocol._values.type_tags import name_of, subclass_named
+from osprotocol._values.tagged.data import name_of, subclass_named
+from osprotocol._values.tagged.exceptions import dump_exception, load_exception, with_text
 
 
 def record_of(error: Exception, declared: tuple[type[Exception], ...], lost: list[str]) -> dict[str, Any]:

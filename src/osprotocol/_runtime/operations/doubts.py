@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from osprotocol._runtime.core.branches import Branch
     from osprotocol._runtime.core.mismatch import OperationCall
     from osprotocol._runtime.records import Recorded
-    from osprotocol._values.codec import Codec
+    from osprotocol._values.serialization.codec import Codec
 
 _SHIFTED = "its arguments may differ only because ctx.uuid(), ctx.random() or ctx.now() give other values in this retry"
 _ID_START, _ID_END = 8, 6

@@ -21,7 +21,7 @@ from osprotocol._runtime.arguments import MARK, WHOLE, Arguments
 from osprotocol._runtime.core.awaitables import hosting
 from osprotocol._runtime.operations.surroundings import Surroundings, bytecode_words
 from osprotocol._runtime.scope import Scope
-from osprotocol._values.kinds import kind_of
+from osprotocol._values.inspection.kinds import kind_of
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from osprotocol._values.losses import check_losses
+from osprotocol._values.serialization.losses import check_losses
 
 if TYPE_CHECKING:
     from osprotocol._runtime.core.attempt import Attempt
-    from osprotocol._values.roundtrip import Loss
+    from osprotocol._values.serialization.roundtrip import Loss
 
 
 def report_losses(

@@ -50,11 +50,11 @@ from osprotocol._store.transaction import Operation
 from osprotocol._text.changes import conversions_between, summary
 from osprotocol._values.annex import annex_for, annex_of, annex_of_field, notes_in
 from osprotocol._values.attachments import WithFiles
-from osprotocol._values.codec import Codec
-from osprotocol._values.content import canonical
-from osprotocol._values.declared_types import codec_of
+from osprotocol._values.identity.content import canonical
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, needs_loading, value_in, with_last_field
+from osprotocol._values.serialization.codec import Codec
+from osprotocol._values.serialization.declared_types import codec_of
 from osprotocol.errors import (
     FencedError,
     InputExpiredError,

@@ -14,7 +14,7 @@ from osprotocol._runtime.core.running_steps import RunningStep
 from osprotocol._runtime.scope import Scope
 from osprotocol._runtime.shared_state import SharedState
 from osprotocol._runtime.signals import Unwind
-from osprotocol._values.kinds import kind_of
+from osprotocol._values.inspection.kinds import kind_of
 from osprotocol.codec import StepCodec
 from osprotocol.workflow import running
 

@@ -21,8 +21,8 @@ from osprotocol._runtime.operations.children import child_digest, has_input
 from osprotocol._runtime.operations.doubts import ask_before_start
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.reuse import take_reusable
-from osprotocol._values.declared_types import codec_of
 from osprotocol._values.json import decode, digest, encode
+from osprotocol._values.serialization.declared_types import codec_of
 from osprotocol.errors import FencedError, IdempotencyConflictError, InvalidOptionError
 from osprotocol.protocol.run import refuse_connection
 from osprotocol.workflow import Workflow

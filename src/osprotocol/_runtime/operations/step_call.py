@@ -16,7 +16,7 @@ from osprotocol._runtime.operations.identity import Identity, identify
 from osprotocol._runtime.operations.reuse import find_undone
 from osprotocol._runtime.operations.single_use import Bookmarks
 from osprotocol._runtime.records import Recorded
-from osprotocol._values.copies import Copier
+from osprotocol._values.identity.copies import Copier
 from osprotocol._values.json import digest as digest_of
 from osprotocol._values.large import expanded
 from osprotocol.errors import (

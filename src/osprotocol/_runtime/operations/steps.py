@@ -57,8 +57,8 @@ from osprotocol._runtime.redacted_errors import redacted_copy
 from osprotocol._runtime.replay import KEY
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._tasks import within
+from osprotocol._values.inspection.kinds import SCALARS
 from osprotocol._values.json import decode, encode
-from osprotocol._values.kinds import SCALARS
 from osprotocol._values.large import LARGE_BYTES, placeholder_for
 from osprotocol.errors import (
     InvalidValueError,

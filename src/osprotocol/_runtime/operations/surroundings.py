@@ -16,9 +16,9 @@ from osprotocol._definition.lambdas import lambdas_in
 from osprotocol._packages import package_of
 from osprotocol._runtime.failures import is_users
 from osprotocol._runtime.scope import Scope, cells_of
-from osprotocol._values.content import Content, Path, TooLargeError, as_json
-from osprotocol._values.kinds import LIVE, attributes_of, is_native, kind_of
-from osprotocol._values.streams import is_single_use, unread_content
+from osprotocol._values.identity.content import Content, Path, TooLargeError, as_json
+from osprotocol._values.inspection.kinds import LIVE, attributes_of, is_native, kind_of
+from osprotocol._values.inspection.streams import is_single_use, unread_content
 from osprotocol.workflow import Workflow
 
 _PARTS, _FEW_PARTS, _PARTS_PER_PASS = 50_000, 2_000, 200_000

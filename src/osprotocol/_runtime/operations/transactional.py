@@ -17,8 +17,8 @@ from osprotocol._ids import random_uuid
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.receipts.table import Receipt
-from osprotocol._values.losses import check_losses
-from osprotocol._values.roundtrip import Loss
+from osprotocol._values.serialization.losses import check_losses
+from osprotocol._values.serialization.roundtrip import Loss
 from osprotocol.context import current_step
 from osprotocol.errors import InvalidOptionError, SecondLibraryError
 from osprotocol.workflow import StepDefinition

@@ -21,7 +21,7 @@ from osprotocol._runtime.processes.imports import (
     source_of,
 )
 from osprotocol._runtime.processes.messages import Module
-from osprotocol._values.annotations import code_of, parameters_of
+from osprotocol._values.inspection.annotations import code_of, parameters_of
 from osprotocol.codec import StepCodec
 from osprotocol.errors import InvalidValueError, WorkflowDefinitionError
 from osprotocol.workflow import StepDefinition

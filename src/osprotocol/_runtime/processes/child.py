@@ -26,7 +26,7 @@ from osprotocol._runtime.processes.imports import GUARD_ADVICE
 from osprotocol._runtime.processes.messages import Environment, Reader, Request
 from osprotocol._runtime.processes.reporting import Events, Forwarder, ProcessStep
 from osprotocol._tracing.provider import current_tracer
-from osprotocol._values.roundtrip import Loss
+from osprotocol._values.serialization.roundtrip import Loss
 from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.workflow import StepDefinition, define_step, running
 

@@ -17,8 +17,8 @@ from typing import Any, NamedTuple
 
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, summary_of, text_of, traceback_of
 from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS, layers_at
-from osprotocol._values.exceptions import allocated, descriptors, with_text
-from osprotocol._values.type_tags import subclass_named
+from osprotocol._values.tagged.data import subclass_named
+from osprotocol._values.tagged.exceptions import allocated, descriptors, with_text
 
 _PLAIN = (str, bytes, int, float, bool, type(None))
 _LINKS = ("__cause__", "__context__", "__suppress_context__")

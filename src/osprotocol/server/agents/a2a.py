@@ -15,7 +15,7 @@ from osprotocol import _limits
 from osprotocol import errors as e
 from osprotocol._client.attend import open_requests
 from osprotocol._encodings import as_utf8
-from osprotocol._values.content import canonical
+from osprotocol._values.identity.content import canonical
 from osprotocol._values.parsing import parse
 from osprotocol._values.redaction import redact_text
 from osprotocol.engine import Filter, Update

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from osprotocol._values.attachments import attachments_in, described
-from osprotocol._values.schema_refs import resolve
+from osprotocol._values.schemas.reader import resolve
 from osprotocol.protocol.request import Request
 from osprotocol.server.agents.run_status import text_of
 

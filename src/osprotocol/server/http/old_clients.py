@@ -25,7 +25,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from osprotocol._definition.parameters import Parameters, bare_fields, only_name, other_bare_fields
 from osprotocol._values.large import WHOLE_BYTES
-from osprotocol._values.redaction import branches
+from osprotocol._values.schemas.reader import branches
 from osprotocol.errors import (
     CorruptDatabaseError,
     InvalidTransitionError,

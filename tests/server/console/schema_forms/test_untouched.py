@@ -15,9 +15,9 @@ from osprotocol._lifecycle.edits import Editable
 from osprotocol._lifecycle.request_checks import payload_text
 from osprotocol._text.numbers import Mark
 from osprotocol._values.annex import notes_in
-from osprotocol._values.codec import Codec
-from osprotocol._values.edited import with_notes_of, zones_in
+from osprotocol._values.edits.unchanged_parts import with_notes_of, zones_in
 from osprotocol._values.json import decode, encode
+from osprotocol._values.serialization.codec import Codec
 from osprotocol.server.console.rendering import environment
 from osprotocol.server.console.schema_forms.entries import Entries
 from osprotocol.server.console.schema_forms.fields import Form

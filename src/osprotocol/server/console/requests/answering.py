@@ -12,7 +12,7 @@ from osprotocol._lifecycle.eligibility import max_approvals_of
 from osprotocol._services.accounts.open_requests import Obstacles
 from osprotocol._text.status import ending, excluded_from, outstanding, receipt
 from osprotocol._values.annex import notes_in
-from osprotocol._values.edited import zones_in
+from osprotocol._values.edits.unchanged_parts import zones_in
 from osprotocol.errors import InvalidAnswerError, NotPermittedError, OSProtocolError, RunNotFoundError
 from osprotocol.protocol.http import ApproveBody, DelegateBody, RespondBody, VoteBody
 from osprotocol.protocol.request import Request

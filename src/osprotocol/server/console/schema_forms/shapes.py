@@ -13,9 +13,8 @@ from osprotocol import _limits
 from osprotocol._text.facts import humanized
 from osprotocol._text.numbers import unambiguous
 from osprotocol._values.json import encode
-from osprotocol._values.redaction import OTHER_NAMES
-from osprotocol._values.schema_refs import resolve
-from osprotocol._values.schemas import CONVERTED, DECIMAL
+from osprotocol._values.schemas.reader import OTHER_NAMES, resolve
+from osprotocol._values.serialization.json_schema import CONVERTED, DECIMAL
 from osprotocol.documents import FILE
 
 ABSENT: Final = object()

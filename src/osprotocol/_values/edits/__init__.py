@@ -1,0 +1,1 @@
+"""What a value keeps when a person edits its JSON."""

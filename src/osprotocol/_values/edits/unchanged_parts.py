@@ -1,0 +1,79 @@
+"""Compares a JSON value with its edited version, so that the parts which stayed keep their notes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from difflib import SequenceMatcher
+from itertools import zip_longest
+from typing import Any, Final
+
+from osprotocol._values.annex import Notes, annex_for, annex_of, notes_in
+from osprotocol._values.identity.content import canonical
+from osprotocol._values.json import decode
+
+_ALIGNED_ITEMS: Final = 500
+"""Longer lists are compared by position: aligning them takes quadratic time."""
+_OF_THE_CONTAINER: Final = ("as", "factory", "maxlen", "members", "exact")
+
+
+def paired_items(before: list[Any], after: list[Any]) -> Iterator[tuple[int | None, int | None]]:
+    """The positions of each item in two versions of a list; None on one side where it was added or removed."""
+    blocks = [(0, len(before), 0, len(after))]
+    if max(len(before), len(after)) <= _ALIGNED_ITEMS:
+        old, new = ([canonical(item) for item in items] for items in (before, after))
+        blocks = [block[1:] for block in SequenceMatcher(None, old, new, autojunk=False).get_opcodes()]
+    for start, end, new_start, new_end in blocks:
+        yield from zip_longest(range(start, end), range(new_start, new_end))
+
+
+def with_notes_of(before: str | None, after: str) -> str:
+    """The JSON of an edited value with the annex for its unchanged parts, such as the name of a time zone.
+
+    A value that has an annex of its own is returned as it is.
+    """
+    if before is None or not annex_of(before) or annex_of(after):
+        return after
+    return after.rstrip() + annex_for(_kept(decode(before), decode(after), notes_in(before)))
+
+
+def zones_in(value: Any, notes: Notes) -> dict[str, str]:
+    """The name of the time zone of each time in a JSON value that has one, by the text of the time."""
+    if isinstance(value, str):
+        return {value: notes["zone"]} if "zone" in notes else {}
+    parts = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
+    found: dict[str, str] = {}
+    for position, (key, part) in enumerate(parts if notes else ()):
+        found |= zones_in(part, notes.get("fields", {}).get(key) or _at(notes, "items", position))
+    return found
+
+
+def _kept(before: Any, after: Any, notes: Notes) -> Notes:
+    if not notes or canonical(before) == canonical(after):
+        return notes
+    kept: Notes = {name: notes[name] for name in _OF_THE_CONTAINER if name in notes}
+    if isinstance(before, dict) and isinstance(after, dict):
+        # Notes go by a field's name and JSON may go by its alias. Such notes stay: they apply only where they fit.
+        kept["fields"] = {
+            name: _kept(before[name], after.get(name), inner) if name in before else inner
+            for name, inner in notes.get("fields", {}).items()
+        }
+        changed = {key for key in after if key not in before or canonical(before[key]) != canonical(after[key])}
+        if "set" in notes and changed <= set(notes["set"]):
+            kept["set"] = notes["set"]
+        positions = {key: position for position, key in enumerate(before)}
+        kept["keys"] = [_at(notes, "keys", positions.get(key)) or 0 for key in after]
+        kept["items"] = [_kept(before.get(key), after[key], _at(notes, "items", positions.get(key))) for key in after]
+    elif isinstance(before, list) and isinstance(after, list):
+        kept["items"] = [
+            {} if old is None else _kept(before[old], after[new], _at(notes, "items", old))
+            for old, new in paired_items(before, after)
+            if new is not None
+        ]
+    else:  # a zone applies only where the new time has its offset
+        return {"zone": notes["zone"]} if "zone" in notes else {}
+    return {name: inner for name, inner in kept.items() if (any(inner) if isinstance(inner, list) else inner)}
+
+
+def _at(notes: Notes, name: str, position: int | None) -> Notes:
+    listed = notes.get(name, ())
+    return (listed[position] or {}) if position is not None and position < len(listed) else {}

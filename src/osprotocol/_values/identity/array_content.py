@@ -1,0 +1,99 @@
+"""What arrays and frames hold, and copies of them. Each library is used through the value that it made."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from typing import Any
+
+from osprotocol._values.inspection.kinds import library_of
+from osprotocol._values.json import digest
+
+
+def parts_of(array: Any) -> tuple[str, list[Any]]:
+    """The element types of an array or frame as a text, and its content as a list of values."""
+    return _PARTS[library_of(type(array))](array)
+
+
+def _numpy(array: Any) -> tuple[str, list[Any]]:
+    if array.dtype.names:  # the bytes between the fields are arbitrary
+        parts = [array[name] for name in array.dtype.names]
+    elif hasattr(array, "mask") or array.dtype.hasobject or array.dtype.kind == "T":
+        parts = [array.tolist()]
+    elif array.dtype.char in "gG":  # so is the padding of long doubles
+        parts = [array.astype(str).tolist()]
+    else:
+        parts = [array.dtype.str, digest(array.tobytes())]
+    return str(array.dtype), [list(array.shape), *parts]
+
+
+def _pandas(value: Any) -> tuple[str, list[Any]]:
+    pandas = sys.modules["pandas"]
+    if isinstance(value, pandas.DataFrame):
+        return "", [value.index, value.columns, *(_cells(column) for _, column in value.items())]
+    if isinstance(value, pandas.Series):
+        return "", [value.index, value.name, _cells(value)]
+    if isinstance(value, pandas.Index):
+        return "", [list(value.names), _cells(value)]
+    if isinstance(value, pandas.Categorical):
+        return f"ordered {value.ordered}", [value.categories, value.codes]
+    if isinstance(value.dtype, pandas.DatetimeTZDtype):
+        return "", [str(value.dtype), value.tz_convert(None).to_numpy()]
+    return str(value.dtype), [value.tolist()]
+
+
+def _cells(column: Any) -> Any:
+    if not isinstance(column.dtype, sys.modules["numpy"].dtype):
+        return column.array
+    return column.to_numpy()
+
+
+def _polars(value: Any) -> tuple[str, list[Any]]:
+    if hasattr(value, "get_columns"):
+        return "", value.get_columns()
+    if value.dtype.is_temporal():  # Python's types have no nanoseconds
+        return "", [value.name, str(value.dtype), value.to_physical().to_list()]
+    return str(value.dtype), [value.name, value.to_list()]
+
+
+def _arrow(value: Any) -> tuple[str, list[Any]]:
+    if hasattr(value, "column_names"):
+        return "", [value.column_names, *value.columns]
+    return str(value.type), [value.to_pylist()]
+
+
+_PARTS: dict[str, Callable[[Any], tuple[str, list[Any]]]] = {
+    "numpy": _numpy,
+    "pandas": _pandas,
+    "polars": _polars,
+    "pyarrow": _arrow,
+}
+
+
+def copy_of(array: Any, copy_cell: Callable[[Any], Any]) -> Any:
+    """A copy that shares nothing mutable with an array or frame. `copy_cell` copies the Python objects in it."""
+    library = library_of(type(array))
+    if library == "pyarrow":
+        return array  # immutable
+    if library == "polars":
+        return array.clone()
+    if library == "numpy":
+        copy = array.copy(order="K")
+        if copy.dtype == object:
+            for index, cell in enumerate(array.flat):
+                copy.flat[index : index + 1] = _boxed([copy_cell(cell)])
+        return copy
+    pandas, copy = sys.modules["pandas"], array.copy()
+    if isinstance(array, pandas.DataFrame):
+        for index, dtype in enumerate(array.dtypes):
+            if dtype == "object":
+                cells = _boxed([copy_cell(cell) for cell in array.iloc[:, index]])
+                copy.isetitem(index, pandas.Series(cells, index=copy.index, dtype=object))
+    elif isinstance(array, pandas.Series) and array.dtype == object:
+        copy.iloc[:] = _boxed([copy_cell(cell) for cell in array])
+    return copy
+
+
+def _boxed(cells: list[Any]) -> Any:
+    """An array with one cell for each item, also if the items are lists."""
+    return sys.modules["numpy"].fromiter(cells, dtype=object, count=len(cells))

@@ -1,0 +1,1 @@
+"""Looks at Python values and annotations without consuming or changing them."""

@@ -1,0 +1,83 @@
+"""What a value consists of, found without a call in Python for each of its parts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from itertools import chain, repeat
+from typing import Any, Final
+
+from pydantic import BaseModel
+
+from osprotocol import _limits
+from osprotocol._values.inspection.columns import DICT_OF, MANY, IrregularError, address, exhaust, fields_in
+from osprotocol._values.inspection.kinds import SCALARS, fields_of, kind_of_class
+
+PLAIN: Final = SCALARS | {list, dict}
+"""The classes of JSON's own values."""
+_HOLDERS: Final = ("sequence", "set", "mapping", "record")
+_LEVELS: Final = 4 * _limits.JSON_DEPTH
+_NOT_STRUCTURE: Final = bytes(set(range(256)) - set(b'"[]{}'))
+_AS_LISTS: Final = bytes.maketrans(b"{}", b"[]")
+
+
+def levels_of(value: Any) -> Iterator[tuple[list[Any], set[type]]]:
+    """A value, then its parts, then their parts, each time with their classes. Keys count as parts."""
+    level, seen = [value], set[int]()
+    for _ in range(_LEVELS):
+        classes = set(map(type, level))
+        yield level, classes
+        holders = [cls for cls in classes - SCALARS if kind_of_class(cls) in _HOLDERS]
+        if not holders:
+            return
+        below: list[Any] = []
+        for cls in holders:
+            group = level if len(classes) == 1 else [one for one in level if type(one) is cls]
+            ids = set(map(address, group))
+            if len(ids) < len(group) or not seen.isdisjoint(ids):
+                group = list(
+                    {key: one for key, one in zip(map(address, group), group, strict=True) if key not in seen}.values()
+                )
+            seen |= ids
+            exhaust(map(below.extend, _parts(cls, group)))
+        level = below
+
+
+def _parts(cls: type, values: list[Any]) -> Iterable[Iterable[Any]]:
+    """The parts of values of one class, in groups."""
+    kind = kind_of_class(cls)
+    if kind in ("sequence", "set"):
+        return values
+    if kind == "mapping":
+        return chain(values, map(cls.values, values))  # type: ignore[attr-defined]
+    if issubclass(cls, BaseModel):
+        extras = filter(None, map(getattr, values, repeat("__pydantic_extra__"), repeat(None)))
+        return map(dict.values, chain(map(DICT_OF, values), extras))
+    if len(values) >= MANY:
+        with suppress(IrregularError):
+            return map(dict.values, fields_in(cls, values).dicts)
+    return map(dict.values, map(fields_of, values))
+
+
+def classes_in(value: Any) -> set[type]:
+    """The classes of a value and of everything in it."""
+    cls = type(value)
+    if cls is list or cls is dict:  # most values are flat
+        found = set(map(type, value if cls is list else chain(value, value.values())))
+        if found <= SCALARS:
+            return found | {cls}
+    found = set()
+    for _, classes in levels_of(value):
+        found |= classes
+    return found
+
+
+def is_too_deep(data: bytes) -> bool:
+    """Whether JSON text is nested deeper than JSON_DEPTH."""
+    if data.count(b"[") + data.count(b"{") <= _limits.JSON_DEPTH:
+        return False
+    structure = data.replace(b"\\\\", b"").replace(b'\\"', b"").translate(None, _NOT_STRUCTURE).replace(b'""', b"")
+    brackets = b"".join(structure.split(b'"')[::2]).translate(_AS_LISTS)
+    for _ in range(_limits.JSON_DEPTH):
+        brackets = brackets.replace(b"[]", b"")  # the innermost level
+    return bool(brackets)

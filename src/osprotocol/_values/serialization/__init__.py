@@ -1,0 +1,1 @@
+"""Values to JSON and back, checked by reading them again."""

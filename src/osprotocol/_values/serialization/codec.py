@@ -1,0 +1,433 @@
+"""Values to JSON and back: the only doors through which user data enters and leaves the store.
+
+Each value is read back before it is stored. What its JSON does not say goes into the annex. What is lost all the same
+is reported, and a value that would change is rejected with the path of the offending part.
+"""
+
+from __future__ import annotations
+
+import gc
+import math
+import re
+from collections import Counter, OrderedDict, defaultdict, deque
+from collections.abc import Callable, Collection, Iterable
+from copy import deepcopy
+from functools import lru_cache, partial
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeAlias, TypeVar, get_origin
+
+from pydantic import ValidationError
+from pydantic_core import PydanticSerializationError, from_json, to_json
+
+from osprotocol import _limits
+from osprotocol._values.annex import LAST, Notes, annex_for, notes_in
+from osprotocol._values.frames import scalars
+from osprotocol._values.inspection.columns import without_collections
+from osprotocol._values.inspection.kinds import SCALARS, kind_of, parts_of
+from osprotocol._values.inspection.streams import is_single_use
+from osprotocol._values.inspection.traversal import PLAIN, classes_in, is_too_deep
+from osprotocol._values.iterators import Allowance, Drained, Restored, is_lazy
+from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem, path_to, problems_of
+from osprotocol._values.serialization.compiled_type import CompiledType, to_data
+from osprotocol._values.serialization.core_schemas import UnsupportedTypeError, allowance
+from osprotocol._values.serialization.json_schema import json_schema
+from osprotocol._values.serialization.restoration import restore
+from osprotocol._values.serialization.roundtrip import Loss, RoundTrip, is_equal
+from osprotocol._values.serialization.substitution import DICTS, replace_parts, with_dict_classes, with_plain_times
+from osprotocol.errors import InvalidValueError, LimitExceededError, WorkflowDefinitionError
+
+if TYPE_CHECKING:
+    from osprotocol.codec import StepCodec
+
+T = TypeVar("T")
+Report: TypeAlias = Callable[[str, list[Loss]], None]
+"""Is told what is lost of a value, with the name of that value. It may raise to reject the value."""
+
+EXACT = (str, int, bool, type(None))
+_UNDECLARED: Final[frozenset[type]] = frozenset(
+    (list, tuple, deque, dict, OrderedDict, Counter, defaultdict, SimpleNamespace)
+)
+"""The containers that need no declared type."""
+_MANY_OBJECTS_BYTES: Final = 65_536
+"""Longer JSON is read while the garbage collector rests."""
+_OR_CODEC: Final = "or pass a StepCodec to @step(codec=...)"
+WRITE_ERRORS: Final = (PydanticSerializationError, ValueError, TypeError, RecursionError)
+
+
+class _Way(NamedTuple):
+    """How a value is written and read."""
+
+    is_exact: bool = False
+    by_alias: bool | None = None
+    exclude_unset: bool = False
+
+
+_USUAL: Final = _Way()
+_WAYS: Final = (
+    _USUAL,
+    _Way(is_exact=True),
+    _Way(by_alias=True),  # for a validator that looks at the raw keys
+    _Way(exclude_unset=True),  # for a default that is not valid, or a validator that looks at what is set
+)
+"""In the order in which they are tried. The last two change the shape of the JSON."""
+
+
+class _Stored(NamedTuple):
+    """A value's JSON with its annex, what is read from that, and what `RoundTrip` has found."""
+
+    data: bytes
+    back: Any
+    losses: list[Loss]
+    changes: list[Loss]
+
+
+class _Drained(NamedTuple):
+    """A value whose iterators were read and that is ready to be written, and the classes that were in it."""
+
+    value: Any
+    classes: set[type]
+
+
+class Codec(Generic[T]):
+    """Validates, stores and restores the values of one type.
+
+    Args:
+        annotation: the type; ``Any`` means JSON's own values, arrays and frames only.
+        what: how errors name the value, for example "result of step 'load'".
+        is_exact: whatever fits the type comes back the same from JSON, as a text does. It need not be tried.
+        undeclared: the fields of the type that have no declared type themselves.
+
+    Attributes:
+        is_checked: whether `check` has nothing left to do.
+    """
+
+    __slots__ = ("_compiled", "_is_exact", "_schemas", "_undeclared", "annotation", "is_checked", "what")
+
+    def __init__(self, annotation: Any, what: str, *, is_exact: bool = False, undeclared: Collection[str] = ()) -> None:
+        self.annotation, self.what = annotation, what
+        self.is_checked = annotation is Any
+        self._is_exact = is_exact or annotation in EXACT or annotation is bytes
+        self._undeclared = [()] if annotation is Any else [(name,) for name in undeclared]
+        self._schemas: dict[bool, dict[str, Any]] = {}
+        self._compiled: CompiledType | None = None
+
+    def prepare(self) -> CompiledType:
+        """Compile the type. That happens with its first use, when all names in it have to exist.
+
+        Raises:
+            WorkflowDefinitionError: its values cannot be stored.
+        """
+        if self._compiled is None:
+            try:
+                self._compiled = CompiledType(self.annotation)
+            except UnsupportedTypeError as error:
+                raise self._unsupported(str(error)) from None
+        return self._compiled
+
+    def check(self) -> None:
+        """Find out before there is a value whether it could be stored.
+
+        Raises:
+            WorkflowDefinitionError: it could not.
+        """
+        if self.annotation is not Any and (obstacle := self.prepare().obstacle) is not None:
+            raise self._unsupported(obstacle)
+        self.is_checked = True
+
+    def _unsupported(self, why: str) -> WorkflowDefinitionError:
+        other = _OR_CODEC if self._is_of_step else "because only the result of a step can have a codec="
+        advice = f"use a dataclass or a pydantic model of plain data, {other}"
+        return WorkflowDefinitionError(self.what, f"its type is not supported: {why}; {advice}")
+
+    @property
+    def _is_of_step(self) -> bool:
+        return self.what.startswith("result of step")
+
+    def schema(self, *, with_names: bool = True) -> dict[str, Any]:
+        """The JSON Schema of the type; without names, as pydantic makes it, and as journals have its digest."""
+        return deepcopy(self.shared_schema(with_names=with_names))
+
+    def shared_schema(self, *, with_names: bool) -> dict[str, Any]:
+        """As `schema`, for whoever does not change it."""
+        if self.annotation is Any:
+            return {}
+        if with_names not in self._schemas:  # a server needs those of all workflows for each run that it starts
+            self._schemas[with_names] = json_schema(self.prepare().schema, with_names=with_names)
+        return self._schemas[with_names]
+
+    def validate(self, value: Any) -> T:
+        """The value as the type, from Python data.
+
+        Raises:
+            InvalidValueError: with the path of each problem.
+        """
+        if self.annotation is Any:
+            return value  # type: ignore[no-any-return]
+        try:
+            return (self._compiled or self.prepare()).usual.validate_python(value)  # type: ignore[no-any-return]
+        except ValidationError as error:
+            raise InvalidValueError(self.what, problems_of(error)) from None
+
+    def load(self, data: bytes | str) -> T:
+        """The value that was stored.
+
+        Raises:
+            InvalidValueError: the data does not fit the type.
+        """
+        if len(data) > _MANY_OBJECTS_BYTES and gc.isenabled():
+            return without_collections(Codec.load, self, data)  # type: ignore[no-any-return]
+        notes = self._restoring(notes_in, data) if data[-1:] in LAST else None
+        if self.annotation is Any:
+            try:
+                value = from_json(data)
+            except ValueError as error:
+                raise InvalidValueError(self.what, (("$", f"is not JSON: {error}"),)) from None
+        else:
+            compiled = self._compiled or self.prepare()
+            try:
+                value = (compiled.exact if notes and "exact" in notes else compiled.usual).validate_json(data)
+            except ValidationError as error:
+                raise InvalidValueError(self.what, problems_of(error)) from None
+        return self._restoring(restore, value, notes) if notes else value  # type: ignore[no-any-return]
+
+    def _restoring(self, function: Callable[..., Any], *arguments: Any) -> Any:
+        try:
+            return function(*arguments)
+        except (
+            ValueError,
+            TypeError,
+            LookupError,
+            AttributeError,
+            ArithmeticError,
+            ImportError,
+            OSError,
+            re.error,
+        ) as error:
+            raise InvalidValueError(self.what, (("$", f"cannot be restored: {error}"),)) from None
+
+    def dump(self, value: Any, report: Report | None = None) -> tuple[bytes, T]:
+        """JSON of the value with its annex, and the value as it will come back from that.
+
+        Raises:
+            InvalidValueError: it does not fit the type, or does not survive (NaN, secrets, keys that are not text).
+            LimitExceededError: the JSON is larger than VALUE_BYTES.
+            WorkflowDefinitionError: no value of the type can be stored.
+        """
+        if self._is_exact or (self.annotation is Any and type(value) in EXACT):
+            back = value if self.annotation is Any else self.validate(value)
+            return self._write(back), back
+        value, classes = value if type(value) is _Drained else self._validated(value, None)
+        data, back, losses, changes = self._round_trip(value, classes)
+        if len(data) > _limits.VALUE_BYTES:
+            raise LimitExceededError(self.what, len(data), "VALUE_BYTES", _limits.VALUE_BYTES)
+        if (losses or changes) and report is not None:
+            report(self.what, losses + changes)
+        return data, back
+
+    def _validated(self, value: Any, within: Allowance | None) -> tuple[Any, set[type]]:
+        classes = {type(value)} if type(value) in SCALARS else classes_in(value)
+        is_plain = classes <= PLAIN
+        if self.annotation is Any:
+            if not is_plain:
+                self._check_undeclared(value, "$", 0)
+            return value, classes
+        has_lazy = (self._compiled or self.prepare()).has_iterables or (not is_plain and any(map(is_lazy, classes)))
+        valid = self._validate_lazy(value, within) if has_lazy else self.validate(value)
+        return valid if is_plain or classes.isdisjoint(DICTS) else with_dict_classes(valid, value), classes
+
+    def drain(self, value: Any) -> Any:
+        """Read the iterators in a step's result wherever the type asks for their items. Pass the outcome to `dump`.
+
+        Raises:
+            Exception: whatever an iterator raises, or `dump` would.
+        """
+        if self._is_exact or self.annotation is Any:
+            return value
+        within = Allowance(self.what, "VALUE_BYTES")
+        is_iterator = type(value) not in (dict, list) and is_single_use(value) and isinstance(value, Iterable)
+        if is_iterator and (get_origin(self.annotation) or self.annotation) in (list, tuple, set, frozenset):
+            return self.drain(within.drain(value))
+        try:
+            value = tuple.__new__(_Drained, self._validated(value, within))
+        except InvalidValueError:
+            if within.error is None:
+                raise
+        if within.error is not None:  # even if another member of a union has accepted the rest
+            raise within.error
+        return value
+
+    def write(self, value: T) -> bytes:
+        """JSON of a value that was loaded, without its annex and without any check."""
+        return self._write(value)
+
+    def _write(self, value: Any, way: _Way = _USUAL) -> bytes:
+        try:
+            if self._compiled is None or self.annotation is Any:
+                data = to_json(value, fallback=to_data, inf_nan_mode="null")
+            else:
+                serializer = self._compiled.exact_serializer if way.is_exact else self._compiled.serializer
+                data = serializer.to_json(
+                    value, by_alias=way.by_alias, exclude_unset=way.exclude_unset, fallback=to_data, warnings=False
+                )
+        except WRITE_ERRORS as error:
+            raise unwritable(self.what, value, error) from None
+        if len(data) > _limits.VALUE_BYTES:
+            raise LimitExceededError(self.what, len(data), "VALUE_BYTES", _limits.VALUE_BYTES)
+        return data
+
+    def _round_trip(self, value: Any, classes: set[type]) -> _Stored:
+        """Store a valid value in the first way that brings it back. `classes` are those before it was validated."""
+        outcomes: list[_Stored | InvalidValueError] = []
+        for way in _WAYS[: 1 if self.annotation is Any else None]:
+            try:
+                stored = self._try(value, classes, way)
+            except InvalidValueError as error:
+                outcomes.append(error)
+                continue
+            if not (stored.changes and way is _USUAL and self._compiled and self._compiled.needs_exact):
+                return stored
+            outcomes.append(stored)
+        first = outcomes[0]
+        if not isinstance(first, InvalidValueError):
+            return first
+        path, message = first.problems[0]
+        if self._is_of_step and message.endswith(("declare its type", "has no JSON form")):
+            convert = "; convert it" * message.endswith("form")
+            raise InvalidValueError(self.what, ((path, f"{message}{convert}, {_OR_CODEC}"),))
+        raise first
+
+    def _try(self, value: Any, classes: set[type], way: _Way, data: bytes = b"") -> _Stored:
+        is_plain, compiled = classes <= PLAIN, None if self.annotation is Any else self._compiled
+        data = data or self._write(value if is_plain else with_plain_times(value, classes, self.what), way)
+        if len(data) > _MANY_OBJECTS_BYTES and gc.isenabled():
+            return without_collections(self._try, value, classes, way, data)
+        if len(data) > 2 * _limits.JSON_DEPTH and is_too_deep(data):
+            raise InvalidValueError(self.what, (find_problem(value) or ("$", TOO_DEEP),))
+        try:
+            back = (
+                from_json(data)
+                if compiled is None
+                else (compiled.exact if way.is_exact else compiled.usual).validate_json(data)
+            )
+        except (ValueError, TypeError, LookupError) as error:  # validators that expect other keys raise these
+            raise InvalidValueError(self.what, (self._unreadable(value, error),)) from None
+        is_simple = compiled is not None and compiled.is_simple and classes.isdisjoint(DICTS)
+        is_simple = is_simple or (
+            is_plain and (compiled is None or compiled.is_simple_if_plain or classes_in(value) <= PLAIN)
+        )
+        if is_simple and is_equal(value, back):
+            return _Stored(data, back, [], [])
+        if is_plain and compiled is None:
+            self._check_undeclared(value, "$", 0)
+        trip = RoundTrip(compiled.excluded if compiled else (), self._undeclared)
+        notes: Notes = self._restoring(trip.compare, value, back)
+        if trip.changes and not trip.problems and self._write(back, way) != data:
+            trip.problems.append((trip.changes[0].path, "changes when it is stored as JSON"))
+        if trip.problems:
+            raise InvalidValueError(self.what, (trip.problems[0],))
+        annex = annex_for(notes | {"exact": True} if way.is_exact else notes).encode()
+        return _Stored(data + annex, self._restoring(restore, back, notes), trip.losses, trip.changes)
+
+    def _unreadable(self, value: Any, error: Exception) -> tuple[str, str]:
+        path, why = problems_of(error)[0] if isinstance(error, ValidationError) else ("$", repr(error))
+        if any(path.endswith(f".{name}") for _, name in (self._compiled.excluded if self._compiled else ())):
+            return path, "is excluded from JSON, but is required; remove exclude from it, or give it a default"
+        if "NaTType" in map(scalars.name_of, classes_in(value)):
+            why += "; NaT is stored as null, so declare it as 'datetime | None'"
+        return find_problem(value) or (path, f"cannot be read back from JSON: {why}")
+
+    def _validate_lazy(self, value: Any, within: Allowance | None) -> Any:
+        """A value that has iterators, as the type. They are read only where it asks for a collection."""
+        within = within or Allowance(self.what, "VALUE_BYTES")
+        token = allowance.set(within)
+        try:
+            value = self.prepare().lazy.validate_python(value)
+        except ValidationError as error:
+            raise InvalidValueError(self.what, problems_of(error)) from None
+        finally:
+            allowance.reset(token)
+        return replace_parts(value, is_lazy, partial(self._left_lazy, within), self.what, self.prepare().excluded)
+
+    def _left_lazy(self, within: Allowance, lazy: Any, path: str) -> Any:
+        """What is written for something that validation has not read. Writing it would read any iterator."""
+        cls = type(lazy)
+        if cls is Restored or cls.__name__ == "ValidatorIterator":  # the `Iterable` field of a model
+            try:
+                return Drained(within.drain(lazy))
+            except ValidationError as error:
+                raise InvalidValueError(self.what, ((path, problems_of(error)[0][1]),)) from None
+        is_written_by_user = self.prepare().has_serializers and cls.__module__ not in ("builtins", "itertools")
+        if kind_of(lazy) == "iterator" and not is_written_by_user:
+            raise InvalidValueError(self.what, ((path, "can be read only once; use a list, or declare it as one"),))
+        return lazy
+
+    def _check_undeclared(self, value: Any, path: str, depth: int) -> None:
+        """Reject what could not come back without a declared type, before anything reads it."""
+        cls, problem = type(value), None
+        if cls in EXACT or scalars.name_of(cls) is not None or kind_of(value) == "array":
+            return
+        if depth > _limits.JSON_DEPTH:
+            problem = TOO_DEEP
+        elif isinstance(value, float):
+            problem = None if math.isfinite(value) else f"{value} {NOT_A_NUMBER}"
+        elif cls in _UNDECLARED:
+            for key, part in parts_of(value):
+                if isinstance(value, dict) and not isinstance(key, str):
+                    raise InvalidValueError(self.what, ((path, f"key {key!r} is not text"),))
+                self._check_undeclared(part, path_to(path, key), depth + 1)
+        elif not isinstance(value, str | int):
+            problem = f"a {cls.__name__} value cannot be stored without a declared type; annotate the function"
+            problem += f", {_OR_CODEC}" if self._is_of_step else ""
+        if problem is not None:
+            raise InvalidValueError(self.what, ((path, problem),))
+
+
+class OwnCodec(Codec[T]):
+    """Values that a codec of the user's turns into JSON data and back."""
+
+    __slots__ = ("_own",)
+
+    def __init__(self, own: StepCodec[T], what: str) -> None:
+        super().__init__(Any, what)
+        self._own = own
+
+    def load(self, data: bytes | str) -> T:
+        return self._own.load(super().load(data))
+
+    def drain(self, value: Any) -> Any:
+        return _Drained(self._own.dump(value), set()) if is_single_use(value) else value
+
+    def dump(self, value: Any, report: Report | None = None) -> tuple[bytes, T]:
+        data, back = super().dump(value.value if type(value) is _Drained else self._own.dump(value))
+        return data, self._own.load(back)
+
+
+@lru_cache(maxsize=512)
+def codec(annotation: Any, what: str) -> Codec[Any]:
+    """The codec of a type, made once."""
+    return Codec(annotation, what)
+
+
+def unwritable(what: str, value: Any, error: Exception) -> Exception:
+    """The error for a value that pydantic could not write."""
+    cause: BaseException | None = error
+    while cause is not None and not isinstance(cause, LimitExceededError):
+        cause = cause.__cause__
+    if cause is not None:
+        return LimitExceededError(what, cause.size, cause.limit_name, cause.limit)
+    why = str(error).splitlines()[0].removeprefix("Error serializing to JSON: ").removeprefix("ValueError: ")
+    problem = find_problem(value) or _find_unknown(value, "$") or ("$", f"has no JSON form: {why}")
+    return InvalidValueError(what, (problem,))
+
+
+def _find_unknown(value: Any, path: str) -> tuple[str, str] | None:
+    """The first part of a value that has no JSON form, as (path, message)."""
+    if kind_of(value) in ("array", "object", "callable") or type(value) in (range, slice):
+        try:
+            to_data(value)
+        except (ValueError, LimitExceededError) as error:
+            return path, str(error)
+    for key, part in parts_of(value):
+        if found := _find_unknown(part, path_to(path, key)):
+            return found
+    return None

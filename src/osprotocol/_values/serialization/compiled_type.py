@@ -1,0 +1,399 @@
+"""How pydantic validates, writes and reads one type for storage.
+
+pydantic's own JSON does not always bring a value back: it writes names and reads aliases, writes computed fields that
+it then forbids, and knows no arrays. Where a type has such parts, a copy of its core schema is adapted and compiled.
+The user's classes stay as they are.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import sys
+import threading
+from collections import deque
+from collections.abc import Callable
+from functools import cached_property, lru_cache, partial
+from types import SimpleNamespace
+from typing import Any, Final, Literal, NotRequired, TypeAlias, cast, get_type_hints
+
+from pydantic_core import CoreConfig, SchemaSerializer, SchemaValidator, core_schema, to_json
+from typing_extensions import TypedDict
+
+from osprotocol._values.frames import arrays, scalars
+from osprotocol._values.inspection.annotations import names_in_fields
+from osprotocol._values.inspection.kinds import fields_of, kind_of, set_field
+from osprotocol._values.serialization.binary import with_any_bytes
+from osprotocol._values.serialization.core_schemas import (
+    INNER,
+    Node,
+    UnsupportedTypeError,
+    as_text,
+    compiling,
+    drained,
+    initialized,
+    is_node,
+    iterable,
+    nodes_in,
+    paths_for,
+    schema_of,
+    wrapped,
+)
+from osprotocol.documents import Document
+
+Purpose: TypeAlias = Literal["usual", "exact", "lazy"]
+
+_COLLECTIONS: Final = ("list", "tuple", "set", "frozenset", "deque")
+_SIMPLE: Final = frozenset(
+    (
+        *("int", "float", "str", "bool", "none", "date", "uuid", "literal", "list", "tuple", "dict", "nullable"),
+        *("default", "typed-dict", "typed-dict-field"),
+    )
+)
+"""The nodes whose valid values have nothing that `==` does not compare."""
+_SIMPLE_IF_PLAIN: Final = _SIMPLE - {"default"} | {"any"}
+_RECORDS: Final = ("model", "dataclass", "typed-dict")
+_ALWAYS: Final = (*_RECORDS, "model-fields", "dataclass-args", "model-field", "dataclass-field", "typed-dict-field")
+"""The nodes whose inner schemas apply to every value."""
+
+
+class CompiledType:
+    """The compiled forms of one type.
+
+    Attributes:
+        schema: pydantic's own core schema.
+        usual: validates Python data, and reads JSON with aliases or names.
+        serializer: writes JSON; pass it `fallback=to_data`.
+        excluded: the fields that may be left out of JSON, as (class, name); the class of a TypedDict is `dict`.
+        needs_exact: why `usual` may not read what was written: ``names`` that are aliases of other fields, or ``init``.
+        obstacle: why no value can be stored, although the type can validate one; else None.
+        is_simple: whether a value that comes back equal is the same in every way.
+        is_simple_if_plain: the same for a value that was given as JSON's own values; parts without a type stay those.
+        has_iterables: whether it has an `Iterable`, which only `lazy` validates as pydantic does.
+        has_own_json: whether a field's JSON is not simply that of its value.
+        has_private: whether a model has private attributes.
+        has_serializers: whether a function writes a part.
+
+    Raises:
+        UnsupportedTypeError: its values cannot be stored.
+    """
+
+    def __init__(self, annotation: Any) -> None:
+        self.excluded: set[tuple[type, str]] = set()
+        self.needs_exact: set[str] = set()
+        self.has_iterables = self.has_own_json = self.has_private = self.has_serializers = False
+        self.is_simple = self.is_simple_if_plain = True
+        self.obstacle: str | None = None
+        self._classes: set[type] = set()
+        self.schema, adapter = schema_of(annotation)
+        config = getattr(adapter, "_config", None) or {}
+        self._config = cast(CoreConfig, {key: config[key] for key in config.keys() & CoreConfig.__annotations__.keys()})
+        self._check(self.schema, is_always=True, is_lenient=False, seen=set())
+        adapted = self._adapted(self.schema, "usual", None)
+        if adapted is self.schema and adapter is not None:
+            self.usual: Any = adapter.validator
+            self.serializer: SchemaSerializer = adapter.serializer
+        else:
+            self.usual = self._compile(SchemaValidator, adapted)
+            self.serializer = self._compile(SchemaSerializer, adapted)
+
+    @cached_property
+    def exact(self) -> SchemaValidator:
+        """Reads JSON that we wrote: each field by the key that it wrote, and as it was before `__init__`."""
+        return cast(SchemaValidator, self._compile(SchemaValidator, self._adapted(self.schema, "exact", None)))
+
+    @cached_property
+    def exact_serializer(self) -> SchemaSerializer:
+        """Also writes the fields of dataclasses that pydantic ignores, for `exact`."""
+        return cast(SchemaSerializer, self._compile(SchemaSerializer, self._adapted(self.schema, "exact", None)))
+
+    @cached_property
+    def lazy(self) -> SchemaValidator:
+        """Validates Python data that has iterators. It reads them within `allowance`, and only for a collection."""
+        return cast(SchemaValidator, self._compile(SchemaValidator, self._adapted(self.schema, "lazy", None)))
+
+    def _compile(self, kind: Any, schema: Node) -> Any:
+        # pydantic takes the compiled forms of a complete class and ignores its part of the schema.
+        with compiling:
+            complete = [cls for cls in self._classes if vars(cls).get("__pydantic_complete__")]
+            try:
+                for cls in complete:
+                    type.__setattr__(cls, "__pydantic_complete__", False)
+                return kind(schema, self._config)
+            finally:
+                for cls in complete:
+                    type.__setattr__(cls, "__pydantic_complete__", True)
+
+    # ------------------------------------------------------------ what cannot be stored
+
+    def _check(self, node: Node, *, is_always: bool, is_lenient: bool, seen: set[Any]) -> None:
+        """Reject a class that has no JSON form. Where arbitrary types are allowed, an optional field may have one."""
+        kind = node.get("type")
+        writer = node.get("serialization", {}).get("function")
+        if kind == "definition-ref" and (visit := (node["schema_ref"], is_always, is_lenient)) not in seen:
+            seen.add(visit)
+            node = next(one for one in self.schema["definitions"] if one.get("ref") == node["schema_ref"])
+            self._check(node, is_always=is_always, is_lenient=is_lenient, seen=seen)
+        elif getattr(writer, "__name__", "").startswith("_serialize_secret"):
+            if is_always:
+                self.obstacle = "it has a secret, and secrets are not stored"
+        elif kind in ("callable", "is-subclass"):
+            if is_always and writer is None:
+                self.obstacle = "a function or class has no JSON form"
+        elif kind == "is-instance":
+            if hasattr(node["cls"], "__attrs_attrs__"):
+                _check_attrs(node["cls"])
+            elif _converter(node["cls"]) is None and writer is None and (is_always or not is_lenient):
+                self.obstacle = f"{getattr(node['cls'], '__name__', node['cls'])} has no JSON form"
+                if not is_lenient:
+                    raise UnsupportedTypeError(self.obstacle)
+        else:
+            config = getattr(node.get("cls"), "model_config", None) or getattr(
+                node.get("cls"), "__pydantic_config__", {}
+            )
+            is_function = str(kind).startswith("function-") and kind != "function-after"
+            is_lenient |= is_function or (kind != "typed-dict" and bool(config.get("arbitrary_types_allowed")))
+            is_always &= (
+                kind in (*_ALWAYS, "definitions", "lax-or-strict") and node.get("required", True) and writer is None
+            )
+            for key in INNER:
+                if key not in ("python_schema", "strict_schema", "serialization", "definitions"):
+                    for inner in nodes_in(node.get(key)):
+                        self._check(inner, is_always=is_always, is_lenient=is_lenient, seen=seen)
+
+    # ------------------------------------------------------------------------- adapting
+
+    def _adapted(self, part: Any, purpose: Purpose, owner: Node | None) -> Any:
+        """A node or a collection of nodes, adapted; the same object if nothing in it needs that."""
+        if isinstance(part, list | tuple):
+            made = [self._adapted(one, purpose, owner) for one in part]
+            return part if all(new is old for new, old in zip(made, part, strict=True)) else type(part)(made)
+        if not isinstance(part, dict):
+            return part
+        if part.get("type") in _RECORDS:
+            owner = part
+            self._classes |= {part["cls"]} if part["type"] != "typed-dict" else set()
+        keys = [key for key in INNER if key in part] if is_node(part) else part
+        inner = {key: new for key in keys if (new := self._adapted(part[key], purpose, owner)) is not part[key]}
+        node = {**part, **inner} if inner else part
+        return self._node(node, purpose, owner or {}) if is_node(part) else node
+
+    def _node(self, node: Node, purpose: Purpose, owner: Node) -> Node:
+        kind = node.get("type")
+        is_open = kind in ("list", "dict") and not node.keys() & {"items_schema", "values_schema"}
+        self.is_simple &= kind in _SIMPLE and not is_open and "extras_schema" not in node
+        self.is_simple_if_plain &= kind in _SIMPLE_IF_PLAIN and "extras_schema" not in node
+        self.has_serializers |= "function" in node.get("serialization", ())
+        if kind == "is-instance" and (convert := _converter(node["cls"])) is not None:
+            kept: Node = {key: node[key] for key in ("ref", "serialization") if key in node}
+            return {**core_schema.no_info_plain_validator_function(convert), **kept}
+        if kind == "json" and "serialization" not in node:
+            self.has_own_json = True
+            writer = core_schema.wrap_serializer_function_ser_schema(as_text, schema=node.get("schema"))
+            return {**node, "serialization": writer}
+        if kind == "generator":
+            items, self.has_iterables = {**node, "type": "list"}, True
+            return (
+                wrapped(items, partial(core_schema.no_info_wrap_validator_function, iterable))
+                if purpose == "lazy"
+                else items
+            )
+        if kind in _COLLECTIONS and purpose == "lazy" and not node.get("strict"):
+            return wrapped(node, partial(core_schema.no_info_before_validator_function, drained))
+        if kind in ("model-fields", "dataclass-args", "typed-dict"):
+            node = self._fields(node, purpose, owner)
+        if kind in _RECORDS:
+            return self._record(node, purpose)
+        return node
+
+    def _fields(self, node: Node, purpose: Purpose, owner: Node) -> Node:
+        """The fields of a record, each read by every key that it may have."""
+        config, given = owner.get("config", {}), node["fields"]
+        fields = given if isinstance(given, dict) else {field["name"]: field for field in given}
+        cls = dict if node["type"] == "typed-dict" else owner.get("cls", dict)
+        choices = {name: paths_for(name, field, config) for name, field in fields.items()}
+        made = dict(fields)
+        for name, field in fields.items():
+            if field.get("serialization_exclude") or field.get("serialization_exclude_if"):
+                self.excluded.add((cls, name))
+            if field.get("init") is False:
+                self.needs_exact.add("init")
+                made[name] = field = {**field, "init": True} if purpose == "exact" else field
+            first, others = choices[name]["exact" if purpose == "exact" else "usual"], choices[name]["all"]
+            if len(others) > 1:
+                taken = {
+                    path[0]
+                    for other, its in choices.items()
+                    if other != name
+                    for path in its["exact" if purpose == "exact" else "usual"]
+                }
+                added = [path for path in others if path not in first]
+                self.needs_exact |= {"names" for path in added if path[0] in taken}
+                made[name] = {**field, "validation_alias": first + [path for path in added if path[0] not in taken]}
+        if any(made[name] is not field for name, field in fields.items()):
+            node = {**node, "fields": made if isinstance(given, dict) else list(made.values())}
+        extra = node.get("extra_behavior") or config.get("extra_fields_behavior")
+        if node.get("computed_fields") and extra in ("forbid", "allow"):
+            self.has_own_json = True
+            node = {**node, "computed_fields": []}
+        return node
+
+    def _record(self, node: Node, purpose: Purpose) -> Node:
+        config = node.get("config", {})
+        self.is_simple &= "allow" not in (node.get("extra_behavior"), config.get("extra_fields_behavior"))
+        self.has_own_json |= config.get("ser_json_bytes", "utf8") != "utf8"
+        self.has_private |= bool(getattr(node.get("cls"), "__private_attributes__", None))
+        if config.get("validate_by_alias") is False or (purpose == "exact" and config.get("validate_by_name")):
+            node = {**node, "config": {**config, "validate_by_alias": True, "validate_by_name": False}}
+        if node.get("custom_init") and not node.get("root_model"):
+            self.needs_exact.add("init")
+            if purpose == "exact":
+                after = partial(core_schema.no_info_after_validator_function, initialized)
+                return wrapped({**node, "custom_init": False}, after)
+        if node["type"] == "dataclass":
+            if _ignored_fields(node):
+                self.needs_exact.add("init")
+            if purpose == "exact":
+                return _keeping_fields(node)
+        return node
+
+
+def _ignored_fields(node: Node) -> list[str]:
+    """Those of a dataclass that pydantic neither writes nor reads: they have ``init=False`` and no default."""
+    args = node["schema"]
+    known = {field["name"] for field in args["fields"]} if args["type"] == "dataclass-args" else None
+    return [] if known is None else [field.name for field in dataclasses.fields(node["cls"]) if field.name not in known]
+
+
+def _keeping_fields(node: Node) -> Node:
+    """A dataclass with all its fields, which stay as they were stored although its `__post_init__` runs."""
+    cls, args, read = node["cls"], node["schema"], threading.local()
+    added = [field for name in _ignored_fields(node) if (field := _added_field(cls, name)) is not None]
+    if added:
+        args = {**args, "fields": [*args["fields"], *added]}
+        node = {**node, "fields": [*dict.fromkeys((*node["fields"], *(field["name"] for field in added)))]}
+
+    def remember(arguments: Any) -> Any:
+        read.fields = {name: part for name, part in arguments[0].items() if part is not dataclasses.MISSING}
+        return dict(read.fields), *arguments[1:]
+
+    def put_back(record: Any) -> Any:
+        for name, part in vars(read).pop("fields", {}).items():
+            set_field(record, name, part)
+        return record
+
+    inner = {**node, "schema": core_schema.no_info_after_validator_function(remember, args)}
+    return wrapped(inner, partial(core_schema.no_info_after_validator_function, put_back))
+
+
+def _added_field(cls: type, name: str) -> Any:
+    """The schema of a field that pydantic ignores; None if its type cannot be stored, so that it stays derived."""
+    try:
+        compiled = CompiledType(
+            get_type_hints(cls, localns={**names_in_fields(cls), cls.__name__: cls}, include_extras=True)[name]
+        )
+    except (NameError, UnsupportedTypeError):
+        return None
+    write = partial(compiled.serializer.to_python, mode="json", fallback=to_data, warnings=False)
+    schema = core_schema.no_info_plain_validator_function(
+        lambda data: compiled.usual.validate_json(to_json(data)),
+        serialization=core_schema.plain_serializer_function_ser_schema(write),
+    )
+    return core_schema.dataclass_field(
+        name, core_schema.with_default_schema(schema, default_factory=lambda: dataclasses.MISSING)
+    )
+
+
+# ---------------------------------------------------------- classes that pydantic does not know
+
+
+def _converter(cls: Any) -> Callable[[Any], Any] | None:
+    """What makes an instance of a class that pydantic does not know from its JSON data; None if nothing does."""
+    if not isinstance(cls, type):
+        return None
+    if arrays.name_of(cls) is not None:
+        return partial(_array, cls)
+    if scalars.name_of(cls) is not None:
+        return partial(scalars.convert, cls)
+    return partial(_record, cls) if cls is SimpleNamespace or hasattr(cls, "__attrs_attrs__") else None
+
+
+def _array(cls: type, value: Any) -> Any:
+    made = arrays.from_text(value) if isinstance(value, str) else value
+    if not isinstance(made, cls):
+        raise ValueError(f"must be a {arrays.name_of(cls)}, not a {type(made).__name__}")
+    return made
+
+
+def _record(cls: Any, value: Any) -> Any:
+    """A namespace or an instance of an attrs class. Converters do not run again on what they have converted."""
+    if isinstance(value, cls):
+        return value
+    if not isinstance(value, dict):
+        raise ValueError(f"must be a {cls.__name__}")
+    if cls is SimpleNamespace:
+        return SimpleNamespace(**value)
+    fields, made = _compiled_attrs(cls).usual.validate_json(to_json(value, fallback=to_data)), object.__new__(cls)
+    attrs = sys.modules["attr"]
+    for field in cls.__attrs_attrs__:
+        part = fields.get(field.name, field.default)
+        if isinstance(part, attrs.Factory):
+            part = part.factory(made) if part.takes_self else part.factory()
+        if part is not attrs.NOTHING:
+            set_field(made, field.name, part)
+    attrs.validate(made)
+    if hasattr(made, "__attrs_post_init__"):
+        made.__attrs_post_init__()
+        for name, part in fields.items():
+            set_field(made, name, part)
+    return made
+
+
+_checking: set[type] = set()
+
+
+def _check_attrs(cls: type) -> None:
+    with compiling:
+        if cls not in _checking:  # else it contains itself
+            _checking.add(cls)
+            try:
+                _compiled_attrs(cls)
+            finally:
+                _checking.remove(cls)
+
+
+@lru_cache(maxsize=256)
+def _compiled_attrs(cls: Any) -> CompiledType:
+    """Those of the fields of an attrs class, as a dict."""
+    try:
+        hints = get_type_hints(cls, localns={**names_in_fields(cls), cls.__name__: cls}, include_extras=True)
+    except NameError as error:
+        raise UnsupportedTypeError(f"the name {error.name!r} in {cls.__name__} is not defined") from None
+    nothing, kinds = sys.modules["attr"].NOTHING, {}
+    for field in cls.__attrs_attrs__:
+        kind = with_any_bytes(hints.get(field.name, field.type or Any))
+        kinds[field.name] = kind if field.init and field.default is nothing else NotRequired[kind]
+    return CompiledType(cast(Any, TypedDict)(cls.__name__, kinds))
+
+
+def to_data(value: Any) -> Any:
+    """JSON data of a value that pydantic does not know.
+
+    Raises:
+        ValueError: it has none.
+    """
+    cls: Any = type(value)
+    if scalars.name_of(cls) is not None:
+        return scalars.to_data(value)
+    if kind_of(value) == "array":
+        return arrays.to_text(value)
+    if hasattr(cls, "__attrs_attrs__"):
+        return _compiled_attrs(cls).serializer.to_python(
+            fields_of(value), mode="json", fallback=to_data, warnings=False
+        )
+    if isinstance(value, Document):
+        return value.to_json()
+    if cls is SimpleNamespace:
+        return fields_of(value)
+    if cls is deque:
+        return list(value)
+    raise ValueError(f"a {cls.__name__} value has no JSON form")

@@ -1,0 +1,1 @@
+"""Values without a declared type, as JSON that names their classes."""
