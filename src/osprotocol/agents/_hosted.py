@@ -109,10 +109,10 @@ def _hosted() -> Hosted | None:
     return hosting.get() if isinstance(running.get(), OwnCode) else None
 
 
-def warn(text: str) -> None:
-    """Add a warning to the log of the run whose workflow's own code runs here, unless the log has it."""
+def warn(text: str, *, in_steps: bool = False) -> None:
+    """Add a warning to the log of the run whose workflow's own code runs here, or its step, unless the log has it."""
     attempt = executing_attempt.get()
-    if attempt is not None and isinstance(running.get(), OwnCode):
+    if attempt is not None and (in_steps or isinstance(running.get(), OwnCode)):
         attempt.worker.on_loop(attempt.worker.warn_once, attempt, text)
 
 
@@ -227,6 +227,20 @@ def is_recorded(name: str, call: object, content: Any = None) -> bool:
     return hosted is not None and hosted.numbering.knows("ctx.step", (named, (call,), {}), content)
 
 
+def recorded_key(name: str, call: object, content: Any = None) -> str | None:
+    """The idempotency key of that step, even if a retry has undone it; None if the journal does not have it."""
+    hosted, named = _hosted(), step(name=step_name(name))(_unused)
+    if hosted is None or (found := hosted.numbering.record_of("ctx.step", (named, (call,), {}), content)) is None:
+        return None
+    return found.key or f"{hosted.attempt.state.root_of_steps}:{found.position}"
+
+
+def takes_new_path(place: Any, *, is_recorded: bool = False) -> bool:
+    """Whether hosted code may differ from release 0.2.0 at a place, because no worker of that release came there."""
+    hosted, name = _hosted(), f"osprotocol agents {subject_of(place).exact}"
+    return hosted is None or hosted.numbering.takes_patch(name, is_recorded=is_recorded)
+
+
 def name_without_suffix(name: str, suffix: str, call: object, others: tuple[str, ...]) -> str:
     """The name for a step to which releases up to 0.2.0 added a suffix: that of its next record, or else `name`.
 
@@ -242,9 +256,9 @@ def name_without_suffix(name: str, suffix: str, call: object, others: tuple[str,
     known = hosted.numbering.recorded_names
     old = [one for one in known if one.startswith(prefix) and not one.removeprefix(prefix).startswith(others)]
     name_by_event = {
-        event: one
+        record.last.number: one
         for one in ((*old, step_name(name)) if old else ())
-        if (event := hosted.numbering.event_of("ctx.step", (step(name=one)(_unused), (call,), {})))
+        if (record := hosted.numbering.record_of("ctx.step", (step(name=one)(_unused), (call,), {})))
     }
     if suffix and not name_by_event:
         hosted.attempt.out.require_format(STABLE_REPLAY)

@@ -22,12 +22,14 @@ from langgraph.pregel import Pregel
 from langgraph.types import Command
 
 from osprotocol.agents._hosted import is_hosted, is_old_journal, running_step, wait_for_exposed, warn
+from osprotocol.agents._langchain_answers import matching_nodes
 from osprotocol.agents._langchain_interrupts import Scratch, answers_to
 from osprotocol.agents._langchain_model import content_of
 from osprotocol.agents._langchain_store import StepStore
 from osprotocol.agents._langchain_threads import OwnSaver, Thread
 from osprotocol.agents._langgraph_state import message_keys, with_input_ids
 from osprotocol.errors import WorkflowDefinitionError
+from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.workflow import OwnCode, running
 
 FROM_GRAPH = "osprotocol_from_graph"
@@ -82,6 +84,8 @@ class _Call:
         if "thread_id" in place:  # else LangGraph says what is missing
             await self.thread.aget_tuple({"configurable": {**place, "thread_id": str(place["thread_id"])}})
             given = with_input_ids(given, message_keys(self.graph), str(self.thread.id))
+        if self.thread.questions:
+            self.graph.nodes = matching_nodes(self.graph)
         return self.thread.resuming(given)
 
     async def ended(self) -> Command[Any] | None:
@@ -89,7 +93,8 @@ class _Call:
         if self._scratch is not None and (interrupts := self._scratch.take_interrupts()):
             self._rounds += 1
             if not is_old_journal():
-                return Command(resume=await answers_to(interrupts, self._rounds, self._content))
+                self.graph.nodes = matching_nodes(self.graph)
+                return Command(resume=await answers_to(interrupts, self._rounds, self._content, ApprovalConfig()))
             warn("an agent stopped at an interrupt, and nobody is asked, since an earlier release began its call")
         await self.save()
         if self.thread is not None and self.thread.interrupts:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from datetime import timedelta
 from typing import Annotated, Any
 
 from langgraph.types import Interrupt
@@ -13,10 +14,11 @@ from pydantic_core import to_json
 from osprotocol import _limits
 from osprotocol._values.schemas.reader import resolve
 from osprotocol.agents._hosted import about
-from osprotocol.agents._langchain_threads import OwnSaver, interrupts_in
+from osprotocol.agents._langchain_threads import OwnSaver, Questions, interrupts_in
 from osprotocol.agents.consent import consent
 from osprotocol.agents.policy import Ask
 from osprotocol.context import Context, current_context
+from osprotocol.protocol.approval import ApprovalConfig
 
 
 class _AsItIs:
@@ -41,6 +43,7 @@ class Scratch(OwnSaver):
 
     def __init__(self) -> None:
         super().__init__(serde=_AsItIs())
+        self.questions = Questions()
         self._interrupts: dict[str, list[Interrupt]] = {}
 
     def take_interrupts(self) -> list[tuple[str, Interrupt]]:
@@ -49,7 +52,7 @@ class Scratch(OwnSaver):
         return [(path, one) for path, several in sorted(found.items()) for one in several]
 
     def get_tuple(self, config: Any) -> Any:
-        return super().get_tuple(_in_thread(config))
+        return self.questions.note(super().get_tuple(_in_thread(config)))
 
     def get_delta_channel_history(self, *, config: Any, channels: Sequence[str]) -> Any:
         return super().get_delta_channel_history(config=_in_thread(config), channels=channels)
@@ -67,40 +70,52 @@ def _in_thread(config: Any) -> dict[str, Any]:
     return {**config, "configurable": {**config["configurable"], "thread_id": ""}}
 
 
-async def answers_to(interrupts: list[tuple[str, Interrupt]], round: int, content: Any) -> dict[str, Any]:
+async def answers_to(
+    interrupts: list[tuple[str, Interrupt]], round: int, content: Any, rules: ApprovalConfig
+) -> dict[str, Any]:
     """What people answer, by the ids of the interrupts.
 
     Args:
         interrupts: where the agent has stopped.
         round: how often it has stopped.
         content: tells its call from others at the same time.
+        rules: the approvers and the timeout of each request.
     """
     ctx, key = current_context(), f"interrupt {round}"
 
     async def ask(one: Interrupt) -> Any:
         with about([content, to_json(one.value, fallback=repr).decode()]):
-            return await ctx.host(_answer_to(ctx, one), key=key)
+            return await ctx.host(_answer_to(ctx, rules, one), key=key)
 
     answers = await asyncio.gather(*(ask(one) for _, one in interrupts))
     return {one.id: answer for (_, one), answer in zip(interrupts, answers, strict=True)}
 
 
-async def _answer_to(ctx: Context, interrupt: Interrupt) -> Any:
+async def _answer_to(ctx: Context, rules: ApprovalConfig, interrupt: Interrupt) -> Any:
     value = interrupt.value
     if isinstance(value, dict) and value.keys() >= {"action_requests", "review_configs"}:
         reviews = enumerate(zip(value["action_requests"], value["review_configs"], strict=True))
         asked = [
-            ctx.host(_review(ctx, action, review["allowed_decisions"], review.get("args_schema")), key=str(number))
+            ctx.host(
+                _review(ctx, rules, action, review["allowed_decisions"], review.get("args_schema")), key=str(number)
+            )
             for number, (action, review) in reviews
         ]
         return {"decisions": await asyncio.gather(*asked)}
     if isinstance(value, dict) and value.get("type") == "tool_approval":
         choices = to_json(interrupt.response_schema).decode()
-        return await _review(ctx, value, [one for one in ("approve", "edit", "respond") if f'"{one}"' in choices], None)
+        return await _review(
+            ctx, rules, value, [one for one in ("approve", "edit", "respond") if f'"{one}"' in choices], None
+        )
     prompt = value if isinstance(value, str) and value.strip() else to_json(value, fallback=repr).decode()
     schema: Any = interrupt.response_schema or {}
     form: Any = Annotated[JsonValue, WithJsonSchema(_inlined(schema, schema))] if schema else Any
-    return await ctx.wait_for_input(_shortened(prompt), TypeAdapter(form))
+    return await _input(ctx, rules, _shortened(prompt), TypeAdapter(form))
+
+
+async def _input(ctx: Context, rules: ApprovalConfig, prompt: str, form: Any) -> Any:
+    timeout = None if rules.timeout_ms is None else timedelta(milliseconds=rules.timeout_ms)
+    return await ctx.wait_for_input(prompt, form, approvers=rules.approvers, timeout=timeout)
 
 
 def _inlined(part: Any, root: Any, seen: tuple[str, ...] = ()) -> Any:
@@ -128,14 +143,16 @@ def _shortened(prompt: str) -> str:
     return prompt if len(prompt) <= limit else f"{prompt[: limit - 1]}…"
 
 
-async def _review(ctx: Context, action: dict[str, Any], allowed: Sequence[str], schema: Any) -> dict[str, Any]:
+async def _review(
+    ctx: Context, rules: ApprovalConfig, action: dict[str, Any], allowed: Sequence[str], schema: Any
+) -> dict[str, Any]:
     """A decision for `HumanInTheLoopMiddleware`."""
     name, arguments = action["name"], action["args"]
     prompt = _shortened(action.get("description") or f"Allow {name}?")
     if "respond" in allowed and "approve" not in allowed and "edit" not in allowed:
-        return {"type": "respond", "message": await ctx.wait_for_input(prompt)}
+        return {"type": "respond", "message": await _input(ctx, rules, prompt, str)}
     edit = (schema or {"type": "object"}) if "edit" in allowed else None
-    decision = await consent(ctx, {name: Ask(message=prompt)}, name, arguments, edit=edit)
+    decision = await consent(ctx, {name: Ask(rules, prompt)}, name, arguments, edit=edit)
     if not decision.allowed:
         return {"type": "reject", "message": decision.reason}
     if decision.arguments == arguments and "approve" in allowed:

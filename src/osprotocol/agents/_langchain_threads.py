@@ -18,8 +18,11 @@ from langgraph.types import Command, Interrupt
 from osprotocol._ids import random_uuid
 from osprotocol.agents._hosted import as_step, is_hosted
 from osprotocol.agents._langchain_checkpoints import CheckpointLog
+from osprotocol.agents._langgraph_state import digest_of
 from osprotocol.context import Context, current_context
 
+RESUME = "__resume__"
+"""The channel that has the answers of a task."""
 _token_by_id: dict[int, str] = {}
 
 
@@ -35,6 +38,22 @@ def interrupts_in(writes: Sequence[tuple[str, Any]]) -> list[Interrupt]:
     """The interrupts among the writes of a task."""
     lists = [value for channel, value in writes if channel == "__interrupt__"]
     return [one for several in lists for one in several]
+
+
+class Questions(dict[str, dict[int, str]]):
+    """For each task that was resumed, the digest of the question that each of its answers is for."""
+
+    def note(self, found: CheckpointTuple | None) -> CheckpointTuple | None:
+        """Note what the tasks of a checkpoint wait for, and return it."""
+        self.note_writes((found and found.pending_writes) or ())
+        return found
+
+    def note_writes(self, writes: Sequence[tuple[str, str, Any]]) -> None:
+        """Note the interrupts among writes, each of which has a task, a channel and a value."""
+        counts = {task: len(one) for task, channel, one in writes if channel == RESUME and isinstance(one, list)}
+        for task, channel, value in writes:
+            for asked in interrupts_in([(channel, value)]):
+                self.setdefault(task, {})[counts.get(task, 0)] = digest_of(asked.value, as_shown=True)
 
 
 class OwnSaver(InMemorySaver):
@@ -54,6 +73,7 @@ class _Pass:
     suspended: list[Thread] = field(default_factory=list)
     restored: set[str] = field(default_factory=set)
     first_ids: dict[str, str] = field(default_factory=dict)
+    questions: Questions = field(default_factory=Questions)
 
 
 _pass_by_context: WeakKeyDictionary[Context, _Pass] = WeakKeyDictionary()
@@ -79,6 +99,7 @@ class Thread(BaseCheckpointSaver[Any]):
         self.interrupts: dict[str, list[Interrupt]] = {}
         self._token, self._deltas, self._content = token_of(saver), deltas, content
         self._pass = _pass_by_context.setdefault(current_context(), _Pass())
+        self.questions = self._pass.questions
         self._configurable: dict[str, Any] = {}
         self._namespace = ""
         self._asked: set[tuple[str, str | None]] = set()
@@ -115,7 +136,7 @@ class Thread(BaseCheckpointSaver[Any]):
             await self._read(config, read)
         start, self._applied = self._applied, len(self._log.entries)
         await self._log.apply(self._local, self._configurable, start)
-        return await self._local.aget_tuple(config)
+        return self.questions.note(await self._local.aget_tuple(config))
 
     async def alist(self, config: Any, **options: Any) -> AsyncIterator[CheckpointTuple]:
         async def read(log: CheckpointLog) -> None:

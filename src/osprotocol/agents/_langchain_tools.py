@@ -9,6 +9,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, TypeAlias
 from uuid import UUID
+from weakref import WeakKeyDictionary
 
 from langchain.agents.middleware import ToolCallRequest
 from langchain_core.callbacks import BaseCallbackHandler
@@ -23,21 +24,25 @@ from pydantic import ValidationError
 
 from osprotocol._ids import random_uuid
 from osprotocol.agents._hosted import StepSettings, as_step, exposing
+from osprotocol.agents._langchain_answers import SEND, current_answers
 from osprotocol.agents._langchain_events import Events, add_event
 from osprotocol.agents._langchain_graphs import FROM_GRAPH
 from osprotocol.agents._langchain_interrupts import Scratch
+from osprotocol.agents._langchain_keys import Visit
 from osprotocol.agents._langchain_model import step_name_of
 from osprotocol.agents._langchain_store import StepStore, noting_writes
 from osprotocol.agents._langchain_threads import Thread
 from osprotocol.agents._langchain_values import GraphValues, WithEffects
+from osprotocol.agents._langgraph_state import digest_of
+from osprotocol.context import Context, current_context
 from osprotocol.errors import WorkflowDefinitionError
 
 Result: TypeAlias = ToolMessage | Command[Any]
 Handler: TypeAlias = Callable[[ToolCallRequest], Awaitable[Result]]
 
-_SEND = "__pregel_send"
-"""Where a config has the function with which Deep Agents' tools write files. LangGraph has no public name for it."""
 _VALUES = GraphValues()
+_interrupted: WeakKeyDictionary[Context, dict[str, list[Visit]]] = WeakKeyDictionary()
+"""The calls of one pass that wait for an answer."""
 
 
 class _HandledError(Exception):
@@ -59,19 +64,27 @@ class ToolStep(WithEffects):
         self._handled: tuple[Exception, dict[str, Any]] | None = None
         self._interrupt: GraphInterrupt | None = None
         self._is_replayed = True
-        if _SEND not in request.runtime.config["configurable"]:
+        if SEND not in request.runtime.config["configurable"]:
             advice = "upgrade osprotocol, or install an earlier langgraph"
             raise WorkflowDefinitionError("Durable", f"cannot see what tools write in this LangGraph; {advice}")
 
     async def run(self, content: Any) -> Result:
         """The result of the tool. `content` tells the call from an equal one of another agent."""
         runtime, call = self._request.runtime, self._request.tool_call
+        name = step_name_of(runtime.config.get("metadata"), call["name"])
+        identity, interrupted = (
+            {"id": call["id"], "arguments": call["args"]},
+            _interrupted.setdefault(current_context(), {}),
+        )
+        place = digest_of([name, identity, content, runtime.config["configurable"].get("thread_id")])
+        visit = interrupted[place].pop(0) if interrupted.get(place) else Visit()
+        visit.prepare(name, identity, content)
         try:
             with exposing() as expose:
                 found = await as_step(
-                    step_name_of(runtime.config.get("metadata"), call["name"]),
-                    {"id": call["id"], "arguments": call["args"]},
-                    partial(self._execute, expose),
+                    name,
+                    identity,
+                    partial(self._execute, visit, expose),
                     codec=self,
                     settings=self._settings,
                     raises=(Exception,),
@@ -87,9 +100,14 @@ class ToolStep(WithEffects):
         if not isinstance(found, dict) or not found.keys() & {"result", "interrupt", "parent"}:
             return ToolMessage(str(found), tool_call_id=call["id"], name=call["name"])  # a person said what it gave
         if found.get("sent"):  # as earlier releases stored them
-            runtime.config["configurable"][_SEND](found["sent"])
+            runtime.config["configurable"][SEND](found["sent"])
         if "parent" in found:
             raise ParentCommand(found["parent"])
+        if "interrupt" in found:
+            visit.load(found)
+            interrupted.setdefault(place, []).append(visit)
+        if (answers := current_answers.get()) is not None:
+            answers.is_checked = True  # by the step, which alone knows the answers that it has used
         if self._interrupt is not None:
             raise self._interrupt
         while "interrupt" in found:  # uses up the answers that the tool had, and stops where the tool stopped
@@ -105,8 +123,9 @@ class ToolStep(WithEffects):
     def load_error(self, data: Any) -> Exception:
         return super().load_error(data) if "error" in data else _HandledError(self.load(data))
 
-    async def _execute(self, expose: Callable[[], None]) -> dict[str, Any]:
+    async def _execute(self, visit: Visit, expose: Callable[[], None]) -> dict[str, Any]:
         self._is_replayed, self._handled = False, None
+        visit.enter()
         errors = _Errors() if self._settings.get("retry") else None
         try:
             with (
@@ -122,8 +141,10 @@ class ToolStep(WithEffects):
             if getattr(stop, FROM_GRAPH, False):
                 problem = "runs an agent that stops at an interrupt; name it in Durable(agents=[...])"
                 raise WorkflowDefinitionError(self._request.tool_call["name"], problem) from None
+            if (answers := current_answers.get()) is not None:
+                answers.check()
             self._interrupt, (asked,) = stop, stop.args[0]
-            return {"interrupt": asked.value, "schema": asked.response_schema}
+            return {"interrupt": asked.value, "schema": asked.response_schema, **visit.dump()}
         outcome = {"result": _with_id(result)}
         if errors is not None and errors.last is not None:
             self._handled = errors.last, outcome
@@ -140,7 +161,7 @@ class ToolStep(WithEffects):
             # LangGraph's own channels, such as the answers to interrupts, belong to one pass.
             if own := [write for write in writes if not write[0].startswith("__")]:
                 self._sent.append({"kind": "state", "data": _VALUES.dump(own)})
-            before[_SEND](writes)
+            before[SEND](writes)
 
         def write(chunk: Any) -> None:
             expose()
@@ -157,7 +178,7 @@ class ToolStep(WithEffects):
         saver = saver.saver if isinstance(saver, Thread) else None if isinstance(saver, Scratch) else saver
         request = self._request.override(runtime=replace(runtime, stream_writer=write))
         request.runtime.emit_output_delta = emit
-        runtime.config["configurable"] = {**before, **runtimes, _SEND: send, CONFIG_KEY_CHECKPOINTER: saver}
+        runtime.config["configurable"] = {**before, **runtimes, SEND: send, CONFIG_KEY_CHECKPOINTER: saver}
         token = _errors.set(errors)
         try:
             yield request if errors is None else request.override(tool=errors.watching(request.tool))
@@ -192,7 +213,7 @@ class ToolStep(WithEffects):
         for effect in self._sent:
             data = _VALUES.load(effect["data"])
             if effect["kind"] == "state":
-                runtime.config["configurable"][_SEND](data)
+                runtime.config["configurable"][SEND](data)
             elif effect["kind"] == "messages":
                 _change(runtime.state["messages"], **data)
             else:

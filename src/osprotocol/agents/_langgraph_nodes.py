@@ -18,12 +18,13 @@ from langgraph.constants import END, START
 from langgraph.pregel import Pregel
 
 from osprotocol.agents._hosted import as_step, is_hosted, is_replaying, warn
+from osprotocol.agents._langchain_answers import Answers, using
 from osprotocol.agents._langchain_store import StepStore
 from osprotocol.agents._langchain_values import GraphValues
 from osprotocol.agents._langgraph_retries import without_delays
 from osprotocol.agents._langgraph_savers import is_on
 from osprotocol.agents._langgraph_state import message_keys, with_input_ids
-from osprotocol.agents._langgraph_steps import CALL, GraphRun, NodeStep, above, as_async, place_of, using
+from osprotocol.agents._langgraph_steps import CALL, GraphRun, NodeStep, above, as_async, place_of
 from osprotocol.errors import WorkflowDefinitionError
 
 Graph: TypeAlias = "Pregel[Any, Any, Any, Any]"
@@ -131,7 +132,7 @@ class Rewriter:
         loop = asyncio.get_running_loop()
         tokens = above.set(place_of(config)), _entered.set((loop, lambda graph: self.graph(graph, prefix)))
         try:
-            with using(config, {CALL: call}) as own:
+            with using(config, {CALL: call}) as calling, Answers(calling).matching(in_graphs=False) as own:
                 return await bound.ainvoke(given, own)
         finally:
             above.reset(tokens[0])

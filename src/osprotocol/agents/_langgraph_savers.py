@@ -10,7 +10,7 @@ from langgraph.checkpoint.base import BaseCheckpointSaver
 
 from osprotocol._values.identity.copies import Copier
 from osprotocol.agents._langchain_interrupts import Scratch
-from osprotocol.agents._langchain_threads import interrupts_in
+from osprotocol.agents._langchain_threads import Questions, Thread, interrupts_in
 from osprotocol.errors import WorkflowDefinitionError
 
 _PLACE = ("checkpoint_ns", "checkpoint_id")
@@ -44,6 +44,7 @@ class NodeSaver(BaseCheckpointSaver[Any]):
     def __init__(self, saver: BaseCheckpointSaver[Any]) -> None:
         super().__init__(serde=saver.serde)
         self._saver = saver
+        self.questions = saver.questions if isinstance(saver, Scratch | Thread) else Questions()
         self._loop = asyncio.get_running_loop()
         self._noted: list[list[Any]] = []
         self.interrupt_ids: set[str] = set()
@@ -55,6 +56,8 @@ class NodeSaver(BaseCheckpointSaver[Any]):
     async def repeat(self, noted: list[list[Any]], config: Any) -> None:
         """Write what an earlier pass noted."""
         for kind, place, *arguments in noted:
+            if kind == "writes":
+                self.questions.note_writes([(arguments[1], *one) for one in arguments[0]])
             write: Any = self._saver.aput if kind == "checkpoint" else self._saver.aput_writes
             await write({"configurable": {"thread_id": config["configurable"].get("thread_id"), **place}}, *arguments)
 

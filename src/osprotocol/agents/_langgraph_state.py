@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import re
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
@@ -12,7 +13,8 @@ from langchain_core.messages import BaseMessage, convert_to_messages
 from langgraph.types import Command, Overwrite, Send
 
 from osprotocol._ids import random_uuid
-from osprotocol._values.inspection.kinds import fields_of, kind_of, set_field
+from osprotocol._runtime.marks import subject_of
+from osprotocol._values.inspection.kinds import LIVE, fields_of, kind_of, set_field
 from osprotocol.agents._hosted import remembered
 
 _FROM_STATE = "$state"
@@ -112,6 +114,17 @@ def with_state(result: Any, state: Any) -> Any:
         return parts[key][at[0]] if at else parts[key]
 
     return _mapped(result, found)
+
+
+def digest_of(value: Any, *, as_shown: bool = False) -> str:
+    """Identify data, without the random ids of its messages. `as_shown`: other objects count with their ``repr``."""
+
+    def stable(part: Any) -> Any:
+        if isinstance(part, BaseMessage):
+            return part.model_copy(update={"id": None})
+        return re.sub(r" at 0x\w+", "", repr(part)) if as_shown and kind_of(part) in LIVE else part
+
+    return subject_of(_mapped(value, stable)).exact
 
 
 def _mapped(value: Any, change: Callable[[Any], Any], depth: int = 0) -> Any:

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import inspect
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from functools import partial, wraps
@@ -16,14 +15,15 @@ from itertools import count
 from typing import Any
 
 from langchain_core.runnables import RunnableConfig
-from langchain_core.runnables.config import var_child_runnable_config
 from langgraph.constants import CONFIG_KEY_CHECKPOINTER
 from langgraph.errors import GraphInterrupt, ParentCommand
 from langgraph.runtime import Runtime
 from langgraph.types import Interrupt, RetryPolicy, interrupt
 
 from osprotocol._ids import random_uuid
-from osprotocol.agents._hosted import StepSettings, as_step
+from osprotocol.agents._hosted import StepSettings, as_step, warn
+from osprotocol.agents._langchain_answers import SEND, Answers, using
+from osprotocol.agents._langchain_keys import Calls, Visit, with_all_tools
 from osprotocol.agents._langchain_store import StepStore, noting_writes
 from osprotocol.agents._langchain_usage import metering
 from osprotocol.agents._langchain_values import GraphValues, WithEffects
@@ -33,8 +33,8 @@ from osprotocol.agents._langgraph_state import parts_of_state, with_message_ids,
 from osprotocol.context import current_step
 from osprotocol.errors import WorkflowDefinitionError
 
-CALL, _SEND = "__pregel_call", "__pregel_send"
-"""Where a config has the functions that schedule a task and write to the state. LangGraph has no public names."""
+CALL = "__pregel_call"
+"""Where a config has the function that schedules a task. LangGraph has no public name for it."""
 _UPDATE, _INTERRUPTS, _PARENT = "$update", "$interrupts", "$parent"
 _VALUES = GraphValues()
 
@@ -49,10 +49,14 @@ class _Progress:
     Attributes:
         name: of the namespace below which the graphs that it calls have their checkpoints.
         tasks: by their numbers, the results of the tasks that it has called.
+        calls: see `Calls`.
+        callers: see `Answers`.
     """
 
     name: str = field(default_factory=random_uuid)
     tasks: dict[int, Any] = field(default_factory=dict)
+    calls: dict[str, str] = field(default_factory=dict)
+    callers: dict[int, str] = field(default_factory=dict)
 
 
 @dataclass
@@ -62,12 +66,14 @@ class GraphRun:
     Attributes:
         places: by the id of an interrupt, where it was raised.
         progress: by place and name.
+        visits: by task and name.
         errors: the newest one at each place.
     """
 
     at_most_once: frozenset[str]
     places: dict[str, str] = field(default_factory=dict)
     progress: dict[str, _Progress] = field(default_factory=dict)
+    visits: dict[str, Visit] = field(default_factory=dict)
     errors: dict[str, Exception] = field(default_factory=dict)
 
 
@@ -81,17 +87,6 @@ def place_of(config: RunnableConfig) -> str:
 def _flat(path: Sequence[Any]) -> Iterator[Any]:
     for one in path:
         yield from _flat(one) if isinstance(one, tuple | list) else (one,)
-
-
-@contextmanager
-def using(config: RunnableConfig, changes: dict[str, Any]) -> Iterator[RunnableConfig]:
-    """Another config for the code in the block."""
-    own: RunnableConfig = {**config, "configurable": {**config["configurable"], **changes}}
-    token = var_child_runnable_config.set(own)
-    try:
-        yield own
-    finally:
-        var_child_runnable_config.reset(token)
 
 
 def as_async(function: Any) -> Callable[..., Awaitable[Any]]:
@@ -127,6 +122,8 @@ class NodeStep:
         self._place = place_of(config)
         self._runtime = next(one for one in self._options.values() if isinstance(one, Runtime))
         self._progress = run.progress.pop(f"{self._place} {name}", _Progress())
+        self._visit = run.visits.setdefault(f"{self._options['checkpoint_ns']} {name}", Visit())
+        self._calls = Calls(self._progress.calls)
         saver = self._options.get(CONFIG_KEY_CHECKPOINTER)
         self._saver = None if saver is None else NodeSaver(saver)
         self._effects: dict[str, list[Any]] = {"sent": [], "writes": [], "checkpoints": [], "progress": []}
@@ -140,6 +137,7 @@ class NodeStep:
         parts = parts_of_state(self._state) if policies is not None else {}
         own = {key: one for key, one in self._options.items() if not key.startswith(("__", "checkpoint_"))}
         shared = {"context": self._runtime.context, **_named("state", parts), **_named("configurable", own)}
+        self._visit.prepare(self._name, self._place, has_tools=True)
         try:
             found = await as_step(
                 self._name,
@@ -162,6 +160,7 @@ class NodeStep:
             is_for_us = command.graph == self._namespace()
             raise ParentCommand(replace(command, graph=self._options["checkpoint_ns"]) if is_for_us else command)
         if _INTERRUPTS in found:
+            self._visit.load(found)
             self._stop(found[_INTERRUPTS])
         return with_state(found[_UPDATE], self._state)
 
@@ -184,18 +183,23 @@ class NodeStep:
 
     async def _execute(self) -> dict[str, Any]:
         self._is_replayed, is_finished = False, False
-        changes = {_SEND: self._send, CALL: partial(self._call, count()), "checkpoint_ns": self._namespace()}
+        changes = {SEND: self._send, CALL: partial(self._call, count()), "checkpoint_ns": self._namespace()}
         changes = {key: one for key, one in changes.items() if key in self._options}
         try:
             with (
                 metering(current_step()),
                 noting_writes(self._effects["writes"]),
-                using(self._config, {**changes, CONFIG_KEY_CHECKPOINTER: self._saver}) as config,
+                self._calls.keyed(self._visit),
+                using(self._config, {**changes, CONFIG_KEY_CHECKPOINTER: self._saver}) as own,
+                Answers(own, self._progress.callers).matching() as config,
             ):
-                result = await self._invoke(self._state, config)
+                result = await with_all_tools(self._invoke(self._state, config))
         except GraphInterrupt as stop:
+            if self._name in self._run.at_most_once:
+                text = f"{self._name!r} is in at_most_once, but what it does before an interrupt() is repeated"
+                warn(f"{text}; use the idempotency key, or ask in an earlier node", in_steps=True)
             nested = set() if self._saver is None else self._saver.interrupt_ids
-            return {_INTERRUPTS: [_told(one, is_nested=one.id in nested) for one in stop.args[0]]}
+            return {_INTERRUPTS: [_told(one, is_nested=one.id in nested) for one in stop.args[0]], **self._visit.dump()}
         except ParentCommand as jump:
             return {_PARENT: self._prepared(jump.args[0])}
         else:
@@ -211,22 +215,27 @@ class NodeStep:
     def _note_progress(self, *, is_finished: bool) -> None:
         noted = [] if self._saver is None else self._saver.noted(is_finished=is_finished)
         self._effects["checkpoints"] += map(_VALUES.dump, noted)
-        if not is_finished and (noted or self._progress.tasks):
-            self._effects["progress"].append(_VALUES.dump([self._progress.name, list(self._progress.tasks.items())]))
+        self._calls.keep({one[3] for one in noted if one[0] == "writes"})
+        left = self._progress
+        if not is_finished and (noted or left.tasks or any(left.callers.values())):
+            parts = [list(one.items()) for one in (left.tasks, left.calls, left.callers)]
+            self._effects["progress"].append(_VALUES.dump([left.name, *parts]))
 
     def _send(self, writes: Sequence[tuple[str, Any]]) -> None:
         # LangGraph's own channels, such as the answers to interrupts, belong to one pass.
         if own := [write for write in writes if not write[0].startswith("__")]:
             self._effects["sent"].append(_VALUES.dump(own))
-        self._options[_SEND](writes)
+        self._options[SEND](writes)
 
     def _call(self, numbers: Iterator[int], function: Any, arguments: Any, **options: Any) -> Any:
         """A task that the step calls is part of it, and does not run again with it after an interrupt."""
         number, done = next(numbers), self._progress.tasks
+        call = self._calls.claim(getattr(function, "__name__", ""), arguments)
 
         @wraps(function)
         async def task(*args: Any, **kwargs: Any) -> Any:
             if number not in done:
+                self._calls.enter(call)
                 try:
                     done[number] = await as_async(function)(*args, **kwargs)
                 except GraphInterrupt:
@@ -238,12 +247,12 @@ class NodeStep:
 
     async def _replay(self) -> None:
         """Do to the graph what the step did besides returning."""
-        for name, tasks in map(_VALUES.load, self._effects["progress"]):
-            self._progress = self._run.progress[f"{self._place} {self._name}"] = _Progress(name, dict(tasks))
+        for name, *parts in map(_VALUES.load, self._effects["progress"]):
+            self._progress = self._run.progress[f"{self._place} {self._name}"] = _Progress(name, *map(dict, parts))
         if not self._is_replayed:
             return
         for writes in self._effects["sent"]:
-            self._options[_SEND](_VALUES.load(writes))
+            self._options[SEND](_VALUES.load(writes))
         if self._saver is not None:
             await self._saver.repeat(_VALUES.load(self._effects["checkpoints"]), self._config)
         if isinstance(self._runtime.store, StepStore):

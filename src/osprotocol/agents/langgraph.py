@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
+from datetime import timedelta
 from typing import Any
 
 from osprotocol._extras import require_extra
@@ -14,6 +15,7 @@ from langgraph.checkpoint.base import BaseCheckpointSaver
 from langgraph.pregel import Pregel
 from langgraph.types import Command, GraphOutput, Interrupt
 
+from osprotocol._definition.options import approval_config
 from osprotocol.agents._hosted import about, as_first_seen
 from osprotocol.agents._langchain_graphs import content_of_input, deltas_of
 from osprotocol.agents._langchain_interrupts import answers_to
@@ -35,6 +37,8 @@ async def run_graph(
     config: RunnableConfig | None = None,
     *,
     at_most_once: Collection[str] = (),
+    approvers: Sequence[str] = (),
+    timeout: float | timedelta | None = None,
     **options: Any,
 ) -> Any:
     """Run a graph in a workflow, and return its output. Use it there instead of ``graph.ainvoke(input, config)``.
@@ -49,6 +53,10 @@ async def run_graph(
         config: as for ``ainvoke``.
         at_most_once: the names of steps, such as ``pay`` or ``SUBGRAPH.pay``. After a crash in one of them, a person
             decides whether it runs again.
+        approvers: names of the people or groups who may answer its interrupts and breakpoints. Default: everyone who
+            may answer requests.
+        timeout: seconds, or a timedelta, until each of these requests expires. An expired approval counts as rejected.
+            Default: never.
         **options: as for ``ainvoke``, for example `context`. The only `stream_mode` is ``values``.
 
     Survives a crash: the result of each node, each routing decision, and each answer from a person.
@@ -56,12 +64,15 @@ async def run_graph(
     Raises:
         InvalidOptionError: the graph is not compiled, `stream_mode` is not ``values``, or `at_most_once` names an
             unknown step.
+        InputExpiredError: nobody answered an ``interrupt()`` in time.
+        WorkflowDefinitionError: a node asks another question each time it runs.
     """
     if not isinstance(graph, Pregel):
         raise InvalidOptionError("run_graph.graph", f"must be a compiled graph, not {graph!r:.60}; call compile()")
     if options.get("stream_mode", "values") != "values":
         problem = "must be 'values', since a replayed node streams nothing; use current_step().send in nodes"
         raise InvalidOptionError("run_graph.stream_mode", problem)
+    rules = approval_config(None, "run_graph", approvers=approvers or None, timeout=timeout)
     run = GraphRun(frozenset([at_most_once] if isinstance(at_most_once, str) else at_most_once))
     rewriter = Rewriter(run)
     durable = rewriter.graph(graph)
@@ -91,9 +102,9 @@ async def run_graph(
             current, rounds = _with_place(config, without="checkpoint_id"), rounds + 1
             if interrupts := _interrupts_in(output):
                 asked = sorted(((run.places.get(one.id, ""), one) for one in interrupts), key=lambda pair: pair[0])
-                given = Command(resume=await answers_to(asked, rounds, None))
+                given = Command(resume=await answers_to(asked, rounds, None, rules))
             elif has_breakpoints and (following := await _following(own, current)):
-                if not (await ctx.wait_for_approval(f"Continue with {', '.join(following)}?")).approved:
+                if not (await ctx.wait_for_approval(f"Continue with {', '.join(following)}?", config=rules)).approved:
                     return output
                 given = None
             else:

@@ -29,7 +29,7 @@ before_effect: list[Callable[[], None]] = []
 def origin() -> str:
     """The process and the step that run here."""
     step = running_step()
-    return f"{os.getpid()} {'' if step is None else step.idempotency_key}"
+    return f"{os.getpid()} {'' if step is None else step.idempotency_key + '@' + step.position}"
 
 
 def effect(label: str) -> str:

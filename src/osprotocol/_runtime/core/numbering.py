@@ -15,6 +15,7 @@ from osprotocol._runtime.arguments import Arguments
 from osprotocol._runtime.core.awaitables import ContextOperation
 from osprotocol._runtime.core.lineage import Lineage, lineage
 from osprotocol._runtime.core.mismatch import Difference
+from osprotocol._runtime.core.patches import take_own_patch
 from osprotocol._runtime.core.twins import MixedUpError, Twins
 from osprotocol._runtime.marks import Mark, Subject, short_digest, subject_of
 from osprotocol._runtime.scope import Scope
@@ -81,10 +82,20 @@ class Numbering:
         prefix = self._known_prefix(name, arguments, content)
         return prefix is not None and not self._attempt.replay.undone.at(f"{prefix}1")
 
-    def event_of(self, name: str, arguments: Any) -> int | None:
-        """Return the number of that record's newest event, even if a retry has undone it; None if there is none."""
-        found = self._records.get(f"{self._known_prefix(name, arguments, None)}1")
-        return None if found is None else found.last.number
+    def record_of(self, name: str, arguments: Any, content: Any = None) -> Recorded | None:
+        """Return that record, even if a retry has undone it; None if there is none."""
+        return self._records.get(f"{self._known_prefix(name, arguments, content)}1")
+
+    def takes_patch(self, name: str, *, is_recorded: bool) -> bool:
+        """Return False where a release up to 0.2.0 may have got before. The answer is the same in every pass."""
+        attempt, replay = self._attempt, self._attempt.replay
+        if replay.counts_draws(attempt.state):  # no such release has executed the run
+            attempt.out.require_format(STABLE_REPLAY)
+            return True
+        last = replay.last_delivered
+        if not is_recorded and (attempt.has_new_outcome or (last is not None and last.format >= STABLE_REPLAY)):
+            take_own_patch(attempt, self._position, name)
+        return (self._position, name) in replay.patches
 
     @cached_property
     def recorded_names(self) -> set[str]:

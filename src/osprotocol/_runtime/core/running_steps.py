@@ -27,6 +27,7 @@ from osprotocol.protocol.budget import count_of, parts_of
 from osprotocol.protocol.events import STEPS_RUNNING
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from decimal import Decimal
 
     from osprotocol._runtime.core.attempt import Attempt
@@ -68,6 +69,7 @@ class RunningStep(CurrentStep):
         progress: what its code reported last; None if it did not.
         recorded_progress: the progress that the journal has.
         parts: the parts that its code sends; None if it has sent none.
+        find_key: set by an adapter whose idempotency keys do not follow its steps.
     """
 
     __slots__ = (
@@ -77,6 +79,7 @@ class RunningStep(CurrentStep):
         "_key",
         "_spent",
         "attempt",
+        "find_key",
         "name",
         "parts",
         "position",
@@ -102,6 +105,7 @@ class RunningStep(CurrentStep):
         self.title = title
         self.position = position
         self._key = key
+        self.find_key: Callable[[], str] | None = None
         self.attempt = attempt
         self.started_at = started_at
         self.progress: Progress | None = None
@@ -117,6 +121,8 @@ class RunningStep(CurrentStep):
 
     @property
     def idempotency_key(self) -> str:
+        if self.find_key is not None:
+            return self.find_key()
         return self._key or f"{self.run.state.root_of_steps}:{self.position}"
 
     @property

@@ -1,0 +1,181 @@
+"""Idempotency keys for code that LangGraph runs again from its start, and for the tools that a node calls."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Awaitable, Collection, Iterator
+from concurrent.futures import Future
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from itertools import count
+from typing import Any
+from uuid import UUID
+
+from langchain_core.callbacks import BaseCallbackHandler
+from langchain_core.tracers.context import register_configure_hook
+from langgraph.errors import GraphInterrupt
+
+from osprotocol._runtime.core.running_steps import RunningStep, executing_attempt
+from osprotocol._runtime.marks import short_digest
+from osprotocol.agents._hosted import recorded_key, running_step, takes_new_path, warn
+from osprotocol.agents._langgraph_state import digest_of
+
+_JOIN_S = 60
+"""How long a question waits for the other tools of its node, one of which may never report its end."""
+
+
+class Visit:
+    """The executions of a node or tool until it finishes. Each is a step, and all have the key of the first.
+
+    Attributes:
+        key: None before the first execution.
+        is_old: release 0.2.0 may have executed it. There, each execution had its own key, which its tools shared.
+    """
+
+    def __init__(self) -> None:
+        attempt = executing_attempt.get()
+        self._root = "" if attempt is None else attempt.state.root_of_steps
+        self._executions, self._inherits = 0, False
+        self.key: str | None = None
+        self.is_old = False
+
+    def prepare(self, name: str, call: object, content: Any = None, *, has_tools: bool = False) -> None:
+        """Call this before each `as_step`, with its arguments."""
+        self._executions += 1
+        recorded, is_changed = recorded_key(name, call, content), has_tools or self._executions > 1
+        if is_changed and not takes_new_path([name, call, self._executions], is_recorded=recorded is not None):
+            self.key, self.is_old = None, True
+        self.key, self._inherits = self.key or recorded, self.key is not None
+
+    def enter(self) -> RunningStep:
+        """Give the key to the step that runs here."""
+        step = running_step()
+        assert isinstance(step, RunningStep)
+        self.key = key = str(self.key) if self._inherits else step.idempotency_key
+        step.find_key = lambda: key
+        return step
+
+    def dump(self) -> dict[str, str]:
+        """The key for the record of an interrupt, which a retry may move. It omits the run: a fork has other keys."""
+        return {"key": str(self.key).removeprefix(self._root)}
+
+    def load(self, record: dict[str, Any]) -> None:
+        """Take the key from such a record, if it has one."""
+        if key := record.get("key"):
+            self.key = self._root + key if key.startswith(":") else key
+
+
+@dataclass
+class _Call:
+    """A call of a tool or task. Its `name` is the same in each execution of the node; the model's `id` may not be."""
+
+    name: str
+    outer: _Call | None
+    id: str | None
+    task: str
+    has_failed: bool = False
+    ended: Future[None] = field(default_factory=Future)
+
+
+_call: ContextVar[_Call | None] = ContextVar("osprotocol_langchain_call", default=None)
+
+
+def _running_call() -> _Call | None:
+    call = _call.get()
+    while call is not None and call.ended.done():  # its end may be reported in another context
+        call = call.outer
+    return call
+
+
+def caller() -> str:
+    """The name of the call that runs here; empty in a node's own code."""
+    return "" if (call := _running_call()) is None else call.name
+
+
+class Calls(BaseCallbackHandler):
+    """Names the calls in one execution of a node: by tool, arguments, and number among equal calls.
+
+    Args:
+        task_by_name: calls of earlier executions, made in an inner graph. That graph does not repeat finished tasks,
+            so an equal call of another task must not take their name.
+    """
+
+    raise_error = run_inline = ignore_chain = ignore_llm = ignore_chat_model = True
+
+    def __init__(self, task_by_name: dict[str, str]) -> None:
+        self._task_by_name = task_by_name
+        self._by_name: dict[str, _Call] = {}
+        self.running: dict[UUID, _Call] = {}
+        self._lock = threading.Lock()
+
+    @contextmanager
+    def keyed(self, visit: Visit) -> Iterator[None]:
+        """In the block, each call has its own idempotency key."""
+        step, readers = visit.enter(), set()
+
+        def find_key() -> str:
+            readers.add(name := caller())
+            if visit.is_old and len(readers) > 1:
+                text = f"the calls in {step.name!r} share one idempotency key, since release 0.2.0 began that node"
+                warn(f"{text}; check that each had its effect", in_steps=True)
+            return f"{visit.key}:{name}" if name and not visit.is_old else str(visit.key)
+
+        step.find_key = find_key
+        tokens = _calls.set(self), _call.set(None)
+        try:
+            yield
+        finally:
+            _calls.reset(tokens[0])
+            _call.reset(tokens[1])
+
+    def claim(self, tool: str, arguments: Any, id: str | None = None, task: str = "") -> _Call:
+        """Name the next call. One that repeats a failed call has its name."""
+        kind = digest_of([caller(), tool, arguments])
+
+        def is_free(name: str) -> bool:
+            known = self._by_name.get(name)
+            return known.has_failed and known.id == id if known else self._task_by_name.get(name, task) == task
+
+        with self._lock:
+            name = next(filter(is_free, (short_digest(f"{kind} {number}".encode()) for number in count())))
+            call = self._by_name[name] = _Call(name, _running_call(), id, task)
+        return call
+
+    def enter(self, call: _Call) -> None:
+        """Let a call run in this context."""
+        _call.set(call)
+
+    def keep(self, tasks: Collection[str]) -> None:
+        """Note the calls of these tasks for the next execution."""
+        with self._lock:
+            self._task_by_name |= {name: one.task for name, one in self._by_name.items() if one.task in tasks}
+
+    def on_tool_start(self, serialized: Any, input_str: str, *, run_id: UUID, **kwargs: Any) -> None:
+        task = kwargs["metadata"].get("langgraph_checkpoint_ns", "").rpartition(":")[2]
+        arguments = input_str if kwargs.get("inputs") is None else kwargs["inputs"]
+        self.running[run_id] = self.claim(serialized["name"], arguments, kwargs.get("tool_call_id"), task)
+        self.enter(self.running[run_id])
+
+    def on_tool_end(self, output: Any, *, run_id: UUID, **kwargs: Any) -> None:
+        self.running.pop(run_id).ended.set_result(None)
+
+    def on_tool_error(self, error: BaseException, *, run_id: UUID, **kwargs: Any) -> None:
+        self.running[run_id].has_failed = True
+        self.on_tool_end(None, run_id=run_id)
+
+
+_calls: ContextVar[Calls | None] = ContextVar("osprotocol_langchain_calls", default=None)
+register_configure_hook(_calls, inheritable=False)
+
+
+async def with_all_tools(node: Awaitable[Any], task: str | None = None) -> Any:
+    """Await a node. A tool's interrupt waits for the others, or those of a `task`: `gather` leaves them behind."""
+    try:
+        return await node
+    except GraphInterrupt:
+        running = [] if (calls := _calls.get()) is None else list(calls.running.values())
+        if ends := [asyncio.wrap_future(one.ended) for one in running if task in (None, one.task)]:
+            await asyncio.wait(ends, timeout=_JOIN_S)
+        raise
