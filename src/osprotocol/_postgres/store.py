@@ -180,11 +180,8 @@ class Store(Follower):
         group.external_changes = self.change_queue.take()
         failure = self._try(group)
         cause = None if failure is None else failure.__cause__
-        is_rejected = isinstance(cause, psycopg.Error) and not isinstance(cause, psycopg.OperationalError)
-        if is_rejected and len(operations) > 1:
-            middle = len(operations) // 2
-            for part in (operations[:middle], operations[middle:]):
-                group.add(self.commit(part))
+        if isinstance(cause, psycopg.Error) and not isinstance(cause, psycopg.OperationalError):
+            group.split(self)
         return group
 
     def commit_alone(self, operation: Operation) -> None:
@@ -259,7 +256,8 @@ class Store(Follower):
             if connection is not None:
                 with contextlib.suppress(psycopg.Error):
                     connection.end("ROLLBACK")
-            return self._fail(group, transaction, error)
+            self.owned.clear()
+            return group.fail(transaction, failure_of(error, self.address.shown), error)
         finally:
             if connection is not None:
                 self._writers.give_back(connection)
@@ -300,25 +298,9 @@ class Store(Follower):
         if assumed and dict(connection.rows("latest_events", (list(assumed),))) != assumed:
             raise OutdatedError()
 
-    def _fail(self, group: CommitBatch, transaction: PostgresTransaction | None, error: Exception) -> OSProtocolError:
-        failure = failure_of(error, self.address.shown)
-        failure.__cause__ = error if failure is not error else failure.__cause__
-        self.owned.clear()
-        # The claims may have been committed, so the claimer releases these runs.
-        group.doubtful = [] if transaction is None else [state for state, _ in transaction.claimed]
-        for operation in group.operations:
-            operation.error = failure
-        return failure
-
     def _succeed(self, group: CommitBatch, transaction: PostgresTransaction) -> None:
-        self.commits += 1
-        group.changes = transaction.committed()
-        group.claimed = transaction.claimed_runs()
+        group.complete(transaction, self)
         for key, (state, events) in group.changes.items():
-            if state.owner is not None and state.owner == self.owner:
-                self.owned[key] = state
-            else:
-                self.owned.pop(key, None)
             if events:
                 self._newest_written = key, events[-1].number, events[-1].at
             if events or key in group.external_changes:

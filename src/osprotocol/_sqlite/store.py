@@ -223,11 +223,8 @@ class Store:
         several commits, so that the damage keeps nobody else from going on.
         """
         group = CommitBatch(operations)
-        failure = self._try(group)
-        if isinstance(failure, CorruptDatabaseError) and len(operations) > 1:
-            middle = len(operations) // 2
-            for part in (operations[:middle], operations[middle:]):
-                group.add(self.commit(part))
+        if isinstance(self._try(group), CorruptDatabaseError):
+            group.split(self)
         return group
 
     def _try(self, group: CommitBatch) -> OSProtocolError | None:
@@ -249,22 +246,14 @@ class Store:
             connection.execute("COMMIT")
         except Exception as error:  # noqa: BLE001 - whatever fails fails this group, never the thread that commits
             failure = failure_of(error, self.path)
-            failure.__cause__ = error if failure is not error else failure.__cause__
             if not self._read_back(transaction):
                 self.owned.clear()
                 self.ids.journal = min(self.ids.journal, last_seen)
-                # Where reading back failed too, the claims may stand: whoever claimed gives the runs back.
-                group.doubtful = [] if transaction is None else [state for state, _ in transaction.claimed]
-                for operation in operations:
-                    operation.error = failure
-                return failure
+                return group.fail(transaction, failure, error)
         finally:
             self._end_turn()
         assert transaction is not None
-        self.commits += 1
-        group.changes = transaction.committed()
-        group.claimed = transaction.claimed_runs()
-        self._remember(transaction)
+        group.complete(transaction, self)
         return None
 
     async def join_within(self, connection: object, start: Start, quota: object) -> None:
@@ -351,13 +340,6 @@ class Store:
             return transaction.is_in(self._writer)
         except (apsw.Error, OSProtocolError):
             return False
-
-    def _remember(self, transaction: Transaction) -> None:
-        for state in transaction.states():
-            if state.owner is not None and state.owner == self.owner:
-                self.owned[state.key] = state
-            else:
-                self.owned.pop(state.key, None)
 
     def _notice(self, connection: apsw.Connection) -> dict[int, Change]:
         """What other processes committed since we looked last; states that they changed are loaded again."""

@@ -13,6 +13,7 @@ from osprotocol._lifecycle.state import Event, RunState
 from osprotocol._store.queries import Dialect
 from osprotocol._store.reader import Reader as Reader
 from osprotocol._store.transaction import Change, Operation, Transaction
+from osprotocol.errors import OSProtocolError
 
 
 class CommitBatch:
@@ -26,6 +27,30 @@ class CommitBatch:
         self.claimed: list[tuple[RunState, list[Event]]] = []
         self.doubtful: list[RunState] = []
         self.external_changes: dict[int, Change] = {}
+
+    def complete(self, transaction: Transaction, store: Store) -> None:
+        """Take the changes of the committed transaction, and update the states that the store's worker owns."""
+        store.commits += 1
+        self.changes, self.claimed = transaction.committed(), transaction.claimed_runs()
+        for key, (state, _) in self.changes.items():
+            if state.owner is not None and state.owner == store.owner:
+                store.owned[key] = state
+            else:
+                store.owned.pop(key, None)
+
+    def fail(self, transaction: Transaction | None, failure: OSProtocolError, cause: Exception) -> OSProtocolError:
+        """Give every operation the failure, and return it. Claims may have committed, so the claimer releases them."""
+        failure.__cause__ = cause if failure is not cause else failure.__cause__
+        self.doubtful = [] if transaction is None else [state for state, _ in transaction.claimed]
+        for operation in self.operations:
+            operation.error = failure
+        return failure
+
+    def split(self, store: Store) -> None:
+        """Commit each half of a failed batch on its own, unless it has only one operation."""
+        if middle := len(self.operations) // 2:
+            self.add(store.commit(self.operations[:middle]))
+            self.add(store.commit(self.operations[middle:]))
 
     def add(self, later: CommitBatch) -> None:
         """Merge the batch that was committed right after this one, so that both are reported together."""
