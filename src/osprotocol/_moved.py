@@ -87,6 +87,7 @@ MODULES: Final = {
     "server.identity": "server.auth.authenticator",
     "server.old_clients": "server.http.old_clients",
     "server.openapi": "server.http.openapi",
+    "server.outbound.retry_after": "_retry_after",
     "server.parameters": "server.query_parameters",
     "server.passwords": "server.auth.passwords",
     "server.problems": "server.http.problems",

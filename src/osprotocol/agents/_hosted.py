@@ -14,6 +14,7 @@ from typing import Any, NamedTuple, TypedDict
 from osprotocol import _limits
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.schema import problems_of
+from osprotocol._retry_after import delay_us_of
 from osprotocol._runtime.call_sites import called
 from osprotocol._runtime.core.awaitables import hosting
 from osprotocol._runtime.core.hosting import Hosted
@@ -27,7 +28,6 @@ from osprotocol._runtime.operations.surroundings import BLURRED, TOPIC
 from osprotocol._values.identity.content import Content
 from osprotocol._values.inspection.kinds import attributes_of, kind_of
 from osprotocol._values.json import decode, encode
-from osprotocol.agents._retry_after import retry_after_us
 from osprotocol.agents.consent import Decision, ask
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
 from osprotocol.codec import StepCodec
@@ -319,7 +319,7 @@ async def as_step(
         try:
             return await (body() if sharing is None else sharing.watched(body))
         except Exception as error:
-            if attempt is not None and (delay := retry_after_us(error, attempt.worker.clock.now())):
+            if attempt is not None and (delay := delay_us_of(error, attempt.worker.clock.now())):
                 vars(error)[NOT_BEFORE] = delay
             raise
 

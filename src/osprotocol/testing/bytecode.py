@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import dis
-import inspect
 import itertools
 from collections.abc import Iterator
 from functools import lru_cache
 from types import CodeType
 from typing import Any, NamedTuple
+
+from osprotocol._values.inspection.annotations import code_of
 
 _CHANGING = frozenset(("append", "appendleft", "extend", "insert", "add", "update", "clear", "discard", "remove"))
 _LOADS = frozenset(("LOAD_GLOBAL", "LOAD_DEREF"))
@@ -62,14 +63,12 @@ def _start_of(instruction: dis.Instruction) -> tuple[int | None, int | None]:
     return (None, None) if at is None else (at.lineno, at.col_offset)
 
 
-def code_of(function: Any) -> CodeType | None:
+def bytecode_of(function: Any) -> CodeType | None:
     """The code of a function, method or callable object, below its decorators."""
-    function = getattr(function, "__func__", function)
-    found = inspect.unwrap(function if hasattr(function, "__code__") else type(function).__call__)
-    return getattr(found, "__code__", None)
+    return getattr(code_of(function), "__code__", None)
 
 
 def names_in(method: Any) -> frozenset[str]:
     """The names that a method or property mentions."""
-    code = code_of(getattr(method, "fget", method))
+    code = bytecode_of(getattr(method, "fget", method))
     return frozenset() if code is None else uses_of(code)[1]

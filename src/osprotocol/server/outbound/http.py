@@ -16,9 +16,9 @@ import httpcore2
 import httpx2
 
 from osprotocol._clock import SystemClock
+from osprotocol._retry_after import retry_after_us
 from osprotocol._services.background import SendResult
 from osprotocol.server.outbound.proxy import OutgoingProxy, proxy_for
-from osprotocol.server.outbound.retry_after import retry_after_us
 
 _RESPONSE_TIMEOUT_S: Final = 15.0
 _CONNECT_TIMEOUT_S: Final = 5.0

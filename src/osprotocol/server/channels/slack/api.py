@@ -10,11 +10,11 @@ from typing import Any, Final
 
 from osprotocol._clock import US_PER_S
 from osprotocol._extras import require_extra
+from osprotocol._retry_after import retry_after_us
 from osprotocol.server.channels.messages import NotificationMessage
 from osprotocol.server.channels.slack.messages import NO_PREVIEWS, message_of
 from osprotocol.server.channels.threads import in_thread
 from osprotocol.server.outbound.proxy import OutgoingProxy, proxy_for
-from osprotocol.server.outbound.retry_after import retry_after_us
 from osprotocol.server.settings import SlackSettings
 
 _TIMEOUT_S: Final = 15
