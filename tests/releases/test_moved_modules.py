@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from osprotocol import _moved
+from osprotocol._compat import moved
 
 LINES = Path(__file__).with_name("moved_names.txt").read_text(encoding="utf-8").splitlines()
 NAMES_BY_MODULE = {module: names for module, *names in map(str.split, LINES)}
@@ -15,7 +15,7 @@ NAMES_BY_MODULE = {module: names for module, *names in map(str.split, LINES)}
 
 @pytest.fixture(autouse=True)
 def _not_imported_yet():
-    for old in _moved.MODULES:
+    for old in moved.MODULES:
         sys.modules.pop(f"osprotocol.{old}", None)
         package, _, name = f"osprotocol.{old}".rpartition(".")
         vars(importlib.import_module(package)).pop(name, None)
@@ -56,5 +56,5 @@ def test_a_path_that_never_existed_is_the_usual_error():
 
 
 def test_the_table_is_not_loaded_without_need():
-    code = "import sys, osprotocol.cli.app, osprotocol.server.app; print('osprotocol._moved' in sys.modules)"
+    code = "import sys, osprotocol.cli.app, osprotocol.server.app; print('osprotocol._compat.moved' in sys.modules)"
     assert subprocess.check_output([sys.executable, "-c", code], text=True) == "False\n"

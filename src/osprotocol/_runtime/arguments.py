@@ -19,7 +19,7 @@ from zlib import crc32
 from pydantic_core import to_json
 
 from osprotocol import _limits
-from osprotocol._runtime import old_digests
+from osprotocol._runtime.compat import old_digests
 from osprotocol._values.identity.bulk_content import Pandas2Content, WholeContent
 from osprotocol._values.identity.content import as_json, plain
 from osprotocol._values.inspection.annotations import parameters_of

@@ -13,6 +13,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.positions import after
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.arguments import MARK, WHOLE, Arguments, arguments_digest
+from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
@@ -23,7 +24,6 @@ from osprotocol._runtime.core.lookups import find
 from osprotocol._runtime.core.mismatch import OperationCall, check_recorded, load
 from osprotocol._runtime.core.spans import cause_here
 from osprotocol._runtime.marks import LOST
-from osprotocol._runtime.operations import first_release
 from osprotocol._runtime.operations.doubts import ask_before_start
 from osprotocol._runtime.operations.large import fetch, fetched
 from osprotocol._runtime.operations.losses import report_losses

@@ -31,6 +31,7 @@ from osprotocol._lifecycle.schema import Strictness, problems_in
 from osprotocol._lifecycle.snapshot import request_of
 from osprotocol._lifecycle.state import Event, RequestState, RunState
 from osprotocol._runtime.arguments import Arguments, arguments_digest, shown
+from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.accounting import account_for_unread
 from osprotocol._runtime.core.agenda import Moment
 from osprotocol._runtime.core.attempt import Attempt
@@ -38,7 +39,6 @@ from osprotocol._runtime.core.branches import Branch
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.core.lookups import find, look_up
 from osprotocol._runtime.core.mismatch import OperationCall, check_recorded, load
-from osprotocol._runtime.operations import first_release
 from osprotocol._runtime.operations.chapters import reuse_request, take_carried
 from osprotocol._runtime.operations.large import fetch, fetched
 from osprotocol._runtime.operations.reuse import take_reusable
@@ -424,7 +424,7 @@ async def ask_approval(
     call = _ApprovalCall(attempt, branch.next_position(), message, config, payload, shown, editable)
     outcome = await _ask(branch, call)
     if call.is_from_first_release and editable is None:
-        from osprotocol._runtime.operations import first_release_approval
+        from osprotocol._runtime.compat import first_release_approval
 
         return first_release_approval.approval_of(outcome)
     approval = Approval.model_validate_json(outcome)

@@ -7,8 +7,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from osprotocol._runtime.arguments import MARK, Arguments, arguments_digest, unpacked
+from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.mismatch import Difference
-from osprotocol._runtime.operations import first_release
 from osprotocol._runtime.operations.children import child_digest, has_input, old_child_digest
 from osprotocol._runtime.operations.identity import Likeness, identify
 from osprotocol._runtime.signals import Unwind

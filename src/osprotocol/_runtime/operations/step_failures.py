@@ -6,10 +6,11 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core.branches import Withdrawn
 from osprotocol._runtime.core.mismatch import load
 from osprotocol._runtime.failures import error_info
-from osprotocol._runtime.operations import declared, first_release
+from osprotocol._runtime.operations import declared
 from osprotocol._runtime.operations.sharing_codec import SHARED, SharingCodec
 from osprotocol._runtime.operations.step_call import StepCall
 from osprotocol._runtime.redacted_errors import FailedStep, failed_steps

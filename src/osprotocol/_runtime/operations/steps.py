@@ -16,6 +16,7 @@ from osprotocol._lifecycle.policy import step_backoff_us
 from osprotocol._lifecycle.spending import is_limited
 from osprotocol._lifecycle.state import Event
 from osprotocol._runtime.arguments import MARK, titled, unpacked
+from osprotocol._runtime.compat import first_release
 from osprotocol._runtime.core import stragglers
 from osprotocol._runtime.core.attempt import Attempt
 from osprotocol._runtime.core.branches import Branch, Withdrawn
@@ -26,7 +27,6 @@ from osprotocol._runtime.core.slots import Slots
 from osprotocol._runtime.core.spans import traced_try
 from osprotocol._runtime.django_connections import DJANGO, close, released, released_async
 from osprotocol._runtime.failures import error_info, summary_of, traceback_of
-from osprotocol._runtime.operations import first_release
 from osprotocol._runtime.operations.budgets import pass_budget
 from osprotocol._runtime.operations.doubts import find_doubt, take_accepted, warn_of_new_id
 from osprotocol._runtime.operations.identity import Likeness, had_iterators, own_variables

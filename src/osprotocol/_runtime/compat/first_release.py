@@ -10,7 +10,7 @@ from typing import Any, assert_never
 
 from osprotocol._compat import RETRY_DEFAULTS
 from osprotocol._lifecycle.policy import backoff_us
-from osprotocol._runtime.old_digests import arguments_digest
+from osprotocol._runtime.compat.old_digests import arguments_digest
 from osprotocol.errors import ApprovalRejectedError, ChildFailedError, InputExpiredError, StepFailedError
 from osprotocol.protocol.retry import Retry
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from pydantic import Field
 
-from osprotocol._runtime.operations.first_release import restore_text
+from osprotocol._runtime.compat.first_release import restore_text
 from osprotocol.errors import ApprovalRejectedError
 from osprotocol.protocol import request
 
@@ -42,6 +42,9 @@ class Approval(request.Approval[Any]):
         return isinstance(other, request.Approval) and vars(self) == vars(other)
 
     __hash__ = request.Approval.__hash__
+
+
+Approval.__module__ = Response.__module__ = "osprotocol._runtime.operations.first_release_approval"  # as stored
 
 
 def approval_of(outcome: str) -> request.Approval[Any]:

@@ -33,7 +33,7 @@ Today = Callable[..., Any]
 MISSING: Any = object()
 RETRY_DEFAULTS: Mapping[str, Any] = {"backoff": "none", "max_delay_ms": None, "jitter": 0.0}
 """The defaults of `Retry` in 376b92e, where today's differ."""
-_PACKAGE = os.path.dirname(__file__) + os.sep
+_PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
 _IMPORTING = "<frozen importlib._bootstrap"
 
 
@@ -469,15 +469,15 @@ def forward_old_names(module: str) -> None:
 
 
 def forward_moved_names(module: str) -> None:
-    """Let a module of `server` or `cli` resolve the names that `_moved.NAMES` has for it, on first use."""
+    """Let a module of `server` or `cli` resolve the names that `moved.NAMES` has for it, on first use."""
     namespace = vars(sys.modules[module])
 
     def resolve(name: str) -> Any:
         short = module.removeprefix("osprotocol.")
         if name == "__all__":
-            old_names = _find("_moved.NAMES").get(short, {})
+            old_names = _find("_compat.moved.NAMES").get(short, {})
             return [*(one for one in namespace if not one.startswith("_")), *map(_Starred, old_names)]
-        today = None if name.startswith("_") else _find("_moved.NAMES").get(short, {}).get(name)
+        today = None if name.startswith("_") else _find("_compat.moved.NAMES").get(short, {}).get(name)
         if today is None:
             raise AttributeError(f"module {module!r} has no attribute {name!r}")
         path = today if "." in today else f"{short}.{today}"
@@ -494,7 +494,7 @@ class _MovedModules:
     def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
         if not name.startswith(("osprotocol.server.", "osprotocol.cli.", "osprotocol._engine.")):
             return None
-        today = _find("_moved.MODULES").get(name.removeprefix("osprotocol."))
+        today = _find("_compat.moved.MODULES").get(name.removeprefix("osprotocol."))
         return None if today is None else ModuleSpec(name, cast(Any, self), loader_state=f"osprotocol.{today}")
 
     def create_module(self, spec: ModuleSpec) -> None:

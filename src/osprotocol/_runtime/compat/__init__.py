@@ -1,0 +1,1 @@
+"""What only the runs of earlier releases need: their digests, error texts and approvals."""
