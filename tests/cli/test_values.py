@@ -7,8 +7,9 @@ from typing import Any
 
 import pytest
 
+from osprotocol._values.schemas.reader import plain_schema
 from osprotocol.cli.exits import CommandError
-from osprotocol.cli.values import duration, input_of, labels, moment, resolve, retry, value_for
+from osprotocol.cli.values import duration, input_of, labels, moment, retry, value_for
 from osprotocol.errors import InvalidValueError
 
 TEXT = {"type": "string"}
@@ -150,5 +151,5 @@ def test_numbers_that_json_does_not_have_are_text() -> None:
 def test_references_and_optional_types_are_followed() -> None:
     """What is shown to a person is the schema that counts; a circle ends."""
     root = {"$defs": {"A": {"$ref": "#/$defs/B"}, "B": {"type": "integer"}, "C": {"$ref": "#/$defs/C"}}}
-    assert resolve({"anyOf": [{"$ref": "#/$defs/A"}, {"type": "null"}]}, root) == {"type": "integer"}
-    assert resolve({"$ref": "#/$defs/C"}, root) == {}
+    assert plain_schema({"anyOf": [{"$ref": "#/$defs/A"}, {"type": "null"}]}, root) == {"type": "integer"}
+    assert plain_schema({"$ref": "#/$defs/C"}, root) == {}

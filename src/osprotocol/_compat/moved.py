@@ -114,6 +114,7 @@ NAMES: Final[dict[str, dict[str, str]]] = {
     "cli.interactive.forms": {"NobodyAnswersError": "InputEndedError", "standing_text": "votes_and_expiry_text"},
     "cli.log_output": {"Beside": "BackgroundLogHandler"},
     "cli.registry": {"Chosen": "RunFilter"},
+    "cli.values": {"resolve": "_values.schemas.reader.plain_schema"},
     "server.agents.gateway": {"Desk": "Gateway", "ServedDesk": "ServerGateway"},
     "server.agents.mcp": {"DeskOf": "GatewayOf"},
     "server.agents.mcp_mount": {"McpSite": "McpMount"},

@@ -16,7 +16,7 @@ from osprotocol._values.identity.content import canonical
 from osprotocol._values.inspection.kinds import kind_of
 from osprotocol._values.json import digest, encode
 from osprotocol._values.schemas.durations import with_iso_durations
-from osprotocol._values.schemas.reader import branches, resolve
+from osprotocol._values.schemas.reader import branches, child_branches, properties_of
 from osprotocol._values.serialization.binary import with_any_bytes
 from osprotocol._values.serialization.codec import EXACT, Codec, Report
 from osprotocol._values.serialization.ignored_fields import ignored_fields
@@ -300,7 +300,7 @@ def named(value: Any, schema: Mapping[str, Any] | None) -> Any:
     if schema is None or only is None:
         return value
     if isinstance(value, dict):
-        fields = fields_of(schema["properties"][only], schema)
+        fields = properties_of(schema["properties"][only], schema)
         if only in value or only in fields or not fields.keys() & value.keys():
             return value
     return {only: value}
@@ -326,30 +326,15 @@ def bare_fields(schema: Mapping[str, Any] | None) -> dict[str, Any]:
 
 def other_bare_fields(schema: Mapping[str, Any] | None) -> Mapping[str, Any] | None:
     """Return the JSON Schema of undeclared fields, if the only parameter's type keeps them, as a dict does."""
-    for one in _bare_variants(schema):
-        is_any = one.keys() <= {"title", "description", "default"}
-        is_mapping = one.get("type") == "object" and "properties" not in one
-        others = one.get("additionalProperties", is_any or is_mapping)
-        if others is not False:
-            return others if isinstance(others, Mapping) else {}
-    return None
+    return next(iter(child_branches(_bare_variants(schema), None, schema or {})), None)
 
 
 def _bare_variants(schema: Mapping[str, Any] | None) -> list[Mapping[str, Any]]:
     kinds = list((schema or {}).get("properties", {}).values())
-    return branches(kinds[0], schema or {}) if len(kinds) == 1 else []
+    return branches(kinds, schema or {}) if len(kinds) == 1 else []
 
 
 def only_name(schema: Mapping[str, Any] | None) -> str | None:
     """Return the name of the one argument that is enough: the only required one, or the first if none is required."""
     names = (schema or {}).get("required") or tuple((schema or {}).get("properties", ()))[:1]
     return str(names[0]) if len(names) == 1 else None
-
-
-def fields_of(kind: Any, schema: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the fields of a model, given its part of the JSON Schema; empty for any other type."""
-    variants = [one for one in kind.get("anyOf", ()) if one != {"type": "null"}]
-    kind = variants[0] if len(variants) == 1 else kind
-    kind = resolve(kind.get("$ref"), schema) or kind
-    fields: Mapping[str, Any] = kind.get("properties", {})
-    return fields

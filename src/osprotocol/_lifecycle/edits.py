@@ -20,8 +20,8 @@ from osprotocol._values.inspection.traversal import classes_in
 from osprotocol._values.json import decode, encode
 from osprotocol._values.json import digest as digest_of
 from osprotocol._values.problems import find_problem
+from osprotocol._values.schemas.reader import COMPUTED
 from osprotocol._values.serialization.declared_types import codec_of
-from osprotocol._values.serialization.json_schema import COMPUTED
 from osprotocol._values.serialization.substitution import replace_parts
 from osprotocol.documents import FILE, Link, contents_in
 from osprotocol.errors import InvalidAnswerError, InvalidOptionError, InvalidValueError, LimitExceededError

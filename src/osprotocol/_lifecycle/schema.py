@@ -23,8 +23,7 @@ from osprotocol._lifecycle.schema_patterns import (
     keyword_for,
 )
 from osprotocol._values.problems import Problems, path_of
-from osprotocol._values.schemas.reader import OTHER_NAMES, resolve
-from osprotocol._values.serialization.json_schema import CONVERTED, DECIMAL
+from osprotocol._values.schemas.reader import CONVERTED, DECIMAL, OTHER_NAMES, resolve
 
 if TYPE_CHECKING:
     from jsonschema_rs import Validator

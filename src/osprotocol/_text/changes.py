@@ -16,8 +16,7 @@ from osprotocol._values.edits.unchanged_parts import paired_items
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.json import encode
 from osprotocol._values.redaction import MASK, redact, redact_text
-from osprotocol._values.schemas.reader import OTHER_NAMES, schemas_at
-from osprotocol._values.serialization.json_schema import DECIMAL
+from osprotocol._values.schemas.reader import DECIMAL, OTHER_NAMES, schemas_at
 from osprotocol.protocol.request import Request
 
 _ABSENT: Final = object()

@@ -17,7 +17,7 @@ from pydantic.json_schema import GenerateJsonSchema
 from osprotocol import _limits
 from osprotocol._values.json import encode
 from osprotocol._values.redaction import MASK, is_declared_secret, is_secret_field, redact_text
-from osprotocol._values.schemas.reader import branches
+from osprotocol._values.schemas.reader import child_branches, schemas_at, types_of
 from osprotocol.errors import InvalidOptionError
 
 _FIELD = re.compile(r"[^\W\d]\w*(?:\.\w+|\[[^\[\]]+\])*")
@@ -26,8 +26,6 @@ _INDEX = re.compile(r"[0-9]{1,9}")
 _MISSING = object()
 _SCANNED_CHARACTERS = 8_192
 """How many characters of a value are scanned for tokens before the title is truncated."""
-_CONSTRAINING_KEYWORDS = ("type", "properties", "enum", "const", "anyOf", "oneOf", "allOf")
-"""A schema without any of these allows everything."""
 
 
 class _Field(NamedTuple):
@@ -112,12 +110,13 @@ def _resolve_field(option: str, text: str, parameters: Sequence[Parameter], type
         raise InvalidOptionError(option, f"{{{text}}} names no argument; {has}")
     schemas = _schemas_of(types.get(first, Any))
     for root in schemas:
-        found: list[Mapping[str, Any]] = [root]
-        is_secret = is_declared_secret(root, root)
+        found = schemas_at(root)
+        is_secret = is_declared_secret(found)
         for part in rest:
-            found = [inner for one in found for inner in _child_schemas(one, part, root)]
-            is_secret = is_secret or any(is_declared_secret(one, root) for one in found)
-        kinds = {one.get("type", "null") for schema in found for one in branches(schema, root)} - {"null"}
+            items = child_branches(found, int(part), root) if _INDEX.fullmatch(part) else []
+            found = items + child_branches(found, part, root)
+            is_secret = is_secret or is_declared_secret(found)
+        kinds = {kind for one in found for kind in types_of(one)} - {"null"}
         if kinds and kinds <= {"object", "array"}:
             raise InvalidOptionError(option, f"{{{text}}} is an object or a list; name a part of it")
         if found:
@@ -144,24 +143,6 @@ def _schemas_of(kind: Any) -> list[dict[str, Any]]:
         ]
     except (PydanticUserError, NameError):
         return []
-
-
-def _child_schemas(schema: Mapping[str, Any], part: str, root: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """Return the schema of a field or an item in each branch of a schema that allows it."""
-    found: list[Any] = []
-    for one in branches(schema, root):
-        if one.get("type") == "array":
-            first = one.get("prefixItems", ())
-            if _INDEX.fullmatch(part):
-                found.append(first[int(part)] if int(part) < len(first) else one.get("items"))
-        elif one.get("type") == "object":
-            named = one.get("properties", {})
-            others = one.get("additionalProperties", "properties" not in one)
-            if part in named or others is not False:
-                found.append(named.get(part, others))
-        elif not any(word in one for word in _CONSTRAINING_KEYWORDS):
-            found.append(one)
-    return [one if isinstance(one, Mapping) else {} for one in found]
 
 
 def _value_text(field: _Field, arguments: Mapping[str, Any]) -> str:

@@ -18,7 +18,7 @@ from typing import Any
 
 from pydantic_core import from_json, to_json
 
-from osprotocol._values.schemas.reader import branches, child_schema, resolved
+from osprotocol._values.schemas.reader import Schema, child_branches, schemas_at
 
 MASK = "[redacted]"
 
@@ -88,7 +88,7 @@ def redact(value: Any, *, fully: bool, schema: Mapping[str, Any] | None = None) 
         fully: also redact what a name or the schema marks as secret.
         schema: the value's JSON Schema, for its ``format: password`` and ``writeOnly``.
     """
-    return _redact(value, fully, schema if fully else None, schema or {}, 0)
+    return _redact(value, fully, schemas_at(schema) if fully and schema else [], schema or {}, 0)
 
 
 def redact_json(data: bytes, *, fully: bool, schema: Mapping[str, Any] | None = None) -> bytes:
@@ -108,13 +108,9 @@ def secrecy_of_name(name: str) -> str | None:
     return "text" if "token" in words else None
 
 
-def _redact(value: Any, fully: bool, schema: Any, root: Mapping[str, Any], depth: int) -> Any:
-    if depth > _MAX_DEPTH:
+def _redact(value: Any, fully: bool, branches: list[Schema], root: Schema, depth: int) -> Any:
+    if depth > _MAX_DEPTH or (branches and value is not None and is_declared_secret(branches)):
         return MASK
-    if schema is not None:
-        schema = resolved(schema, root)
-        if value is not None and is_declared_secret(schema, root):
-            return MASK
     if isinstance(value, str):
         return redact_text(value, fully=fully)
     if isinstance(value, Mapping):
@@ -122,7 +118,7 @@ def _redact(value: Any, fully: bool, schema: Any, root: Mapping[str, Any], depth
             # A key can be a token too, as in a mapping by token.
             redact_text(str(name)): MASK
             if fully and is_secret_field(name, child)
-            else _redact(child, fully, child_schema(schema, name, root), root, depth + 1)
+            else _redact(child, fully, branches and child_branches(branches, name, root), root, depth + 1)
             for name, child in value.items()
         }
         same = len(redacted) == len(value) and all(
@@ -131,7 +127,7 @@ def _redact(value: Any, fully: bool, schema: Any, root: Mapping[str, Any], depth
         return value if same else redacted
     if isinstance(value, list | tuple):
         items = [
-            _redact(child, fully, child_schema(schema, index, root), root, depth + 1)
+            _redact(child, fully, branches and child_branches(branches, index, root), root, depth + 1)
             for index, child in enumerate(value)
         ]
         return value if all(new is old for new, old in zip(items, value, strict=True)) else items
@@ -146,9 +142,9 @@ def is_secret_field(name: object, child: Any) -> bool:
     return kind == "all" or not isinstance(child, int | float)
 
 
-def is_declared_secret(schema: Mapping[str, Any], root: Mapping[str, Any]) -> bool:
-    """Return whether a schema marks a value as secret."""
-    return any(one.get("format") == "password" or one.get("writeOnly") is True for one in branches(schema, root))
+def is_declared_secret(branches: list[Schema]) -> bool:
+    """Return whether a branch of a value's schema marks it as secret."""
+    return any(one.get("format") == "password" or one.get("writeOnly") is True for one in branches)
 
 
 _PARTIAL_TOKEN = re.compile(

@@ -13,13 +13,12 @@ from typing import Any, cast
 
 from osprotocol import _limits
 from osprotocol._clock import SystemClock, to_datetime
-from osprotocol._definition.parameters import bare_fields, fields_of, named, only_name, other_bare_fields
+from osprotocol._definition.parameters import bare_fields, named, only_name, other_bare_fields
 from osprotocol._durations import read_duration
 from osprotocol._text.dates import compact_date, iso_duration, read_date, read_moment, read_time
 from osprotocol._text.numbers import AmbiguousError, Mark, decimal_mark, read_number
 from osprotocol._values.parsing import parse
-from osprotocol._values.schemas import reader
-from osprotocol._values.serialization.json_schema import DECIMAL
+from osprotocol._values.schemas.reader import DECIMAL, is_text, plain_schema, properties_of, unwrap
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.output import say
 from osprotocol.cli.sources import is_json_file, text_of
@@ -132,30 +131,6 @@ def labels(pairs: Sequence[str]) -> dict[str, str]:
     return {name: value for name, _, value in parted}
 
 
-def resolve(schema: Any, root: Any = None) -> dict[str, Any]:
-    """The part of a JSON Schema that says what kind of value is wanted: references followed, null left out."""
-    root = schema if root is None else root
-    for _ in range(_limits.JSON_DEPTH):
-        if not isinstance(schema, Mapping):
-            return {}
-        reference = schema.get("$ref")
-        variants = schema.get("allOf") or [one for one in schema.get("anyOf", ()) if one != {"type": "null"}]
-        if isinstance(reference, str) and reference.startswith("#"):
-            schema = reader.resolve(reference, root)
-        elif len(variants) == 1:
-            schema = {
-                **{key: schema[key] for key in ("title", "description", "default") if key in schema},
-                **variants[0],
-            }
-        else:
-            return dict(schema)
-    return {}
-
-
-def _only_text(schema: Any, root: Any) -> bool:
-    return resolve(schema, root).get("type") == "string"
-
-
 def readers_mark() -> Mark:
     """The decimal mark of the terminal's locale; None if that does not tell."""
     return decimal_mark(os.environ.get("LC_ALL") or os.environ.get("LC_NUMERIC") or os.environ.get("LANG", ""))
@@ -167,7 +142,7 @@ def typed_value(text: str, schema: Any, what: str, root: Any = None) -> Any:
     Raises:
         AmbiguousError: a number or date has two meanings in the terminal's locale.
     """
-    value = _in_local_notation(text, resolve(schema, root), readers_mark())
+    value = _in_local_notation(text, plain_schema(schema, root), readers_mark())
     return value_for(text, schema, what, root) if value is None else value
 
 
@@ -209,9 +184,9 @@ def value_for(text: str, schema: Any, what: str, root: Any = None) -> Any:
     Raises:
         InvalidValueError: it begins like a JSON object or list, and is none; or it has two meanings.
     """
-    if text == "null" and isinstance(schema, Mapping) and {"type": "null"} in schema.get("anyOf", ()):
+    plain, is_nullable, _ = unwrap(schema, schema if root is None else root)
+    if text == "null" and is_nullable:
         return None
-    plain = resolve(schema, root)
     is_json = bool(_JSON_NUMBER.fullmatch(text.strip()))
     if not _ISO.match(text) and not (is_json and "anyOf" not in plain and plain.get("type") != "string"):
         try:
@@ -219,12 +194,10 @@ def value_for(text: str, schema: Any, what: str, root: Any = None) -> Any:
                 return value
         except AmbiguousError as error:
             raise InvalidValueError(what, (("$", str(error)),)) from None
-    if _only_text(schema, root):
+    if is_text(schema, root):
         if len(text) > 1 and text[0] == text[-1] == '"':
-            try:
+            with suppress(InvalidValueError):
                 return parse(text, what)
-            except InvalidValueError:
-                return text
         return text
     try:
         return parse(text, what)
@@ -268,7 +241,7 @@ def _bare_pairs(pairs: Sequence[str], schema: dict[str, Any], what: str) -> dict
         return None
     if only in texts:
         is_whole = texts[only].lstrip().startswith(("{", "@")) or texts[only] == "null"
-        if len(texts) == 1 and (is_whole or only not in fields_of(schema["properties"][only], schema)):
+        if len(texts) == 1 and (is_whole or only not in properties_of(schema["properties"][only], schema)):
             return None
         if declared and only not in declared:
             return None
@@ -277,7 +250,7 @@ def _bare_pairs(pairs: Sequence[str], schema: dict[str, Any], what: str) -> dict
 
 def _free_fields(schema: dict[str, Any], only: str | None) -> dict[str, Any]:
     """The fields of the argument that is enough, if they can be told from arguments."""
-    fields = {} if only is None else fields_of(schema["properties"][only], schema)
+    fields = {} if only is None else properties_of(schema["properties"][only], schema)
     return {} if only in fields else {name: kind for name, kind in fields.items() if name not in schema["properties"]}
 
 
@@ -286,20 +259,20 @@ def wanted(schema: dict[str, Any]) -> str:
     names, needed, only = [*schema["properties"]], [*schema.get("required", ())], only_name(schema)
     if fields := _free_fields(schema, only):
         names = [*fields, *(name for name in names if name != only)]
-        needed += resolve(schema["properties"][only], schema).get("required", ())
+        needed += plain_schema(schema["properties"][only], schema).get("required", ())
     return " ".join(f"{name}=..." if name in needed else f"[{name}=...]" for name in names)
 
 
 def _value_of(word: str, only: str | None, schema: dict[str, Any], what: str) -> dict[str, Any]:
     """The arguments that one word gives."""
     kind = {} if only is None else schema["properties"][only]
-    is_text = only is not None and _only_text(kind, schema)
-    if is_json_file(word) and not is_text and not word.startswith("@") and os.path.isfile(word):
+    wants_text = only is not None and is_text(kind, schema)
+    if is_json_file(word) and not wants_text and not word.startswith("@") and os.path.isfile(word):
         word = "@" + word
     text, is_file_of_json = text_of(word), word.startswith("@") and is_json_file(word)
-    if text.lstrip()[:1] == "{" and (not is_text or _names_any(text, schema["properties"])):
+    if text.lstrip()[:1] == "{" and (not wants_text or _names_any(text, schema["properties"])):
         return dict(named(parse(text, what), schema))
-    if is_text and is_file_of_json:
+    if wants_text and is_file_of_json:
         return {str(only): _text_in_json_file(word, text, str(only), what)}
     if only is None:
         raise CommandError(f"{what}: use key=value pairs or a JSON object: {wanted(schema)}", "input")

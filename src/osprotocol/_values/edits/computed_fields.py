@@ -7,8 +7,7 @@ from typing import Any, Final
 
 from osprotocol._values.edits.unchanged_parts import paired_items
 from osprotocol._values.identity.content import canonical
-from osprotocol._values.schemas.reader import schemas_at
-from osprotocol._values.serialization.json_schema import COMPUTED
+from osprotocol._values.schemas.reader import COMPUTED, schemas_at
 
 PENDING: Final = "(computed after approval)"
 

@@ -10,20 +10,14 @@ from pydantic.errors import PydanticInvalidForJsonSchema
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 
 from osprotocol._values.frames import arrays, scalars
-from osprotocol._values.schemas.reader import OTHER_NAMES
+from osprotocol._values.schemas.reader import COMPUTED, CONVERTED, DECIMAL, OTHER_NAMES
 from osprotocol._values.serialization.core_schemas import Node, paths_of
 
-CONVERTED = "x-converted"
-"""Marks a part whose type also accepts input that its schema does not describe, as a ``before`` validator does."""
-COMPUTED = "x-computed"
-"""Lists the fields that an object is written with, but that its type computes and does not read."""
-DECIMAL = "x-decimal"
-"""Marks the schema of a Decimal, which otherwise equals that of ``float | str``; it has the limits on its digits."""
 _NUMPY_TYPES = {"bool": "boolean", "int": "integer", "uint": "integer", "float": "number", "str": "string"}
 
 
 def json_schema(schema: Node, *, with_names: bool) -> dict[str, Any]:
-    """The JSON Schema of a core schema; `with_names` adds `OTHER_NAMES` and the marks above, which no digest covers."""
+    """The JSON Schema of a core schema; `with_names` adds `OTHER_NAMES` and our other marks, which no digest covers."""
     try:
         return _Generator(with_names, is_lenient=False).generate(cast(Any, schema))
     except PydanticInvalidForJsonSchema:

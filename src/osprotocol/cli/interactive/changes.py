@@ -7,11 +7,12 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from osprotocol._text.numbers import AmbiguousError
+from osprotocol._values.schemas.reader import plain_schema, properties_of
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.output import clean, say, short, to_json
 from osprotocol.cli.sources import text_of
-from osprotocol.cli.values import resolve, typed_value, value_for
+from osprotocol.cli.values import typed_value, value_for
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.request import Request
 
@@ -45,7 +46,7 @@ def changed_payload(arguments: Sequence[str], request: Request, seen: str | None
 def _with_field(value: dict[str, Any], path: list[str], text: str, schema: Any, root: Any) -> dict[str, Any]:
     """Return a copy of an object with the field at a path replaced."""
     name, *rest = path
-    fields = resolve(schema, root).get("properties", {})
+    fields = properties_of(schema, root)
     if name not in value and name not in fields:
         raise CommandError(f"--value: unknown field {name!r}; use {', '.join(_paths(value))}")
     field = fields.get(name, {})
@@ -67,7 +68,7 @@ def _paths(value: dict[str, Any]) -> Iterator[str]:
 async def ask_changes(terminal: Terminal, value: Any, schema: Any, root: Any = None, name: str = "value") -> Any:
     """Prompt for each field of a value; an empty line keeps the field. The server validates the result."""
     root = schema if root is None else root
-    plain = resolve(schema, root)
+    plain = plain_schema(schema, root)
     if "const" in plain:
         return value
     fields = plain.get("properties")

@@ -10,10 +10,11 @@ from osprotocol._text.changes import changes_between, changes_of, summary
 from osprotocol._text.numbers import AmbiguousError
 from osprotocol._text.status import approvals_of, expiry_verdict, missing_voters, tally
 from osprotocol._values.attachments import attachments_in, described
+from osprotocol._values.schemas.reader import Schema, plain_schema
 from osprotocol.cli.interactive.changes import ask_changes
 from osprotocol.cli.interactive.terminal import Terminal
 from osprotocol.cli.output import clean, pretty, say, short, when
-from osprotocol.cli.values import resolve, typed_value
+from osprotocol.cli.values import typed_value
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.request import Request
 
@@ -33,7 +34,7 @@ async def ask_value(terminal: Terminal, prompt: str, schema: Any, root: Any = No
         InputEndedError: the input ended.
     """
     root = schema if root is None else root
-    plain = resolve(schema, root)
+    plain = plain_schema(schema, root)
     if plain.get("type") == "object" and plain.get("properties"):
         say(f"{clean(prompt)}")
         return await ask_missing(terminal, {}, plain, root)
@@ -62,18 +63,18 @@ async def ask_value(terminal: Terminal, prompt: str, schema: Any, root: Any = No
     raise InputEndedError
 
 
-async def ask_missing(terminal: Terminal, value: dict[str, Any], schema: dict[str, Any], root: Any) -> dict[str, Any]:
+async def ask_missing(terminal: Terminal, value: dict[str, Any], schema: Schema, root: Any) -> dict[str, Any]:
     """Return the object with its missing required fields, also in nested objects, filled in by prompting for each."""
     filled, fields = dict(value), schema.get("properties", {})
     for name in schema.get("required", ()):
         if name not in filled:
             filled[name] = await ask_value(terminal, name, fields.get(name, {}), root)
         elif isinstance(filled[name], dict):
-            filled[name] = await ask_missing(terminal, filled[name], resolve(fields.get(name, {}), root), root)
+            filled[name] = await ask_missing(terminal, filled[name], plain_schema(fields.get(name, {}), root), root)
     return filled
 
 
-def _hint(plain: dict[str, Any], kind: Any) -> str:
+def _hint(plain: Schema, kind: Any) -> str:
     if plain.get("enum"):
         return " | ".join(str(one) for one in plain["enum"])
     if kind == "boolean":

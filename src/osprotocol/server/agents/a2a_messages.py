@@ -7,6 +7,7 @@ from typing import Any
 
 from pydantic_core import from_json
 
+from osprotocol._values.schemas.reader import is_text
 from osprotocol.errors import InvalidAnswerError, InvalidValueError
 from osprotocol.protocol.request import Request
 from osprotocol.server.agents.a2a_tasks import MODES
@@ -90,6 +91,7 @@ def _typed(value: Any, schema: Mapping[str, Any]) -> Any:
     if not isinstance(value, str) or schema.get("type") == "string":
         return value
     try:
-        return from_json(value)
+        parsed = from_json(value)
     except ValueError:
         return value
+    return value if is_text(schema) and not isinstance(parsed, str | None) else parsed

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from osprotocol._values.attachments import attachments_in, described
-from osprotocol._values.schemas.reader import resolve
+from osprotocol._values.schemas.reader import is_text, plain_schema
 from osprotocol.protocol.request import Request
 from osprotocol.server.agents.run_status import text_of
 
@@ -27,8 +27,6 @@ _APPROVAL = {
     },
     "required": ["decision"],
 }
-_REFERENCES = 20
-"""That lead to each other: a schema may come from anybody."""
 _ALONE = "value"
 """The field of an answer that is not an object."""
 
@@ -80,12 +78,12 @@ def link_to(request: Request, page: str) -> dict[str, Any]:
 def value_of(request: Request, content: Mapping[str, Any]) -> Any:
     """The answer to an input from what was entered in its form."""
     schema = request.schema_ or {}
-    return dict(content) if _resolved(schema, schema).get("type") == "object" else content.get(_ALONE)
+    return dict(content) if plain_schema(schema).get("type") == "object" else content.get(_ALONE)
 
 
 def _flat(schema: Mapping[str, Any]) -> dict[str, Any] | None:
     """The schema of a form: one level of texts, numbers, choices and ticks. None if it takes more."""
-    root = _resolved(schema, schema)
+    root = plain_schema(schema)
     if root.get("type") != "object":
         root = {"properties": {_ALONE: {"title": "Answer", **root}}, "required": [_ALONE]}
     fields: dict[str, Any] = {}
@@ -100,15 +98,15 @@ def _flat(schema: Mapping[str, Any]) -> dict[str, Any] | None:
 
 
 def _field(kind: Any, root: Mapping[str, Any]) -> dict[str, Any] | None:
-    kind = _resolved(kind, root)
+    kind = plain_schema(kind, root)
     told = {name: kind[name] for name in ("title", "description") if name in kind}
     if kind.get("type") == "array":
-        items = _resolved(kind.get("items", {}), root)
+        items = plain_schema(kind.get("items", {}), root)
         chosen = {name: kind[name] for name in ("minItems", "maxItems") if name in kind}
         choices = {"type": "string", "enum": items.get("enum")}
         return {**told, **chosen, "type": "array", "items": choices} if _are_texts(items.get("enum")) else None
-    if "const" in kind and isinstance(kind["const"], str):
-        kind = {**kind, "type": "string", "enum": [kind["const"]]}
+    if is_text(kind) and (texts := [kind["const"]] if "const" in kind else kind.get("enum")):
+        kind = {**kind, "type": "string", "enum": [one for one in texts if one is not None]}
     if kind.get("type") not in _KEPT or ("enum" in kind and not _are_texts(kind["enum"])):
         return None
     made = {**told, "type": kind["type"], **{name: kind[name] for name in _KEPT[kind["type"]] if name in kind}}
@@ -121,16 +119,3 @@ def _field(kind: Any, root: Mapping[str, Any]) -> dict[str, Any] | None:
 
 def _are_texts(choices: Any) -> bool:
     return isinstance(choices, list) and all(isinstance(one, str) for one in choices)
-
-
-def _resolved(kind: Any, root: Mapping[str, Any]) -> dict[str, Any]:
-    """What a reference stands for, with what stands beside it; of "this or null", this."""
-    for _ in range(_REFERENCES):
-        if not isinstance(kind, Mapping):
-            break
-        variants = [one for one in kind.get("anyOf", ()) if one != {"type": "null"}]
-        inner = variants[0] if len(variants) == 1 else resolve(kind.get("$ref"), root)
-        if not isinstance(inner, Mapping):
-            return dict(kind)
-        kind = {**inner, **{word: value for word, value in kind.items() if word not in ("anyOf", "$ref")}}
-    return {}

@@ -347,5 +347,5 @@ def _as_typed(value: Any, kind: Mapping[str, Any] | None, schema: Mapping[str, A
 
     A float stays as it is and is rejected, because its spelling is lost.
     """
-    types = {str(one.get("type")) for one in branches(kind or {}, schema) if "anyOf" not in one and "format" not in one}
+    types = {str(one.get("type")) for one in branches([kind], schema) if not one.keys() & {"$ref", "anyOf", "format"}}
     return to_json(value).decode() if isinstance(value, int) and types - {"null"} == {"string"} else value

@@ -20,7 +20,7 @@ from osprotocol._text.dates import iso_duration, read_date, read_moment, read_ti
 from osprotocol._text.numbers import AmbiguousError, Mark, read_number
 from osprotocol._values.json import decode, encode
 from osprotocol._values.parsing import parse
-from osprotocol._values.serialization.json_schema import DECIMAL
+from osprotocol._values.schemas.reader import DECIMAL
 from osprotocol.errors import InvalidValueError, LimitExceededError
 from osprotocol.server.console.schema_forms.entries import first_of
 from osprotocol.server.console.schema_forms.fields import Field, Form

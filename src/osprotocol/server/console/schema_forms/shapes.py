@@ -9,12 +9,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from osprotocol import _limits
 from osprotocol._text.facts import humanized
 from osprotocol._text.numbers import unambiguous
 from osprotocol._values.json import encode
-from osprotocol._values.schemas.reader import OTHER_NAMES, resolve
-from osprotocol._values.serialization.json_schema import CONVERTED, DECIMAL
+from osprotocol._values.schemas.reader import CONVERTED, DECIMAL, OTHER_NAMES, Schema, unwrap
 from osprotocol.documents import FILE
 
 ABSENT: Final = object()
@@ -115,7 +113,7 @@ def shape_of(schema: Any, label: str = "Answer") -> Shape:
 
 def _shape(schema: Any, root: Mapping[str, Any], name: str, required: bool, seen: tuple[str, ...]) -> Shape:
     own = schema if isinstance(schema, Mapping) else {}
-    plain, nullable, seen = _resolved(own, root, seen)
+    plain, nullable, seen = unwrap(own, root, seen)
     title = str(own.get("title") or "")
     if title == name.title().replace("_", " ").strip():
         title = ""  # pydantic derived it from the name
@@ -136,39 +134,7 @@ def _shape(schema: Any, root: Mapping[str, Any], name: str, required: bool, seen
     return shape
 
 
-def _resolved(
-    schema: Mapping[str, Any], root: Mapping[str, Any], seen: tuple[str, ...]
-) -> tuple[Mapping[str, Any], bool, tuple[str, ...]]:
-    """Unwrap references and ``anyOf`` with null. Return the schema, whether it is nullable, and the references seen."""
-    nullable = False
-    for _ in range(_limits.JSON_DEPTH):
-        reference = schema.get("$ref")
-        if isinstance(reference, str):
-            target = resolve(reference, root)
-            schema = {key: value for key, value in schema.items() if key != "$ref"}
-            if reference in seen or not isinstance(target, Mapping):
-                break  # a recursive type would produce an endless form
-            seen = (*seen, reference)
-            schema = {**target, **schema}
-            continue
-        keyword = next((word for word in ("anyOf", "oneOf", "allOf") if isinstance(schema.get(word), list)), None)
-        if keyword is None:
-            break
-        variants = [one for one in schema[keyword] if one not in ({"type": "null"}, {"const": None})]
-        if keyword != "allOf" and len(variants) < len(schema[keyword]):
-            nullable = True
-        rest = {key: value for key, value in schema.items() if key != keyword}
-        if len(variants) != 1 or not isinstance(variants[0], Mapping):
-            return {**rest, keyword: variants}, nullable, seen
-        schema = {**variants[0], **rest}
-    if isinstance(schema.get("type"), list):
-        kinds = [kind for kind in schema["type"] if kind != "null"]
-        nullable = nullable or len(kinds) < len(schema["type"])
-        schema = {**schema, "type": kinds[0] if len(kinds) == 1 else None}
-    return schema, nullable, seen
-
-
-def _choice_shape(plain: Mapping[str, Any], shape: Shape) -> Shape | None:
+def _choice_shape(plain: Schema, shape: Shape) -> Shape | None:
     """Return the shape of a choice if the schema allows only certain values; otherwise None."""
     variants = plain.get("oneOf") or plain.get("anyOf") or []
     values = plain.get("enum")
@@ -194,9 +160,7 @@ def _label(value: Any) -> str:
     return "None" if value is None else encode(value)
 
 
-def _shape_by_type(
-    plain: Mapping[str, Any], shape: Shape, root: Mapping[str, Any], name: str, seen: tuple[str, ...]
-) -> Shape:
+def _shape_by_type(plain: Schema, shape: Shape, root: Schema, name: str, seen: tuple[str, ...]) -> Shape:
     match plain.get("type"):
         case "string":
             return _text_shape(plain, shape, not seen and plain is root)
@@ -238,7 +202,7 @@ def _numeric_shape(variants: Sequence[Any], shape: Shape) -> Shape:
     return replace(shape, kind="decimal", hints=hints, limits=number, takes_text=not is_decimal)
 
 
-def _text_shape(plain: Mapping[str, Any], shape: Shape, is_root: bool) -> Shape:
+def _text_shape(plain: Schema, shape: Shape, is_root: bool) -> Shape:
     string_format, max_length = str(plain.get("format")), plain.get("maxLength")
     hints = _size_hints(plain, "minLength", "maxLength", "characters")
     if string_format in _FORMAT_HINTS:
@@ -257,9 +221,7 @@ def _text_shape(plain: Mapping[str, Any], shape: Shape, is_root: bool) -> Shape:
     )
 
 
-def _list_shape(
-    plain: Mapping[str, Any], shape: Shape, root: Mapping[str, Any], name: str, seen: tuple[str, ...]
-) -> Shape:
+def _list_shape(plain: Schema, shape: Shape, root: Schema, name: str, seen: tuple[str, ...]) -> Shape:
     shape = replace(shape, hints=_size_hints(plain, "minItems", "maxItems", "items"))
     item = _shape(plain["items"], root, singular(name), True, seen)
     if item.kind in ("radios", "select") and item.options != _YES_OR_NO and not item.nullable:
@@ -283,7 +245,7 @@ def singular(name: str) -> str:
 # ----------------------------------------------------------------------------------------------- limit hints
 
 
-def _number_hints(plain: Mapping[str, Any], noun: str = "") -> tuple[str, ...]:
+def _number_hints(plain: Schema, noun: str = "") -> tuple[str, ...]:
     """Return a number's constraints as one hint; none if any number is valid."""
     bound_by_keyword = {key: _number_text(plain[key]) for key, _ in _BOUNDS if plain.get(key) is not None}
     if "minimum" in bound_by_keyword and "maximum" in bound_by_keyword:
@@ -299,7 +261,7 @@ def _number_text(value: Any) -> str:
     return unambiguous(f"{value:,}" if isinstance(value, int) and not isinstance(value, bool) else _label(value))
 
 
-def _size_hints(plain: Mapping[str, Any], min_keyword: str, max_keyword: str, unit: str) -> tuple[str, ...]:
+def _size_hints(plain: Schema, min_keyword: str, max_keyword: str, unit: str) -> tuple[str, ...]:
     low, high = plain.get(min_keyword), plain.get(max_keyword)
     low = None if unit == "characters" and low == 1 else low
     unit = unit.removesuffix("s") if (high if high is not None else low) == 1 else unit
