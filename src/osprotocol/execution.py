@@ -39,7 +39,7 @@ from osprotocol._lifecycle.request_checks import (
 )
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, large_value_in
-from osprotocol._values.serialization.codec import Codec, codec
+from osprotocol._values.serialization.codec import Codec
 from osprotocol.engine import Engine, Update
 from osprotocol.errors import (
     CorruptDatabaseError,
@@ -279,7 +279,7 @@ class Execution(Generic[R_co]):
             data = expanded(value)
             if data is value and (found := large_value_in(value)) is not None:
                 data = await self._read(found[0])
-            output: R_co = (codec(Any, "result") if self._workflow is None else self._workflow.output).load(data)
+            output: R_co = (Codec(Any, "result") if self._workflow is None else self._workflow.output).load(data)
             return output
         raise error_of(self.snapshot)
 
@@ -620,7 +620,7 @@ class Execution(Generic[R_co]):
             InvalidTransitionError: the run has ended.
         """
         check_prompt(message, "message of wait_for_approval")
-        shown = approval_text(payload, "payload of wait_for_approval", is_read=edit is not None)
+        shown = approval_text(payload, "payload of wait_for_approval", "shown" if edit is None else "editable")
         decides = approval_config(
             config,
             "wait_for_approval",

@@ -290,17 +290,10 @@ def _title(option: str, text: str, function: Callable[..., Any], annotations: An
 
 
 def _codec(annotation: Any, what: str) -> Codec[Any]:
-    from osprotocol._values.serialization.codec import (  # it loads pydantic
-        Codec,
-        codec,
-    )
+    from osprotocol._values.serialization.codec import Codec  # loads pydantic, which is slow to import
 
     # A workflow that only ends chapters never returns, and so says.
-    annotation = None if annotation in (NoReturn, Never) else annotation
-    try:
-        return codec(annotation, what)
-    except TypeError:  # the annotation has no hash
-        return Codec(annotation, what)
+    return Codec(None if annotation in (NoReturn, Never) else annotation, what)
 
 
 def _own_codec(codec: StepCodec[Any], what: str) -> Codec[Any]:

@@ -12,7 +12,7 @@ import pytest
 from osprotocol import ApprovalConfig, Budget, Client, Context, Timeout, _ids, _limits, step, testing, workflow
 from osprotocol._services.services import Services
 from osprotocol._services.webhooks.endpoints import check_url
-from osprotocol._values.serialization.untyped import given_text
+from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.reach import Address
 from osprotocol.workflow import Workflow
@@ -91,7 +91,7 @@ WAYS: dict[str, Callable[[Client], object]] = {
     "ID_CHARACTERS": lambda client: _ids.check_id("x" * 129),
     "IDEMPOTENCY_KEY_CHARACTERS": lambda client: echo.with_options(key="x" * 257),
     "VALUE_BYTES": lambda client: echo.create_run("x" * 67_108_865),
-    "ITERATOR_BYTES": lambda client: given_text((bytes(2**20) for _ in range(129)), "value", "VALUE_BYTES"),
+    "ITERATOR_BYTES": lambda client: dump_untyped((bytes(2**20) for _ in range(129)), "value", "answer"),
     "PAYLOAD_BYTES": lambda client: client.schedule(
         "often", timedelta(seconds=1), client.create_run(echo, "x" * 1_048_577)
     ),

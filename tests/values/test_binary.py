@@ -7,8 +7,8 @@ from typing import Annotated, Any, Literal
 import pytest
 from pydantic import BaseModel, ConfigDict, Field
 
-from osprotocol._lifecycle.request_checks import payload_text
 from osprotocol._values.serialization.codec import Codec
+from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.errors import InvalidValueError
 
 IMAGE = b"\x89PNG\r\n\x1a\n" + bytes(range(256))
@@ -60,6 +60,6 @@ def test_a_model_has_to_say_how_its_bytes_are_encoded() -> None:
 
 def test_people_can_be_shown_bytes_of_a_model_that_says_how_they_are_encoded() -> None:
     """Other bytes are an error that says where they are."""
-    assert payload_text([Encoded(data=b"\xff")], "payload") == '[{"data":"_w=="}]'
+    assert dump_untyped([Encoded(data=b"\xff")], "payload", "shown") == '[{"data":"_w=="}]'
     with pytest.raises(InvalidValueError, match=r"\$\[1\]: contains bytes that are not text"):
-        payload_text([Encoded(data=b"\xff"), b"\xff"], "payload")
+        dump_untyped([Encoded(data=b"\xff"), b"\xff"], "payload", "shown")

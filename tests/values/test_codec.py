@@ -22,7 +22,7 @@ from osprotocol._runtime.arguments import arguments_digest
 from osprotocol._values.identity.content import canonical
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import find_problem, path_of
-from osprotocol._values.serialization.codec import Codec, codec
+from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import InvalidValueError, LimitExceededError, WorkflowDefinitionError
 
 
@@ -311,7 +311,7 @@ def test_a_type_adapter_is_a_type() -> None:
 
 def test_codecs_are_made_once() -> None:
     """The same type and name share one."""
-    assert codec(Order, "value") is codec(Order, "value")
+    assert Codec(Order, "value").prepare() is Codec(Order, "other").prepare()
 
 
 _text = st.text(st.characters(exclude_categories=["Cs"]))

@@ -12,7 +12,7 @@ from pydantic import BaseModel
 
 from osprotocol import _limits
 from osprotocol._values.serialization.codec import Codec
-from osprotocol._values.serialization.untyped import given_text
+from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
 BOUNDED = """
@@ -76,7 +76,7 @@ def test_an_endless_value_is_rejected_at_the_limit(annotation: Any, make: Any) -
 @pytest.mark.parametrize("make", [make for _, make in ENDLESS], ids=IDS)
 def test_an_endless_message_answer_or_payload_is_rejected_at_the_limit(make: Any) -> None:
     with pytest.raises(LimitExceededError):
-        given_text(make(), "value", "VALUE_BYTES")
+        dump_untyped(make(), "value", "answer")
 
 
 @pytest.mark.slow

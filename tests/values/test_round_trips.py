@@ -12,7 +12,7 @@ from pydantic import BaseModel
 
 from osprotocol._values.annex import annex_for, annex_of_field, annexes_in
 from osprotocol._values.serialization.codec import Codec
-from osprotocol._values.serialization.untyped import given_text
+from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.errors import InvalidValueError
 from tests.values.samples import MODELS, STORED, SUMMER, Change, Tally, User, frame, observed
 
@@ -43,7 +43,7 @@ def test_a_type_that_can_be_stored_has_a_json_schema(name: str) -> None:
 @pytest.mark.parametrize("by_name", [True, False], ids=["message", "answer"])
 def test_a_value_comes_back_the_same_through_the_type_of_its_receiver(name: str, by_name: bool) -> None:
     annotation, make = MODELS[name]
-    text = given_text(make(), "value", "VALUE_BYTES", by_name=by_name)
+    text = dump_untyped(make(), "value", "message" if by_name else "answer")
     assert observed(Codec[Any](annotation, "value").load(text)) == observed(make())
 
 
@@ -138,6 +138,6 @@ def test_a_text_that_looks_like_an_array_stays_a_text() -> None:
 
 
 def test_the_value_in_the_answer_to_skip_a_step_keeps_its_unset_fields() -> None:
-    answer = given_text({"action": "skip", "value": Change(name="a")}, "answer", "VALUE_BYTES")
+    answer = dump_untyped({"action": "skip", "value": Change(name="a")}, "answer", "answer")
     value = json.dumps(json.loads(answer)["value"]) + annex_of_field(answer, "value")
     assert Codec[Change](Change, "value").load(value).model_fields_set == {"name"}

@@ -13,7 +13,7 @@ from osprotocol._lifecycle.request_checks import approval_text
 from osprotocol._values.attachments import Attachment
 from osprotocol._values.parsing import parse
 from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem
-from osprotocol._values.serialization.untyped import given_text
+from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.documents import File
 from osprotocol.engine import Engine, Message, Update
 from osprotocol.errors import (
@@ -65,7 +65,7 @@ def message_of(name: str, value: Any, key: str, id: str | None, by: str | None) 
         InvalidNameError: its name is empty, too long or not printable. InvalidValueError: the value has no JSON form.
         LimitExceededError: it is too large.
     """
-    text = given_text(value, f"message {name!r}", "VALUE_BYTES", by_name=True)
+    text = dump_untyped(value, f"message {name!r}", "message")
     return Message(check_name(name, "message name"), text, str(key), id, by)
 
 
@@ -113,7 +113,7 @@ class Responder:
         value: Any = None,
     ) -> Request:
         """Send one person's vote; see `Execution.approve`."""
-        person, text = self._engine.person if by is None else by, approval_text(value, "value of approve", is_read=True)
+        person, text = self._engine.person if by is None else by, approval_text(value, "value of approve", "edit")
         vote = c.Vote(
             person, approved, request_id and typed_id(request_id), check_text(reason, "reason"), seen, channel, text
         )
@@ -122,7 +122,7 @@ class Responder:
     async def respond(self, value: Any, request_id: str | None, by: str | None, seen: str | None) -> Request:
         """Answer an input or attention request; see `Execution.respond`."""
         try:
-            text = given_text(value, "answer", "VALUE_BYTES")
+            text = dump_untyped(value, "answer", "answer")
         except InvalidValueError as error:
             if error.problems[0][1].endswith((NOT_A_NUMBER, TOO_DEEP)):
                 raise  # the same error as for such JSON over HTTP

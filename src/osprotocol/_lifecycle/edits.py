@@ -21,7 +21,7 @@ from osprotocol._values.json import decode, encode
 from osprotocol._values.json import digest as digest_of
 from osprotocol._values.problems import find_problem
 from osprotocol._values.schemas.reader import COMPUTED
-from osprotocol._values.serialization.declared_types import codec_of
+from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.substitution import replace_parts
 from osprotocol.documents import FILE, Link, contents_in
 from osprotocol.errors import InvalidAnswerError, InvalidOptionError, InvalidValueError, LimitExceededError
@@ -51,7 +51,7 @@ class Editable:
             raise InvalidOptionError(_EDIT, "needs a payload, the value that approvers may change")
         is_schema = isinstance(edit, Mapping)
         self._contents, self._has_links = contents_of(payload), Link in classes_in(given)
-        self._codec = codec_of(Any if is_schema else edit, _PAYLOAD)
+        self._codec: Codec[Any] = Codec(Any if is_schema else edit, _PAYLOAD)
         self.schema: dict[str, Any] = dict(edit) if is_schema else self._codec.schema()
         problem = find_problem(self.schema) or next(iter(problems_of(self.schema)), None) if is_schema else None
         if problem is not None:

@@ -14,7 +14,7 @@ from osprotocol._values.attachments import with_files
 from osprotocol._values.json import encode
 from osprotocol._values.problems import find_problem
 from osprotocol._values.serialization.codec import Codec
-from osprotocol._values.serialization.untyped import given_text
+from osprotocol._values.serialization.untyped import Role, dump_untyped
 from osprotocol.documents import contents_in
 from osprotocol.errors import InvalidOptionError, LimitExceededError
 from osprotocol.protocol.approval import ApprovalConfig
@@ -51,23 +51,14 @@ def check_config(config: ApprovalConfig, starters: Sequence[str] = ()) -> None:
         raise InvalidOptionError("ApprovalConfig.escalate_ms", problem)
 
 
-def payload_text(payload: Any, what: str, *, is_read: bool = False) -> str | None:
-    """Return the JSON of a payload shown to people; with its annex if code will read it back (`is_read`).
-
-    Raises:
-        InvalidValueError: it has no JSON form. LimitExceededError: it is too large.
-    """
-    return None if payload is None else given_text(payload, what, "PAYLOAD_BYTES", is_read=is_read)
-
-
-def approval_text(payload: Any, what: str, *, is_read: bool) -> str | None:
-    """Like `payload_text`, for an approval: file contents are carried beside the JSON, not in it."""
+def approval_text(payload: Any, what: str, role: Role) -> str | None:
+    """Like `dump_untyped`, for an approval: file contents are carried beside the JSON, not in it."""
     if payload is None:
         return None
     contents: dict[str, bytes] = {}
     with contents_in(contents):
-        text = payload_text(payload, what, is_read=is_read)
-    return text and with_files(text, contents)
+        text = dump_untyped(payload, what, role)
+    return with_files(text, contents)
 
 
 def check_prompt(prompt: str, what: str) -> str:

@@ -43,7 +43,7 @@ def find_problem(value: Any, path: str = "$", depth: int = 0, *, any_bytes: bool
         return path, "has a key with a lone surrogate, which is not valid text"
     if isinstance(value, SecretStr | SecretBytes):
         return path, "is a secret, and secrets are not stored; pass a reference instead"
-    if isinstance(value, bytes) and not any_bytes and not _is_text(value):
+    if isinstance(value, bytes) and not any_bytes and not is_utf8(value):
         advice = "set ser_json_bytes and val_json_bytes to 'base64' in the model_config of its model, or pass base64"
         return path, f"contains bytes that are not text; {advice}"
     if isinstance(value, BaseModel):
@@ -65,7 +65,8 @@ def _has_surrogate(text: str) -> bool:
     return False
 
 
-def _is_text(data: bytes) -> bool:
+def is_utf8(data: bytes) -> bool:
+    """Whether bytes are text."""
     try:
         data.decode()
     except UnicodeDecodeError:

@@ -28,7 +28,7 @@ from osprotocol._text.alerts import log_redacted
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, large_value_in, needs_loading, with_loaded_value
 from osprotocol._values.redaction import redact_text
-from osprotocol._values.serialization.codec import codec
+from osprotocol._values.serialization.codec import Codec
 from osprotocol.engine import callback_starters
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.retry import Retry
@@ -218,7 +218,7 @@ def _calls(
     if event.status is RunStatus.COMPLETED and options.on_complete is not None:
         workflow = known_workflows().get(state.workflow)
         data = expanded(event.value or "null")
-        value = (codec(Any, "result") if workflow is None else workflow.output).load(data)
+        value = (Codec(Any, "result") if workflow is None else workflow.output).load(data)
         yield "on_complete", options.on_complete, (value,)
     if event.status is RunStatus.FAILED and options.on_failed is not None:
         yield "on_failed", options.on_failed, (failed_error(state.id, state.attempt, ErrorInfo(**decode(event.value))),)

@@ -15,12 +15,12 @@ from osprotocol._error_log import ErrorLog
 from osprotocol._ids import check_name
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
-from osprotocol._lifecycle.request_checks import payload_text
 from osprotocol._lifecycle.spending import SPENT, amounts
 from osprotocol._runtime.core.parts import LiveParts, StepParts
 from osprotocol._store import callback_urls
 from osprotocol._store.transaction import FunctionOperation
 from osprotocol._values.json import encode
+from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.context import CurrentStep
 from osprotocol.errors import OSProtocolError
 from osprotocol.protocol.budget import count_of, parts_of
@@ -190,7 +190,7 @@ class RunningStep(CurrentStep):
         self.run.worker.writer.put_quietly(lambda transaction: transaction.apply(key, note))
 
     def send(self, data: Any) -> None:
-        self.send_part((payload_text(data, f"the data that step {self.name!r} sends") or "null").encode())
+        self.send_part(dump_untyped(data, f"the data that step {self.name!r} sends", "shown").encode())
 
     def send_part(self, part: bytes) -> None:
         """Send checked JSON."""

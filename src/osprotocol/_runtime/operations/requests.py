@@ -54,7 +54,6 @@ from osprotocol._values.identity.content import canonical
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import expanded, needs_loading, value_in, with_last_field
 from osprotocol._values.serialization.codec import Codec
-from osprotocol._values.serialization.declared_types import codec_of
 from osprotocol.errors import (
     FencedError,
     InputExpiredError,
@@ -275,7 +274,7 @@ class _ApprovalCall(_RequestCall):
     def _warn_of_conversions(self, request: RequestState, value: Any) -> None:
         """Warn if the type converted an edited value: through a default, a validator or an ignored field."""
         try:
-            converted = decode(approval_text(value, "approved value", is_read=False))
+            converted = decode(approval_text(value, "approved value", "shown"))
         except (InvalidValueError, LimitExceededError):
             return  # it is no longer a valid payload, so there is nothing to compare
         if changes := conversions_between(decode(request.answer), converted, decode(request.schema) or {}):
@@ -419,7 +418,7 @@ async def ask_approval(
     if not attempt.state.is_from_first_release:  # it allowed more names; `_ask` still checks a new request
         check_config(config)
     check_prompt(message, "message of wait_for_approval")
-    shown = approval_text(payload, "payload of wait_for_approval", is_read=edit is not None)
+    shown = approval_text(payload, "payload of wait_for_approval", "shown" if edit is None else "editable")
     editable = None if edit is None else Editable(edit, shown, payload)
     call = _ApprovalCall(attempt, branch.next_position(), message, config, payload, shown, editable)
     outcome = await _ask(branch, call)
@@ -442,7 +441,8 @@ async def ask_input(
     config: ApprovalConfig,
 ) -> Any:
     """Ask for a value at the next position of a branch. The `config` says who may answer, and until when."""
-    codec = codec_of(type, f"answer to {prompt!r}")
+    codec: Codec[Any] = Codec(type, f"answer to {prompt!r}")
+    codec.prepare()
     check_config(config)
     check_prompt(prompt, "prompt of wait_for_input")
     position = branch.next_position()
@@ -453,7 +453,8 @@ async def ask_message(
     attempt: Attempt, branch: Branch, name: str, type: Any, key: str | None, timeout: float | timedelta | None
 ) -> Any:
     """Wait for a message at the next position of a branch."""
-    codec = codec_of(type, f"message {name!r}")
+    codec: Codec[Any] = Codec(type, f"message {name!r}")
+    codec.prepare()
     timeout_ms = span_ms(timeout, "wait_for_message.timeout", least=1)
     text = check_name(name, "message name"), attempt.state.root_of_keys if key is None else str(key)
     return await _ask_value(

@@ -22,7 +22,7 @@ from osprotocol._runtime.operations.doubts import ask_before_start
 from osprotocol._runtime.operations.losses import report_losses
 from osprotocol._runtime.operations.reuse import take_reusable
 from osprotocol._values.json import decode, digest, encode
-from osprotocol._values.serialization.declared_types import codec_of
+from osprotocol._values.serialization.codec import Codec
 from osprotocol.errors import FencedError, IdempotencyConflictError, InvalidOptionError
 from osprotocol.protocol.run import refuse_connection
 from osprotocol.workflow import Workflow
@@ -102,7 +102,7 @@ async def start_run(
     if recorded is None:
         workflow.output.check()
         if attempt.replay.retry_event and (
-            chosen := await ask_before_start(attempt, branch, call, codec_of(str, "the id of a run"), str)
+            chosen := await ask_before_start(attempt, branch, call, Codec(str, "the id of a run"), str)
         ):
             return call.result_of(chosen)
         attempt.worker.check_options(workflow)

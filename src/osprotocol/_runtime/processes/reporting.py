@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol import _compat, _limits
 from osprotocol._clock import monotonic_s
-from osprotocol._lifecycle.request_checks import payload_text
 from osprotocol._runtime.processes.exceptions import pack_fields, unpack_error
 from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS
 from osprotocol._runtime.processes.messages import Environment, Reader, Request, frame, write
+from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.context import CurrentStep
 from osprotocol.errors import ForkedProcessError
 from osprotocol.protocol.budget import count_of, parts_of
@@ -123,7 +123,7 @@ class ProcessStep(CurrentStep):
         self._events.send("log", self.number, pack_fields({"message": str(message)}), pack_fields(fields))
 
     def send(self, data: Any) -> None:
-        text = payload_text(data, f"the data that step {self._name!r} sends") or "null"
+        text = dump_untyped(data, f"the data that step {self._name!r} sends", "shown")
         self._events.send("part", self.number, text.encode())
 
 

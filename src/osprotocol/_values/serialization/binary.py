@@ -8,24 +8,25 @@ from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 from pydantic import BeforeValidator, PlainSerializer
 
+from osprotocol._values.problems import is_utf8
+
 _DATA_URL_PREFIX = "data:;base64,"
 
 
-def _to_text(value: bytes) -> str:
-    try:
-        text = value.decode()
-    except UnicodeDecodeError:
-        text = _DATA_URL_PREFIX
+def to_text(value: bytes) -> str:
+    """The JSON string for any bytes."""
+    text = value.decode() if is_utf8(value) else _DATA_URL_PREFIX
     return _DATA_URL_PREFIX + b64encode(value).decode() if text.startswith(_DATA_URL_PREFIX) else text
 
 
-def _from_text(value: Any) -> Any:
+def from_text(value: Any) -> Any:
+    """The bytes in a data URL; any other value as it is."""
     if isinstance(value, str) and value.startswith(_DATA_URL_PREFIX):
         return b64decode(value[len(_DATA_URL_PREFIX) :], validate=True)
     return value
 
 
-_Bytes = Annotated[bytes, BeforeValidator(_from_text), PlainSerializer(_to_text, return_type=str, when_used="json")]
+_Bytes = Annotated[bytes, BeforeValidator(from_text), PlainSerializer(to_text, return_type=str, when_used="json")]
 
 
 def with_any_bytes(annotation: Any) -> Any:

@@ -12,9 +12,9 @@ import re
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Collection, Iterable
 from copy import deepcopy
-from functools import lru_cache, partial
+from functools import partial
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeAlias, TypeVar, get_origin
+from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeAlias, TypeVar, cast, get_origin
 
 from pydantic import ValidationError
 from pydantic_core import PydanticSerializationError, from_json, to_json
@@ -28,9 +28,8 @@ from osprotocol._values.inspection.streams import is_single_use
 from osprotocol._values.inspection.traversal import PLAIN, classes_in, is_too_deep
 from osprotocol._values.iterators import Allowance, Drained, Restored, is_lazy
 from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem, path_to, problems_of
-from osprotocol._values.serialization.compiled_type import CompiledType, to_data
+from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError, allowance
-from osprotocol._values.serialization.json_schema import json_schema
 from osprotocol._values.serialization.restoration import restore
 from osprotocol._values.serialization.roundtrip import Loss, RoundTrip, is_equal
 from osprotocol._values.serialization.substitution import DICTS, replace_parts, with_dict_classes, with_plain_times
@@ -51,6 +50,7 @@ _UNDECLARED: Final[frozenset[type]] = frozenset(
 _MANY_OBJECTS_BYTES: Final = 65_536
 """Longer JSON is read while the garbage collector rests."""
 _OR_CODEC: Final = "or pass a StepCodec to @step(codec=...)"
+_RESTORE_ERRORS = (ValueError, TypeError, LookupError, AttributeError, ArithmeticError, ImportError, OSError, re.error)
 WRITE_ERRORS: Final = (PydanticSerializationError, ValueError, TypeError, RecursionError)
 
 
@@ -72,11 +72,12 @@ _WAYS: Final = (
 """In the order in which they are tried. The last two change the shape of the JSON."""
 
 
-class _Stored(NamedTuple):
-    """A value's JSON with its annex, what is read from that, and what `RoundTrip` has found."""
+class _Checked(NamedTuple):
+    """A value's JSON, what comes back from it with these notes, and what is lost or changed all the same."""
 
     data: bytes
     back: Any
+    notes: Notes
     losses: list[Loss]
     changes: list[Loss]
 
@@ -101,14 +102,13 @@ class Codec(Generic[T]):
         is_checked: whether `check` has nothing left to do.
     """
 
-    __slots__ = ("_compiled", "_is_exact", "_schemas", "_undeclared", "annotation", "is_checked", "what")
+    __slots__ = ("_compiled", "_is_exact", "_undeclared", "annotation", "is_checked", "what")
 
     def __init__(self, annotation: Any, what: str, *, is_exact: bool = False, undeclared: Collection[str] = ()) -> None:
         self.annotation, self.what = annotation, what
         self.is_checked = annotation is Any
         self._is_exact = is_exact or annotation in EXACT or annotation is bytes
         self._undeclared = [()] if annotation is Any else [(name,) for name in undeclared]
-        self._schemas: dict[bool, dict[str, Any]] = {}
         self._compiled: CompiledType | None = None
 
     def prepare(self) -> CompiledType:
@@ -119,7 +119,7 @@ class Codec(Generic[T]):
         """
         if self._compiled is None:
             try:
-                self._compiled = CompiledType(self.annotation)
+                self._compiled = compiled_type(self.annotation)
             except UnsupportedTypeError as error:
                 raise self._unsupported(str(error)) from None
         return self._compiled
@@ -149,11 +149,7 @@ class Codec(Generic[T]):
 
     def shared_schema(self, *, with_names: bool) -> dict[str, Any]:
         """As `schema`, for whoever does not change it."""
-        if self.annotation is Any:
-            return {}
-        if with_names not in self._schemas:  # a server needs those of all workflows for each run that it starts
-            self._schemas[with_names] = json_schema(self.prepare().schema, with_names=with_names)
-        return self._schemas[with_names]
+        return {} if self.annotation is Any else self.prepare().json_schema(with_names=with_names)
 
     def validate(self, value: Any) -> T:
         """The value as the type, from Python data.
@@ -193,16 +189,7 @@ class Codec(Generic[T]):
     def _restoring(self, function: Callable[..., Any], *arguments: Any) -> Any:
         try:
             return function(*arguments)
-        except (
-            ValueError,
-            TypeError,
-            LookupError,
-            AttributeError,
-            ArithmeticError,
-            ImportError,
-            OSError,
-            re.error,
-        ) as error:
+        except _RESTORE_ERRORS as error:
             raise InvalidValueError(self.what, (("$", f"cannot be restored: {error}"),)) from None
 
     def dump(self, value: Any, report: Report | None = None) -> tuple[bytes, T]:
@@ -215,9 +202,31 @@ class Codec(Generic[T]):
         """
         if self._is_exact or (self.annotation is Any and type(value) in EXACT):
             back = value if self.annotation is Any else self.validate(value)
-            return self._write(back), back
+            return self.write(back), back
+
+        # Validate, unless `drain` has.
         value, classes = value if type(value) is _Drained else self._validated(value, None)
-        data, back, losses, changes = self._round_trip(value, classes)
+        writable = value if classes <= PLAIN else with_plain_times(value, classes, self.what)
+
+        # Write and check, until one way brings the value back. If none does, the usual one counts.
+        usual: _Checked | InvalidValueError | None = None
+        for way in _WAYS[: 1 if self.annotation is Any else None]:
+            try:
+                checked = self._check(value, classes, self.write(writable, way), way)
+            except InvalidValueError as error:
+                usual = usual or error
+                continue
+            if not (checked.changes and way is _USUAL and self.prepare().needs_exact):
+                break
+            usual = checked
+        else:
+            if not isinstance(usual, _Checked):
+                raise self._with_advice(cast(InvalidValueError, usual))
+            checked = usual
+
+        # Annotate, and report what no note brings back.
+        data, back, notes, losses, changes = checked
+        data += annex_for(notes).encode() if notes else b""
         if len(data) > _limits.VALUE_BYTES:
             raise LimitExceededError(self.what, len(data), "VALUE_BYTES", _limits.VALUE_BYTES)
         if (losses or changes) and report is not None:
@@ -256,11 +265,8 @@ class Codec(Generic[T]):
             raise within.error
         return value
 
-    def write(self, value: T) -> bytes:
-        """JSON of a value that was loaded, without its annex and without any check."""
-        return self._write(value)
-
-    def _write(self, value: Any, way: _Way = _USUAL) -> bytes:
+    def write(self, value: Any, way: _Way = _USUAL) -> bytes:
+        """JSON of a valid value, without its annex and without any check."""
         try:
             if self._compiled is None or self.annotation is Any:
                 data = to_json(value, fallback=to_data, inf_nan_mode="null")
@@ -275,40 +281,23 @@ class Codec(Generic[T]):
             raise LimitExceededError(self.what, len(data), "VALUE_BYTES", _limits.VALUE_BYTES)
         return data
 
-    def _round_trip(self, value: Any, classes: set[type]) -> _Stored:
-        """Store a valid value in the first way that brings it back. `classes` are those before it was validated."""
-        outcomes: list[_Stored | InvalidValueError] = []
-        for way in _WAYS[: 1 if self.annotation is Any else None]:
-            try:
-                stored = self._try(value, classes, way)
-            except InvalidValueError as error:
-                outcomes.append(error)
-                continue
-            if not (stored.changes and way is _USUAL and self._compiled and self._compiled.needs_exact):
-                return stored
-            outcomes.append(stored)
-        first = outcomes[0]
-        if not isinstance(first, InvalidValueError):
-            return first
-        path, message = first.problems[0]
+    def _with_advice(self, error: InvalidValueError) -> InvalidValueError:
+        path, message = error.problems[0]
         if self._is_of_step and message.endswith(("declare its type", "has no JSON form")):
             convert = "; convert it" * message.endswith("form")
-            raise InvalidValueError(self.what, ((path, f"{message}{convert}, {_OR_CODEC}"),))
-        raise first
+            return InvalidValueError(self.what, ((path, f"{message}{convert}, {_OR_CODEC}"),))
+        return error
 
-    def _try(self, value: Any, classes: set[type], way: _Way, data: bytes = b"") -> _Stored:
+    def _check(self, value: Any, classes: set[type], data: bytes, way: _Way) -> _Checked:
+        """Compare a valid value with what is read from its JSON. `classes` are those before it was validated."""
         is_plain, compiled = classes <= PLAIN, None if self.annotation is Any else self._compiled
-        data = data or self._write(value if is_plain else with_plain_times(value, classes, self.what), way)
         if len(data) > _MANY_OBJECTS_BYTES and gc.isenabled():
-            return without_collections(self._try, value, classes, way, data)
+            return without_collections(self._check, value, classes, data, way)
         if len(data) > 2 * _limits.JSON_DEPTH and is_too_deep(data):
             raise InvalidValueError(self.what, (find_problem(value) or ("$", TOO_DEEP),))
+        read = from_json if compiled is None else (compiled.exact if way.is_exact else compiled.usual).validate_json
         try:
-            back = (
-                from_json(data)
-                if compiled is None
-                else (compiled.exact if way.is_exact else compiled.usual).validate_json(data)
-            )
+            back = read(data)
         except (ValueError, TypeError, LookupError) as error:  # validators that expect other keys raise these
             raise InvalidValueError(self.what, (self._unreadable(value, error),)) from None
         is_simple = compiled is not None and compiled.is_simple and classes.isdisjoint(DICTS)
@@ -316,17 +305,17 @@ class Codec(Generic[T]):
             is_plain and (compiled is None or compiled.is_simple_if_plain or classes_in(value) <= PLAIN)
         )
         if is_simple and is_equal(value, back):
-            return _Stored(data, back, [], [])
+            return _Checked(data, back, {}, [], [])
         if is_plain and compiled is None:
             self._check_undeclared(value, "$", 0)
         trip = RoundTrip(compiled.excluded if compiled else (), self._undeclared)
         notes: Notes = self._restoring(trip.compare, value, back)
-        if trip.changes and not trip.problems and self._write(back, way) != data:
+        if trip.changes and not trip.problems and self.write(back, way) != data:
             trip.problems.append((trip.changes[0].path, "changes when it is stored as JSON"))
         if trip.problems:
             raise InvalidValueError(self.what, (trip.problems[0],))
-        annex = annex_for(notes | {"exact": True} if way.is_exact else notes).encode()
-        return _Stored(data + annex, self._restoring(restore, back, notes), trip.losses, trip.changes)
+        back = self._restoring(restore, back, notes)
+        return _Checked(data, back, notes | {"exact": True} if way.is_exact else notes, trip.losses, trip.changes)
 
     def _unreadable(self, value: Any, error: Exception) -> tuple[str, str]:
         path, why = problems_of(error)[0] if isinstance(error, ValidationError) else ("$", repr(error))
@@ -400,12 +389,6 @@ class OwnCodec(Codec[T]):
     def dump(self, value: Any, report: Report | None = None) -> tuple[bytes, T]:
         data, back = super().dump(value.value if type(value) is _Drained else self._own.dump(value))
         return data, self._own.load(back)
-
-
-@lru_cache(maxsize=512)
-def codec(annotation: Any, what: str) -> Codec[Any]:
-    """The codec of a type, made once."""
-    return Codec(annotation, what)
 
 
 def unwritable(what: str, value: Any, error: Exception) -> Exception:

@@ -12,7 +12,7 @@ import sys
 import threading
 from collections import deque
 from collections.abc import Callable
-from functools import cached_property, lru_cache, partial
+from functools import cache, cached_property, lru_cache, partial
 from types import SimpleNamespace
 from typing import Any, Final, Literal, NotRequired, TypeAlias, cast, get_type_hints
 
@@ -38,6 +38,7 @@ from osprotocol._values.serialization.core_schemas import (
     schema_of,
     wrapped,
 )
+from osprotocol._values.serialization.json_schema import json_schema
 from osprotocol.documents import Document
 
 Purpose: TypeAlias = Literal["usual", "exact", "lazy"]
@@ -61,6 +62,7 @@ class CompiledType:
 
     Attributes:
         schema: pydantic's own core schema.
+        json_schema: returns the JSON Schema, which is shared and must not be changed.
         usual: validates Python data, and reads JSON with aliases or names.
         serializer: writes JSON; pass it `fallback=to_data`.
         excluded: the fields that may be left out of JSON, as (class, name); the class of a TypedDict is `dict`.
@@ -70,7 +72,6 @@ class CompiledType:
         is_simple_if_plain: the same for a value that was given as JSON's own values; parts without a type stay those.
         has_iterables: whether it has an `Iterable`, which only `lazy` validates as pydantic does.
         has_own_json: whether a field's JSON is not simply that of its value.
-        has_private: whether a model has private attributes.
         has_serializers: whether a function writes a part.
 
     Raises:
@@ -80,11 +81,12 @@ class CompiledType:
     def __init__(self, annotation: Any) -> None:
         self.excluded: set[tuple[type, str]] = set()
         self.needs_exact: set[str] = set()
-        self.has_iterables = self.has_own_json = self.has_private = self.has_serializers = False
+        self.has_iterables = self.has_own_json = self.has_serializers = False
         self.is_simple = self.is_simple_if_plain = True
         self.obstacle: str | None = None
         self._classes: set[type] = set()
         self.schema, adapter = schema_of(annotation)
+        self.json_schema = cache(partial(json_schema, self.schema))
         config = getattr(adapter, "_config", None) or {}
         self._config = cast(CoreConfig, {key: config[key] for key in config.keys() & CoreConfig.__annotations__.keys()})
         self._check(self.schema, is_always=True, is_lenient=False, seen=set())
@@ -241,7 +243,6 @@ class CompiledType:
         config = node.get("config", {})
         self.is_simple &= "allow" not in (node.get("extra_behavior"), config.get("extra_fields_behavior"))
         self.has_own_json |= config.get("ser_json_bytes", "utf8") != "utf8"
-        self.has_private |= bool(getattr(node.get("cls"), "__private_attributes__", None))
         if config.get("validate_by_alias") is False or (purpose == "exact" and config.get("validate_by_name")):
             node = {**node, "config": {**config, "validate_by_alias": True, "validate_by_name": False}}
         if node.get("custom_init") and not node.get("root_model"):
@@ -255,6 +256,19 @@ class CompiledType:
             if purpose == "exact":
                 return _keeping_fields(node)
         return node
+
+
+def compiled_type(annotation: Any) -> CompiledType:
+    """The compiled forms of a type, made once: a replay names each type again."""
+    try:
+        return _cached(annotation, repr(annotation))  # equal unions and literals can differ in their order
+    except TypeError:  # it has no hash
+        return CompiledType(annotation)
+
+
+@lru_cache(maxsize=1_024, typed=True)
+def _cached(annotation: Any, text: str) -> CompiledType:
+    return CompiledType(annotation)
 
 
 def _ignored_fields(node: Node) -> list[str]:

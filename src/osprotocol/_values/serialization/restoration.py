@@ -15,6 +15,7 @@ The notes on a value are an object. Stored values have these keys, so their mean
     fold     of a datetime or time
     flags    of a regular expression
     array    the text is the data URL of an array or frame
+    binary   the text is the data URL of bytes, which the field of a record does not decode itself
     numpy    the dtype of a scalar
     pandas   the class of a scalar, its nanoseconds and its unit
     exact    only on the whole value: it must be read with `CompiledType.exact`
@@ -43,6 +44,7 @@ from osprotocol._values.annex import Notes
 from osprotocol._values.frames import arrays, scalars
 from osprotocol._values.inspection.kinds import fields_of, kind_of, parts_of, set_field
 from osprotocol._values.iterators import Drained, Restored
+from osprotocol._values.serialization import binary
 
 _CLASSES: Final[dict[str, tuple[type, type, Callable[[Any], Any]]]] = {
     "tuple": (tuple, list, tuple),
@@ -130,6 +132,8 @@ def restore_itself(value: Any, notes: Notes) -> Any:
         value = re.compile(value.pattern, notes["flags"] & ~re.DEBUG)
     if "array" in notes and isinstance(value, str):
         value = arrays.from_text(value)
+    if "binary" in notes and isinstance(value, bytes) and value.startswith(b"data:") and value.isascii():
+        value = binary.from_text(value.decode())
     if "numpy" in notes:
         value = scalars.as_numpy(value, notes["numpy"])
     if "pandas" in notes:

@@ -94,13 +94,18 @@ class RoundTrip:
         if (id(one), id(other)) in self._compared:
             return True  # it contains itself
         inner = RoundTrip()
-        inner._is_stored, inner._compared, inner._path = False, self._compared, [*self._path, ""]
+        inner._compared, inner._path = self._compared, [*self._path, ""]
         self._compared[id(one), id(other)] = one, other
-        inner.compare(one, other)
+        inner.compare_restored(one, other)
         is_same = not (inner.losses or inner.changes or inner.problems)
         if not is_same:
             del self._compared[id(one), id(other)]
         return is_same
+
+    def compare_restored(self, value: Any, back: Any) -> None:
+        """As `compare`, where `back` has all the notes that it will get."""
+        self._is_stored = False
+        self.compare(value, back)
 
     def _notes(self, value: Any, back: Any) -> Notes:
         cls, read = type(value), type(back)

@@ -1,11 +1,16 @@
-"""Values whose type only their receiver knows: messages, answers, payloads and edits."""
+"""Values whose type only their receiver knows: messages, answers, payloads and edits.
+
+They take the steps of `Codec.dump`, but their JSON and notes must suit any receiver, also one that wants plain JSON.
+The check assumes a receiver that declares the sender's classes. It may declare others, so a difference is a warning.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from contextlib import suppress
+import re
+from collections.abc import Iterable, Iterator
 from dataclasses import is_dataclass
-from typing import Any
+from datetime import datetime, time, timedelta
+from typing import Any, Literal, TypeAlias
 
 from pydantic import BaseModel, RootModel
 from pydantic_core import to_json
@@ -16,46 +21,49 @@ from osprotocol._values.frames import scalars
 from osprotocol._values.inspection.kinds import SCALARS, fields_of, kind_of, parts_of
 from osprotocol._values.inspection.traversal import PLAIN, classes_in
 from osprotocol._values.iterators import Allowance, is_lazy
-from osprotocol._values.problems import find_problem
-from osprotocol._values.serialization.codec import WRITE_ERRORS, codec, unwritable
-from osprotocol._values.serialization.compiled_type import CompiledType, to_data
+from osprotocol._values.problems import find_problem, is_utf8
+from osprotocol._values.serialization import binary
+from osprotocol._values.serialization.codec import WRITE_ERRORS, unwritable
+from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
+from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
 from osprotocol._values.serialization.losses import warn_of_losses
-from osprotocol._values.serialization.restoration import details_of, label_of
-from osprotocol._values.serialization.roundtrip import Loss
+from osprotocol._values.serialization.restoration import details_of, label_of, restore
+from osprotocol._values.serialization.roundtrip import Loss, RoundTrip
 from osprotocol._values.serialization.substitution import replace_parts, with_plain_times
-from osprotocol.errors import InvalidValueError, LimitExceededError, OSProtocolError, WorkflowDefinitionError
+from osprotocol.errors import InvalidValueError, LimitExceededError
+
+Role: TypeAlias = Literal["message", "answer", "edit", "editable", "shown"]
+"""What a value is: the last two are payloads. One that is only shown is never read back, and has no annex.
+
+A record in a message has all its fields by name; elsewhere it is written as its class says, with aliases.
+"""
+_INDEX = re.compile(r"\[\d+\]")
 
 
-def given_text(value: Any, what: str, limit_name: str, *, by_name: bool = False, is_read: bool = True) -> str:
-    """JSON of a value, with the annex from which a receiver's type can restore it.
-
-    Args:
-        value: anything that has a JSON form, or `Annexed`.
-        what: how errors name it.
-        limit_name: the limit for its size.
-        by_name: a record has all its fields by name; else it is written as its class says, with aliases.
-        is_read: code will read it back; else it is only shown, and has no annex.
+def dump_untyped(value: Any, what: str, role: Role) -> str:
+    """JSON of a value, or of an `Annexed`, with the annex from which a receiver's type can restore it.
 
     Raises:
         InvalidValueError: it has no JSON form. LimitExceededError: it is too large.
     """
     value, annex = value if isinstance(value, Annexed) else (value, "")
+    limit_name, by_name = "VALUE_BYTES" if role in ("message", "answer") else "PAYLOAD_BYTES", role == "message"
     classes = classes_in(value)
     if any(map(is_lazy, classes)):
         value = _without_iterators(value, what, Allowance(what, limit_name))
         classes = classes_in(value)
-    value, is_plain = with_plain_times(value, classes, what), classes <= PLAIN
-    if (problem := find_problem(value)) is not None:
+    writable, is_restored = with_plain_times(value, classes, what), role != "shown" and not classes <= PLAIN
+    if (problem := find_problem(writable, any_bytes=is_restored)) is not None:
         raise InvalidValueError(what, (problem,))
     try:
-        written = value
-        if is_read and not is_plain:
-            reasons = {reason for forms in filter(None, map(_forms_of, classes)) for reason in forms.needs_exact}
-            exact = {"exact": True} if "init" in reasons or (by_name and reasons) else {}
-            written, annex = _data(value, what, by_name), annex_for(_notes(value) | exact)
-        data = to_json(written, fallback=to_data)
+        data = to_json(_data(writable, by_name) if is_restored else writable, fallback=to_data)
     except WRITE_ERRORS as error:
-        raise unwritable(what, value, error) from None
+        raise unwritable(what, writable, error) from None
+    if is_restored:
+        reasons = {reason for compiled in filter(None, map(_record_type, classes)) for reason in compiled.needs_exact}
+        exact = {"exact": True} if "init" in reasons or (by_name and reasons) else {}
+        warn_of_losses(what, list(_losses(value, writable, role, bool(exact))))
+        annex = annex_for(_notes(writable) | exact)
     if (size := len(data) + len(annex)) > (limit := getattr(_limits, limit_name)):
         raise LimitExceededError(what, size, limit_name, limit)
     return data.decode() + annex
@@ -68,38 +76,56 @@ def _without_iterators(value: Any, what: str, within: Allowance) -> Any:
     return replace_parts(value, is_lazy, read, what)
 
 
-def _forms_of(cls: type) -> CompiledType | None:
-    if not (issubclass(cls, BaseModel) or is_dataclass(cls)):
-        return None
+def _record_type(cls: type) -> CompiledType | None:
     try:
-        return codec(cls, cls.__name__).prepare()
-    except WorkflowDefinitionError:
+        return compiled_type(cls) if issubclass(cls, BaseModel) or is_dataclass(cls) else None
+    except UnsupportedTypeError:
         return None  # its fields may have a JSON form all the same
 
 
-def _data(value: Any, what: str, by_name: bool) -> Any:
+def _data(value: Any, by_name: bool, is_in_record: bool = False) -> Any:
     """What `to_json` is to write of a value."""
     kind = kind_of(value)
     if kind in ("sequence", "set"):
-        return [_data(part, what, by_name) for part in value]
-    if kind == "record" and (forms := _forms_of(type(value))) is not None:
-        _warn(value, forms, what, by_name)
-        if forms.has_own_json:
-            write = forms.serializer.to_python
-            return write(value, mode="json", by_alias=not by_name, fallback=to_data, warnings=False)
+        return [_data(part, by_name, is_in_record) for part in value]
+    if kind == "record" and (compiled := _record_type(type(value))) is not None and compiled.has_own_json:
+        return compiled.serializer.to_python(value, mode="json", by_alias=not by_name, fallback=to_data, warnings=False)
     if kind == "mapping" or (kind == "record" and by_name):
-        data = {key: _data(part, what, by_name) for key, part in parts_of(value)}
+        data = {key: _data(part, by_name, is_in_record or kind == "record") for key, part in parts_of(value)}
         return data["root"] if isinstance(value, RootModel) else data
-    return value
+    return binary.to_text(value) if isinstance(value, bytes) and not is_in_record else value
 
 
-def _warn(record: Any, forms: CompiledType, what: str, by_name: bool) -> None:
-    """Say what a record would lose if its own class read it. By name, its excluded fields are written too."""
-    if forms.has_private or (forms.excluded and not by_name):
-        losses: list[Loss] = []
-        with suppress(OSProtocolError):  # the receiver's type may be another one
-            codec(record.__class__, what).dump(record, lambda _, found: losses.extend(found))
-        warn_of_losses(what, [loss for loss in losses if not (loss.is_excluded and by_name)])
+def _losses(value: Any, writable: Any, role: Role, is_exact: bool) -> Iterator[Loss]:
+    """What differs when each outermost record, array and time in a value is read as its own class."""
+    cls, trip = type(value), _round_trip(value, writable, role, is_exact)
+    is_open = hasattr(cls, "__parameters__") and cls.__parameters__ != ()  # its receiver declares the type variables
+    if trip is not None:
+        yield from trip.losses
+        yield from () if role == "editable" else trip.changes  # the code gets untouched fields as it gave them
+        for path, problem in () if is_open else trip.problems[:1]:
+            yield Loss(path, f"{cls.__name__}{_INDEX.sub('[]', path[1:])}: {problem}")
+    if trip is None or is_open:
+        for (key, part), (_, written) in zip(parts_of(value), parts_of(writable), strict=True):
+            yield from () if type(key) in SCALARS else _losses(key, key, role, is_exact)
+            yield from () if type(part) in SCALARS else _losses(part, written, role, is_exact)
+
+
+def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool) -> RoundTrip | None:
+    """None if its class does not read it. A receiver that declares that class rejects it, so nothing is silent."""
+    cls: Any = type(value)
+    if isinstance(value, datetime) and scalars.name_of(cls) is None:
+        cls = datetime  # no receiver can declare a subclass
+    elif kind_of(value) not in ("record", "array") and not isinstance(value, datetime | time | timedelta):
+        return None
+    try:
+        compiled, data = compiled_type(cls), to_json(_data(writable, role == "message"), fallback=to_data)
+        back = restore((compiled.exact if is_exact else compiled.usual).validate_json(data), _notes(writable))
+    except Exception:  # noqa: BLE001 - a validator of the user's may raise anything
+        return None
+    trip = RoundTrip(compiled.excluded)
+    trip.compare_restored(value, back)
+    return trip
 
 
 def _notes(value: Any) -> Notes:
@@ -107,7 +133,7 @@ def _notes(value: Any) -> Notes:
     kind = kind_of(value)
     if kind == "array":
         return {"array": True}
-    notes = details_of(value)
+    notes: Notes = {"binary": True} if isinstance(value, bytes) and not is_utf8(value) else details_of(value)
     if scalars.name_of(type(value)) == "Timestamp" and value.nanosecond:
         return notes | scalars.notes_on(value)
     if isinstance(value, BaseModel) and value.model_fields_set != fields_of(value).keys():

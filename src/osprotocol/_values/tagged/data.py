@@ -31,7 +31,7 @@ from osprotocol._values.identity.content import canonical
 from osprotocol._values.inspection.kinds import LIVE, SCALARS, attributes_of, kind_of, kind_of_class
 from osprotocol._values.json import decode, encode
 from osprotocol._values.problems import find_problem
-from osprotocol._values.serialization.codec import codec
+from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.tagged import http_messages
 from osprotocol.errors import OSProtocolError
 
@@ -211,8 +211,8 @@ class Writer:
 def _by_codec(value: Any) -> dict[str, Any]:
     cls: type = type(value)
     try:
-        text = codec(cls, "a value").dump(value)[0]
-        back = codec(class_named(name_of(cls)), "a value").load(text)
+        text = Codec[Any](cls, "a value").dump(value)[0]
+        back = Codec[Any](class_named(name_of(cls)), "a value").load(text)
     except (OSProtocolError, LookupError):
         raise UnstorableError(value) from None
     is_secret = hasattr(value, "get_secret_value")
@@ -266,7 +266,7 @@ class Reader:
             return self._live(cls, data)
         if "fields" in data:
             return self._by_fields(cls, data)
-        value = codec(cls, "a value").load(data.get("json") or encode(data["value"]))
+        value = Codec[Any](cls, "a value").load(data.get("json") or encode(data["value"]))
         return value if kind_of(value) == "atom" else self._note(value)
 
     def _note(self, value: Any) -> Any:

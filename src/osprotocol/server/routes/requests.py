@@ -344,7 +344,7 @@ def _made(request: Request) -> Response:
 def _gate_payload(payload: Any) -> str | None:
     data, annex = payload if isinstance(payload, Annexed) else (payload, "")
     contents: dict[str, bytes] = {}
-    text = approval_text(None if data is None else Annexed(detach(data, contents), annex), "payload", is_read=True)
+    text = approval_text(None if data is None else Annexed(detach(data, contents), annex), "payload", "editable")
     return text and with_files(text, contents)
 
 

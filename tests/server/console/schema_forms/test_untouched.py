@@ -12,12 +12,12 @@ import pytest
 from pydantic import BaseModel, Field, SecretStr
 
 from osprotocol._lifecycle.edits import Editable
-from osprotocol._lifecycle.request_checks import payload_text
 from osprotocol._text.numbers import Mark
 from osprotocol._values.annex import notes_in
 from osprotocol._values.edits.unchanged_parts import with_notes_of, zones_in
 from osprotocol._values.json import decode, encode
 from osprotocol._values.serialization.codec import Codec
+from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.server.console.rendering import environment
 from osprotocol.server.console.schema_forms.entries import Entries
 from osprotocol.server.console.schema_forms.fields import Form
@@ -60,7 +60,7 @@ def test_generated_payloads_keep_every_field_but_the_edited_one() -> None:
     """As JSON, key by key, and as the Python value that the workflow gets."""
     for seed in SEEDS:
         value, mark = generated(seed), MARKS[seed % 3]
-        text = payload_text(value, "payload", is_read=True)
+        text = dump_untyped(value, "payload", "editable")
         editable, payload = Editable(type(value), text), decode(text)
         assert submit(editable.schema, payload, mark).value is payload, seed
         edited, problems = submit(editable.schema, payload, mark, counter="2")
@@ -130,7 +130,7 @@ def test_a_new_row_inherits_nothing_from_a_removed_one() -> None:
 def test_a_time_keeps_its_zone_on_another_date() -> None:
     """From summer to winter, the offset changes and the time of day does not."""
     berlin = ZoneInfo("Europe/Berlin")
-    text = payload_text({"at": dt.datetime(2030, 7, 1, 9, tzinfo=berlin)}, "payload", is_read=True)
+    text = dump_untyped({"at": dt.datetime(2030, 7, 1, 9, tzinfo=berlin)}, "payload", "editable")
     editable, payload = Editable(Meeting, text), decode(text)
     start = {"known": payload, "zones": zones_in(payload, notes_in(text))}
     entries = sent_back(Form(editable.schema, **start)) | {"v/at": ["2030-12-01T09:00"]}
@@ -141,7 +141,7 @@ def test_a_time_keeps_its_zone_on_another_date() -> None:
 def test_a_time_zone_moves_with_its_row() -> None:
     """The annex goes by position."""
     moments = [dt.datetime(2030, 1, 1, tzinfo=ZoneInfo(name)) for name in ("Europe/Paris", "Asia/Tokyo")]
-    text = payload_text(moments, "payload", is_read=True)
+    text = dump_untyped(moments, "payload", "editable")
     [got] = Editable(list[dt.datetime], text).load(with_notes_of(text, encode(decode(text)[1:])))
     assert got.tzinfo == ZoneInfo("Asia/Tokyo")
 
