@@ -13,11 +13,10 @@ from osprotocol._runtime.credentials import without_renewals
 from osprotocol._runtime.operations.surroundings import has_changed
 from osprotocol._runtime.replay import IteratorUse
 from osprotocol._runtime.signals import Unwind
-from osprotocol._values.inspection.kinds import LIVE, is_native, kind_of
+from osprotocol._values.inspection.kinds import LIVE, base_of, is_native, kind_of
 from osprotocol._values.inspection.streams import bookmark, is_single_use, sources_of
 from osprotocol._values.state.snapshots import Difference as Change
 from osprotocol._values.state.snapshots import Extent, Snapshot
-from osprotocol._values.tagged.data import base_of
 from osprotocol.errors import InvalidValueError
 
 if TYPE_CHECKING:

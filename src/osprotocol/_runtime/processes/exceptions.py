@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 from osprotocol._runtime.failures import REMOTE_TRACEBACK, summary_of, text_of, traceback_of
 from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS, layers_at
 from osprotocol._values.tagged.data import subclass_named
-from osprotocol._values.tagged.exceptions import allocated, descriptors, with_text
+from osprotocol._values.tagged.exceptions import allocated, native_fields, refill, with_text
 
 _PLAIN = (str, bytes, int, float, bool, type(None))
 _LINKS = ("__cause__", "__context__", "__suppress_context__")
@@ -79,13 +79,8 @@ class _Pickler(pickle.Pickler):
         return _placeholder(obj) if "<locals>" in type(obj).__qualname__ else reduced
 
     def _reduce_exception(self, error: BaseException) -> Any:
-        cls, fields = type(error), {}
-        links = {name: getattr(error, name) for name in _LINKS}
-        for name, member in () if isinstance(error, BaseExceptionGroup) else descriptors(cls):
-            with suppress(AttributeError):  # not set
-                if (value := member.__get__(error)) is not None or member.__objclass__.__module__ != "builtins":
-                    fields[name] = value
-        state = error.args, dict(vars(error)), fields, links, _printed(str, error)
+        cls, links = type(error), {name: getattr(error, name) for name in _LINKS}
+        state = error.args, dict(vars(error)), native_fields(error), links, _printed(str, error)
         if not self._is_plain and _reduces_itself(error):
             return *error.__reduce__()[:2], state, None, None, _fill_exception
         args = (error.message, list(error.exceptions)) if isinstance(error, BaseExceptionGroup) else error.args
@@ -138,12 +133,7 @@ def _new_exception(cls: type[BaseException], args: tuple[Any, ...]) -> Any:
 
 def _fill_exception(error: BaseException, state: tuple[Any, ...]) -> None:
     args, attributes, fields, links, text = state
-    BaseException.args.__set__(error, args)  # type: ignore[attr-defined]
-    vars(error).update(attributes)
-    for name, member in descriptors(type(error)):
-        if name in fields:
-            with suppress(AttributeError):  # read-only: it comes from the arguments
-                member.__set__(error, fields[name])
+    refill(error, args, attributes, fields)
     for name, value in links.items():
         BaseException.__setattr__(error, name, value)
     if type(error).__str__ is _original_text:

@@ -19,7 +19,14 @@ from pydantic import BaseModel
 from osprotocol._values.identity import array_content
 from osprotocol._values.inspection import columns
 from osprotocol._values.inspection.columns import DICT_OF, EXTRA_OF, FIELDS_SET_OF, MANY, address, exhaust
-from osprotocol._values.inspection.kinds import LIVE, SCALARS, attributes_of, kind_of, kind_of_class
+from osprotocol._values.inspection.kinds import (
+    LIVE,
+    SCALARS,
+    attributes_of,
+    kind_of,
+    kind_of_class,
+    set_attribute,
+)
 
 _OWN_WAYS = ("__copy__", "__getattribute__", "__getstate__", "__reduce__", "__reduce_ex__", "__setstate__")
 """What a class may have that changes how its instances are copied."""
@@ -152,10 +159,7 @@ class Copier:
             deque.extend(made, map(self.copy, value))
         for name, attribute in attributes_of(value).items():
             if type(attribute) not in SCALARS:
-                if name in getattr(made, "__dict__", ()):
-                    made.__dict__[name] = self.copy(attribute)
-                else:
-                    object.__setattr__(made, name, self.copy(attribute))
+                set_attribute(made, name, self.copy(attribute))
         return made
 
 

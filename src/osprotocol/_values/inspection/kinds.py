@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import sys
 from array import array
-from collections import ChainMap, UserDict, UserList, UserString, deque
+from collections import ChainMap, OrderedDict, UserDict, UserList, UserString, deque
 from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import MISSING, fields, is_dataclass
 from datetime import date, time, timedelta, tzinfo
@@ -25,6 +25,7 @@ from types import (
     EllipsisType,
     FunctionType,
     MappingProxyType,
+    MemberDescriptorType,
     MethodType,
     NoneType,
     SimpleNamespace,
@@ -86,6 +87,7 @@ _BY_LIBRARY: Final[tuple[tuple[Kind, str, str], ...]] = (
     ("array", "polars", "DataFrame Series"),
     ("array", "pyarrow", "Table RecordBatch Array ChunkedArray"),
 )
+_BASES: tuple[Any, ...] = (OrderedDict, dict, list, deque, set, frozenset, tuple)
 _NO_DATA: Final = {"unittest.mock": ("NonCallableMock",), "numpy": ("memmap",)}
 """Classes that look like iterators or data and are not: a mock has every method, and a memory map is a file."""
 
@@ -191,3 +193,16 @@ def set_field(record: Any, name: str, part: Any) -> None:
         record.__pydantic_extra__[name] = part  # type: ignore[index]
     else:
         record.__dict__[name] = part
+
+
+def base_of(cls: type) -> Any:
+    """The container of the standard library whose items the instances of a class have; None if they have none."""
+    return next((base for base in _BASES if issubclass(cls, base)), None)
+
+
+def set_attribute(instance: Any, name: str, value: Any) -> None:
+    """Put a value where `attributes_of` finds it. No property and no `__setattr__` is called."""
+    if isinstance(getattr(type(instance), name, None), MemberDescriptorType) or not hasattr(instance, "__dict__"):
+        object.__setattr__(instance, name, value)
+    else:
+        instance.__dict__[name] = value

@@ -23,10 +23,11 @@ from typing import Any, TypeAlias
 from zlib import crc32
 
 from osprotocol._values.identity.content import canonical
-from osprotocol._values.inspection.kinds import attributes_of, kind_of, library_of
+from osprotocol._values.inspection.kinds import attributes_of, base_of, kind_of, library_of, set_attribute
 from osprotocol._values.state.snapshots import ABSENT, Difference, Node, Snapshot, items_of
-from osprotocol._values.tagged.data import TYPE, UnstorableError, base_of, set_attribute
-from osprotocol._values.tagged.objects import ObjectReader, ObjectWriter, dump_tagged, load_tagged
+from osprotocol._values.tagged.data import TYPE, UnstorableError
+from osprotocol._values.tagged.exceptions import ExceptionReader
+from osprotocol._values.tagged.objects import ObjectWriter, dump_tagged, load_tagged
 
 Change: TypeAlias = dict[str, Any]
 OnLoss: TypeAlias = Callable[[Difference, Any, UnstorableError], None]
@@ -115,7 +116,7 @@ def _was(values: list[Any]) -> int:
     return crc32(canonical([one if kind_of(one) == "atom" else type(one).__name__ for one in values]))
 
 
-class PatchReader(ObjectReader):
+class PatchReader(ExceptionReader):
     """Reads changes for the data that has this root."""
 
     def __init__(self, root: Any) -> None:

@@ -9,8 +9,7 @@ from operator import is_
 from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
 from osprotocol._values.identity.content import canonical
-from osprotocol._values.inspection.kinds import SCALARS, attributes_of, kind_of_class
-from osprotocol._values.tagged.data import base_of
+from osprotocol._values.inspection.kinds import SCALARS, attributes_of, base_of, kind_of_class
 
 ABSENT: Final = object()
 """In place of a key or an attribute that is not there."""

@@ -16,11 +16,11 @@ from __future__ import annotations
 
 import math
 import sys
-from collections import ChainMap, OrderedDict, UserDict, UserList, defaultdict, deque
+from collections import ChainMap, UserDict, UserList, defaultdict, deque
 from collections.abc import Iterator
 from dataclasses import MISSING, fields, is_dataclass
 from enum import Enum
-from types import MemberDescriptorType, SimpleNamespace
+from types import SimpleNamespace
 from typing import Any, Final
 
 from pydantic import BaseModel
@@ -28,7 +28,15 @@ from pydantic import BaseModel
 from osprotocol import _limits
 from osprotocol._packages import is_installed
 from osprotocol._values.identity.content import canonical
-from osprotocol._values.inspection.kinds import LIVE, SCALARS, attributes_of, kind_of, kind_of_class
+from osprotocol._values.inspection.kinds import (
+    LIVE,
+    SCALARS,
+    attributes_of,
+    base_of,
+    kind_of,
+    kind_of_class,
+    set_attribute,
+)
 from osprotocol._values.json import decode, encode
 from osprotocol._values.problems import find_problem
 from osprotocol._values.serialization.codec import Codec
@@ -37,7 +45,6 @@ from osprotocol.errors import OSProtocolError
 
 TYPE: Final = "$type"
 _SAME = "same"
-_BASES: tuple[Any, ...] = (OrderedDict, dict, list, deque, set, frozenset, tuple)
 _PLAIN = {"tuple": tuple, "set": set, "frozenset": frozenset, "dict": dict}
 STAND_IN = "__osp_stand_in__"
 """Marks a class that only has the name of another one, for a log. A stored name never refers to it."""
@@ -98,23 +105,11 @@ def _in_other_role(name: str) -> type | None:
     return alike[0] if len(alike) == 1 else None
 
 
-def base_of(cls: type) -> Any:
-    """The container of the standard library whose items the instances of a class have; None if they have none."""
-    return next((base for base in _BASES if issubclass(cls, base)), None)
-
-
-def set_attribute(instance: Any, name: str, value: Any) -> None:
-    """Put a value where `attributes_of` finds it. No property and no `__setattr__` is called."""
-    if isinstance(getattr(type(instance), name, None), MemberDescriptorType) or not hasattr(instance, "__dict__"):
-        object.__setattr__(instance, name, value)
-    else:
-        instance.__dict__[name] = value
-
-
 class Writer:
-    """Writes values that belong together."""
+    """Writes values that belong together. What they lose is added to `lost`."""
 
     def __init__(self, depth: int = 0) -> None:
+        self.lost: list[str] = []
         self._depth = depth
         self._written: dict[int, tuple[int, Any]] = {}
 
@@ -159,7 +154,7 @@ class Writer:
         if base is not None:
             return self._container(value, base)
         has_fields = kind == "record" or isinstance(value, UserDict | UserList | ChainMap)
-        return self._by_fields(value) if has_fields else _by_codec(value)
+        return self._by_fields(value) if has_fields else _by_codec(value, self.lost)
 
     def _note(self, value: Any) -> None:
         self._written[id(value)] = len(self._written), value
@@ -174,7 +169,7 @@ class Writer:
         cls: type = type(value)
         base: Any = next((base for base in (str, int, float, bytes) if base in cls.__mro__[1:]), None)
         if base is None or isinstance(value, Enum) or cls.__module__.startswith("numpy"):
-            return _by_codec(value)
+            return _by_codec(value, self.lost)
         (plain,) = base.__getnewargs__(value)
         return {TYPE: name_of(cls), "scalar": self.write(plain), "fields": self._named(attributes_of(value))}
 
@@ -208,11 +203,12 @@ class Writer:
         return {name: self.write(part) for name, part in parts.items()}
 
 
-def _by_codec(value: Any) -> dict[str, Any]:
+def _by_codec(value: Any, lost: list[str]) -> dict[str, Any]:
     cls: type = type(value)
     try:
-        text = Codec[Any](cls, "a value").dump(value)[0]
-        back = Codec[Any](class_named(name_of(cls)), "a value").load(text)
+        text, back = Codec[Any](class_named(name_of(cls)), "a value").dump(
+            value, lambda _, losses: lost.extend(f"a part of a {cls.__name__} ({loss.text})" for loss in losses)
+        )
     except (OSProtocolError, LookupError):
         raise UnstorableError(value) from None
     is_secret = hasattr(value, "get_secret_value")
@@ -262,10 +258,10 @@ class Reader:
             return self._with_fields(type(plain).__new__(cls, plain), data)
         if "items" in data:
             return self._container(cls, data)
-        if kind_of_class(cls) in LIVE:
-            return self._live(cls, data)
         if "fields" in data:
             return self._by_fields(cls, data)
+        if kind_of_class(cls) in LIVE:
+            return self._live(cls, data)
         value = Codec[Any](cls, "a value").load(data.get("json") or encode(data["value"]))
         return value if kind_of(value) == "atom" else self._note(value)
 

@@ -5,7 +5,7 @@ An exception declares no types, so its parts have type tags.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from types import GetSetDescriptorType, MemberDescriptorType
 from typing import Any
@@ -24,14 +24,10 @@ _CONTEXT = {(AttributeError, "obj")}
 class ExceptionWriter(Writer):
     """Writes exceptions too. The names of their parts that cannot be stored are added to `lost`."""
 
-    def __init__(self, lost: list[str], depth: int = 0) -> None:
-        super().__init__(depth)
-        self._lost = lost
-
     def _live(self, value: Any) -> Any:
         if not isinstance(value, BaseException):
             return super()._live(value)
-        state = dump_exception(value, self._lost, self._depth)
+        state = dump_exception(value, self.lost, self._depth)
         if _built(type(value), state) is None:
             raise UnstorableError(value)
         return {TYPE: name_of(type(value)), "value": state}
@@ -53,21 +49,23 @@ def dump_exception(error: BaseException, lost: list[str], depth: int = 0) -> dic
         found = {}
         for name, part in parts.items():
             try:
-                data = ExceptionWriter(lost, depth + 1).write(part)
+                data = (writer := ExceptionWriter(depth + 1)).write(part)
                 if (size := len(encode(data))) > room:
                     raise UnstorableError(part)
             except UnstorableError:
                 lost.append(name)
             else:
                 found[name], room = data, room - size
+                lost.extend(writer.lost)
         return found
 
     args = kept({f"args[{index}]": one for index, one in enumerate(error.args)})
     attributes = {name: one for name, one in vars(error).items() if name == "__notes__" or name[:2] != "__"}
+    fields = _validation_fields(error, lost, depth) if isinstance(error, ValidationError) else native_fields(error)
     state = {
         "args": [args.get(f"args[{index}]") for index in range(len(error.args))],
         "attributes": kept(attributes),
-        "fields": kept(_fields_of(error, lost, depth)),
+        "fields": kept(fields),
     }
     text = _text_of(error)
     if text is not None and _text_of(_built(type(error), state)) != text:
@@ -96,7 +94,7 @@ def _text_of(error: BaseException | None) -> str | None:
         return None
 
 
-def descriptors(cls: type) -> Iterator[tuple[str, Any]]:
+def _descriptors(cls: type) -> Iterator[tuple[str, Any]]:
     """Where a class keeps state outside of its dictionary: slots, and fields such as `OSError.filename`."""
     for base in cls.__mro__:
         for name, member in vars(base).items() if base not in (BaseException, object) else ():
@@ -105,19 +103,10 @@ def descriptors(cls: type) -> Iterator[tuple[str, Any]]:
                 yield name, member
 
 
-def _fields_of(error: BaseException, lost: list[str], depth: int) -> dict[str, Any]:
-    if isinstance(error, ValidationError):
-        lines: list[dict[str, Any]] = [dict(line) for line in error.errors(include_url=False)]
-        for index, line in enumerate(lines):
-            for name in ("input", "ctx"):
-                try:
-                    ExceptionWriter([], depth + 3).write(line.get(name))
-                except UnstorableError:
-                    lost.append(f"errors()[{index}][{name!r}]")
-                    line[name] = None
-        return {"title": error.title, "errors": lines}
+def native_fields(error: BaseException) -> dict[str, Any]:
+    """The state of an exception besides its `args` and its dictionary, for `refill`."""
     found = {}
-    for name, member in () if isinstance(error, BaseExceptionGroup) else descriptors(type(error)):
+    for name, member in () if isinstance(error, BaseExceptionGroup) else _descriptors(type(error)):
         with suppress(AttributeError):  # not set
             value = member.__get__(error)
             if value is not None or member.__objclass__.__module__ != "builtins":
@@ -125,16 +114,33 @@ def _fields_of(error: BaseException, lost: list[str], depth: int) -> dict[str, A
     return found
 
 
+def refill(error: BaseException, args: Iterable[Any], attributes: dict[str, Any], fields: dict[str, Any]) -> None:
+    """Give an exception the state of another one, without calling its methods."""
+    BaseException.args.__set__(error, tuple(args))  # type: ignore[attr-defined]
+    vars(error).update(attributes)
+    for name, member in _descriptors(type(error)):
+        if name in fields:
+            with suppress(AttributeError):  # read-only: it comes from the arguments
+                member.__set__(error, fields[name])
+
+
+def _validation_fields(error: ValidationError, lost: list[str], depth: int) -> dict[str, Any]:
+    lines: list[dict[str, Any]] = [dict(line) for line in error.errors(include_url=False)]
+    for index, line in enumerate(lines):
+        for name in ("input", "ctx"):
+            try:
+                ExceptionWriter(depth + 3).write(line.get(name))
+            except UnstorableError:
+                lost.append(f"errors()[{index}][{name!r}]")
+                line[name] = None
+    return {"title": error.title, "errors": lines}
+
+
 def _built(cls: type[Any], state: dict[str, Any]) -> Any:
     args, fields = [ExceptionReader().read(one) for one in state["args"]], _loaded(state["fields"])
     error = _validation_error(cls, fields) if issubclass(cls, ValidationError) else allocated(cls, args)
     if error is not None:
-        BaseException.args.__set__(error, tuple(args))  # type: ignore[attr-defined]
-        error.__dict__.update(_loaded(state["attributes"]))
-        for name, member in descriptors(cls):
-            if name in fields:
-                with suppress(AttributeError):  # read-only: it comes from the arguments
-                    member.__set__(error, fields[name])
+        refill(error, args, _loaded(state["attributes"]), fields)
     return error
 
 

@@ -9,27 +9,17 @@ from osprotocol._values.tagged import http_messages
 from osprotocol._values.tagged.data import UnstorableError
 from osprotocol._values.tagged.exceptions import ExceptionReader, ExceptionWriter
 
-__all__ = ["ObjectReader", "ObjectWriter", "UnstorableError", "dump_tagged", "load_tagged"]
+__all__ = ["ObjectWriter", "UnstorableError", "dump_tagged", "load_tagged"]
 
 
 class ObjectWriter(ExceptionWriter):
     """Writes instances of plain classes too."""
-
-    def __init__(self) -> None:
-        super().__init__([])
 
     def _live(self, value: Any) -> Any:
         if kind_of(value) != "object" or is_native(type(value)) or http_messages.parts_of(value) is not None:
             return super()._live(value)
         self._note(value)
         return self._by_fields(value)
-
-
-class ObjectReader(ExceptionReader):
-    """Reads instances of plain classes too."""
-
-    def _live(self, cls: type, data: dict[str, Any]) -> Any:
-        return self._by_fields(cls, data) if "fields" in data else super()._live(cls, data)
 
 
 def dump_tagged(value: Any) -> Any:
@@ -47,4 +37,4 @@ def load_tagged(data: Any) -> Any:
     Raises:
         LookupError: it names a class that is not loaded.
     """
-    return ObjectReader().read(data)
+    return ExceptionReader().read(data)
