@@ -91,7 +91,7 @@ WAYS: dict[str, Callable[[Client], object]] = {
     "ID_CHARACTERS": lambda client: _ids.check_id("x" * 129),
     "IDEMPOTENCY_KEY_CHARACTERS": lambda client: echo.with_options(key="x" * 257),
     "VALUE_BYTES": lambda client: echo.create_run("x" * 67_108_865),
-    "ITERATOR_BYTES": lambda client: dump_untyped((bytes(2**20) for _ in range(129)), "value", "answer"),
+    "ITERATOR_BYTES": lambda client: dump_untyped(iter([b"\xff" * 2**20] * 200), "value", "answer"),
     "PAYLOAD_BYTES": lambda client: client.schedule(
         "often", timedelta(seconds=1), client.create_run(echo, "x" * 1_048_577)
     ),

@@ -5,15 +5,21 @@ import itertools
 import subprocess
 import sys
 from collections.abc import Iterable
+from datetime import datetime
+from decimal import Decimal
+from http import HTTPStatus
 from typing import Any
+from uuid import UUID
 
 import pytest
 from pydantic import BaseModel
 
 from osprotocol import _limits
+from osprotocol._values.iterators import Allowance
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.errors import InvalidValueError, LimitExceededError
+from tests.values.samples import MODELS, SECOND_TIME
 
 BOUNDED = """
 import itertools, resource
@@ -82,7 +88,11 @@ def test_an_endless_message_answer_or_payload_is_rejected_at_the_limit(make: Any
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("annotation", "value"),
-    [("list[int]", "itertools.count()"), ("list[Item]", "(Item(number=n) for n in itertools.count())")],
+    [
+        ("list[int]", "itertools.count()"),
+        ("list[Item]", "(Item(number=10**99 + n) for n in itertools.count())"),
+        pytest.param("list[Item]", "(Item(number=n) for n in itertools.count())", marks=pytest.mark.long),
+    ],
 )
 def test_an_endless_input_needs_less_than_400_mb(annotation: str, value: str) -> None:
     code = BOUNDED.format(annotation=annotation, value=value)
@@ -107,3 +117,38 @@ def test_a_finite_iterator_gives_its_items_as_they_are(items: list[Any]) -> None
 def test_an_iterator_that_raises_is_an_error_with_its_path() -> None:
     with pytest.raises(InvalidValueError, match=r"\$\.a: .*ZeroDivisionError"):
         Codec[Any](dict[str, list[int]], "value").dump({"a": (1 // number for number in (1, 0))})
+
+
+class Row(BaseModel):
+    id: UUID
+    at: datetime | None
+    price: Decimal
+    items: list[Item]
+    status: HTTPStatus = HTTPStatus.OK
+
+
+def row(number: int) -> Row:
+    at = SECOND_TIME.replace(microsecond=number) if number % 3 else None
+    return Row(id=UUID(int=number), at=at, price=Decimal(number) / 100, items=[Item(number=number)] * (number % 3))
+
+
+def test_a_generator_is_stored_as_its_list_although_its_models_exceed_the_limit(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(_limits, "ITERATOR_BYTES", 200_000)
+    codec = Codec[Any](list[Row], "value")
+    assert codec.dump(map(row, range(1_000)))[0] == codec.dump(list(map(row, range(1_000))))[0]
+
+
+@pytest.mark.parametrize("name", MODELS)
+def test_items_that_were_held_compressed_are_stored_as_those_of_a_list(name: str) -> None:
+    annotation, make = MODELS[name]
+    within = Allowance("value", "VALUE_BYTES")
+    within.drain([bytearray(2**20)] * 64)  # from here on, items are compressed
+    codec = Codec[Any](list[annotation], "value")
+    assert codec.dump(within.drain(make() for _ in range(16)))[0] == codec.dump([make() for _ in range(16)])[0]
+
+
+@pytest.mark.long
+def test_a_generator_of_a_million_models_is_accepted() -> None:
+    assert len(Codec[Any](list[Item], "value").dump(Item(number=n) for n in range(10**6))[1]) == 10**6
