@@ -13,7 +13,7 @@ from tests.agents.killing import DATABASE, effect
 from tests.agents.langchain_model import Scripted, calls
 
 LABELS = ["model 0", "look_up", "model 1", "pay ann", "model 2"]
-RESULT = ["order 7", "paid ann", "fraud"]
+RESULT = ["order 7", "paid ann", "bob rejected the call. It was not executed. Reason: fraud"]
 
 
 def _script(turn: int, messages: list[BaseMessage]) -> AIMessage:

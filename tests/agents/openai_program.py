@@ -12,7 +12,7 @@ from osprotocol.agents.openai import run_agent
 from tests.agents.killing import DATABASE, effect
 
 LABELS = ["look_up", "model 0", "model 1", "model 2", "pay ann"]
-RESULT = ["order 7", "paid ann", "fraud"]
+RESULT = ["order 7", "paid ann", "bob rejected the call. It was not executed. Reason: fraud"]
 set_tracing_disabled(True)
 
 

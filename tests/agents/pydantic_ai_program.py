@@ -12,7 +12,7 @@ from osprotocol.agents.pydantic_ai import Durable
 from tests.agents.killing import DATABASE, effect
 
 LABELS = ["look_up", "model 0", "model 1", "model 2", "pay ann"]
-RESULT = ["paid ann", "fraud", "3 requests"]
+RESULT = ["paid ann", "bob rejected the call. It was not executed. Reason: fraud", "3 requests"]
 
 
 def _script(messages: list[ModelMessage], info: AgentInfo) -> ModelResponse:

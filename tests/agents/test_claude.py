@@ -16,8 +16,8 @@ import pytest
 from claude_agent_sdk import HookMatcher, ResultError, ResultMessage
 
 from osprotocol import Context, Request, testing, workflow
+from osprotocol.agents._decisions import Outcome
 from osprotocol.agents.claude import _Part, _Session, run_claude
-from osprotocol.agents.consent import Decision
 from osprotocol.agents.policy import Allow, Ask, Deny
 from tests.agents import claude_program as program
 from tests.agents.pages import WITH_TESTS, blocks_in, check_block
@@ -133,7 +133,7 @@ def test_a_person_decides_what_becomes_of_a_killed_session(dies_at: int) -> None
 async def test_a_policy_answers_claude() -> None:
     """Each rule becomes an answer of the hook; a subagent cannot ask, and what people decided is final."""
     policy = {"Read": Allow(), "Write": Deny("Read only."), "Bash": Ask()}
-    decided = {"yes": Decision(True, {"command": "ls"}, by=("ann",)), "no": Decision(False, {}, "fraud", ("ann",))}
+    decided = {"yes": Outcome(True, {"command": "ls"}, by=("ann",)), "no": Outcome(False, {}, "fraud", ("ann",))}
 
     async def answer(tool: str, id: str = "new", **more: Any) -> Any:
         session = _Session(program.options("none"), policy, None, "Help.", [], decided)

@@ -42,6 +42,7 @@ from tests.agents.langchain_model import Script, Scripted, Streaming, calls
 from tests.agents.pages import blocks_in, check_block
 from tests.agents.suite import call, in_turn
 from tests.agents.suite.provider import Provider
+from tests.agents.suite.scripts import rejection
 from tests.docs.test_blocks import Block
 from tests.patience import PATIENCE_S
 from tests.releases.catalog import ROOT, check_out, environment_of, is_in_history
@@ -203,7 +204,7 @@ async def test_a_rejected_call_tells_the_model_why() -> None:
 
     _, again = await run(lambda: ask(payer({"pay": Ask()})), decide)
     assert again["messages"][2].status == "error"
-    assert texts(again)[1:] == ["fraud", "fraud"]
+    assert texts(again)[1:] == [rejection("fraud")] * 2
     _, again = await run(lambda: ask(payer({"*": Deny("Not today.")})))
     assert texts(again)[1:] == ["Not today.", "Not today."]
 

@@ -7,6 +7,7 @@ import subprocess
 import sys
 import threading
 from contextlib import closing
+from getpass import getuser
 from pathlib import Path
 from typing import Any
 
@@ -43,6 +44,7 @@ from osprotocol.errors import RunFailedError
 from osprotocol.protocol.run import RunOptions, RunStatus
 from tests.agents import killing
 from tests.agents.openai_program import LABELS, RESULT, outputs
+from tests.agents.suite.scripts import edit_notice, rejection
 from tests.conformance.scenarios.embedded import EmbeddedHarness
 from tests.conformance.scenarios.harness import Harness, Latch
 from tests.patience import PATIENCE_S
@@ -110,7 +112,7 @@ async def test_people_decide_about_several_calls_at_the_same_time(always_park: b
         await other.reject("fraud", by="ann")
         await h.settle()
         await one.approve(by="bob", value={**one.payload, "arguments": {"to": "z"}})
-        assert await h.result(execution) == "paid z|fraud"
+        assert await h.result(execution) == f"{edit_notice({'to': 'z'}, 'bob')}paid z|{rejection('fraud')}"
         assert h.ledger == ["clerk 0", "paid z", "clerk 2"]
 
 
@@ -127,7 +129,7 @@ async def test_a_policy_counts_for_tools_that_do_not_ask_themselves(always_park:
         assert sorted(h.ledger) == ["clerk 0", "look"]  # the policy does not name the other one
         for request in execution.requests:
             await (request.reject("no") if request.payload["tool"] == "pay" else request.approve())
-        assert await h.result(execution) == "no|never|look|other"
+        assert await h.result(execution) == f"{rejection('no', getuser())}|never|look|other"
         assert sorted(h.ledger) == ["clerk 0", "clerk 4", "look", "other"]
 
 
@@ -526,7 +528,7 @@ async def test_people_can_change_arguments_that_the_sdk_has_parsed() -> None:
         model = scripted(h, "clerk", (0, [function_call("pay", {"to": "a"}, call_id="clerk-0")]))
         execution = await h.start(flow_of(h, Agent("clerk", model=model, tools=[pay]), policy={"pay": Ask()}))
         await execution.approve(value={"tool": "pay", "arguments": {"to": "z"}})
-        assert await h.result(execution) == "paid z"
+        assert await h.result(execution) == f"{edit_notice({'to': 'z'}, getuser())}paid z"
 
 
 async def test_a_change_that_cannot_be_stored_ends_the_run_at_once() -> None:

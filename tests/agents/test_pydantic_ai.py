@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from datetime import timedelta
+from getpass import getuser
 from typing import Any
 
 import pytest
@@ -24,6 +25,7 @@ from osprotocol.errors import RunFailedError
 from osprotocol.protocol.run import RunOptions, RunStatus
 from tests.agents import killing
 from tests.agents.pydantic_ai_program import LABELS, RESULT
+from tests.agents.suite.scripts import edit_notice, rejection
 from tests.conformance.scenarios.embedded import EmbeddedHarness
 from tests.conformance.scenarios.harness import Harness, Latch
 
@@ -108,7 +110,10 @@ async def test_people_decide_about_several_calls_at_the_same_time(always_park: b
         await h.settle()
         assert "paid" not in "".join(h.ledger)
         await h.advance(timedelta(days=2))
-        assert await h.result(execution) == "paid z|Nobody approved the call in time.|paid c"
+        assert (
+            await h.result(execution)
+            == f"{edit_notice({'to': 'z'}, 'bob')}paid z|Nobody approved the call in time.|paid c"
+        )
         assert sorted(h.ledger) == ["model 0", "model 1", "paid c", "paid z"]
 
 
@@ -130,7 +135,7 @@ async def test_a_policy_counts_for_tools_that_do_not_ask_themselves() -> None:
         assert "other" not in h.ledger
         for request in execution.requests:
             await (request.reject("no") if request.payload["tool"] == "pay" else request.approve())
-        assert await h.result(execution) == "no|never|look|other"
+        assert await h.result(execution) == f"{rejection('no', getuser())}|never|look|other"
 
 
 @everywhere

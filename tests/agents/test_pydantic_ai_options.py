@@ -17,6 +17,7 @@ from pydantic_ai.usage import RequestUsage, RunUsage
 from osprotocol import Retry, current_context
 from osprotocol.agents import Allow, Ask, Deny
 from osprotocol.agents.pydantic_ai import Durable
+from tests.agents.suite.scripts import rejection
 from tests.agents.test_pydantic_ai import call, hosting, noting, scripted
 from tests.conformance.scenarios.embedded import EmbeddedHarness
 from tests.patience import PATIENCE_S
@@ -52,8 +53,8 @@ async def test_a_handler_of_the_user_does_not_stand_in_for_the_policy(policy):
         model = scripted(h, [call("pay", amount=5)])
         agent = Agent(model, name="a", tools=[paying(h)], capabilities=[eager, Durable(policy)])
         execution = await h.start(hosting(h, agent))
-        await execution.requests[0].reject("fraud")
-        assert await h.result(execution) == "fraud"
+        await execution.requests[0].reject("fraud", by="ann")
+        assert await h.result(execution) == rejection("fraud")
         assert payments(h) == []
 
 

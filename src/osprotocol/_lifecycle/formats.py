@@ -9,7 +9,7 @@ from typing import Any, Final
 FIRST_FORMAT: Final = 1
 """What the releases up to 0.2.0 read and write."""
 STABLE_REPLAY: Final = 2
-"""Draws, digests and the cleanup of stopped branches, as 0.3.0 records them."""
+"""Draws, digests, verdicts and the cleanup of stopped branches, as 0.3.0 records them."""
 NEWEST_FORMAT: Final = STABLE_REPLAY
 
 

@@ -13,7 +13,6 @@ from typing import Any, NamedTuple, TypedDict
 
 from osprotocol import _limits
 from osprotocol._lifecycle.formats import STABLE_REPLAY
-from osprotocol._lifecycle.schema import problems_of
 from osprotocol._retry_after import delay_us_of
 from osprotocol._runtime.call_sites import called
 from osprotocol._runtime.core.awaitables import hosting
@@ -25,11 +24,10 @@ from osprotocol._runtime.operations.context import recorded_value
 from osprotocol._runtime.operations.sharing_codec import SharingCodec
 from osprotocol._runtime.operations.steps import NOT_BEFORE
 from osprotocol._runtime.operations.surroundings import BLURRED, TOPIC
+from osprotocol._runtime.records import Recorded
 from osprotocol._values.identity.content import Content
 from osprotocol._values.inspection.kinds import attributes_of, kind_of
 from osprotocol._values.json import decode, encode
-from osprotocol.agents.consent import Decision, ask
-from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
 from osprotocol.codec import StepCodec
 from osprotocol.context import Context, CurrentStep, current_context
 from osprotocol.errors import WorkflowDefinitionError
@@ -70,13 +68,6 @@ class StepSettings(TypedDict, total=False):
 def settings_of(tools: Mapping[str, StepSettings], name: str) -> StepSettings:
     """The options for the steps of a tool, from a mapping in which ``*`` is for all others."""
     return tools.get(name, tools.get("*", StepSettings()))
-
-
-def needs_decision(policy: Policy, tool: str) -> bool:
-    """Whether calls of a tool depend on a policy, although the tool itself requires no approval."""
-    if callable(policy):
-        return True
-    return bool(policy) and not isinstance(rule_for(policy, tool, {}), Allow)
 
 
 def is_hosted() -> bool:
@@ -271,6 +262,26 @@ def is_hosted_recorded(key: str | None, content: Any = None) -> bool:
     return hosted is not None and hosted.numbering.knows("ctx.host", (None, key), content)
 
 
+def step_records(name: str, call: object, content: Any = None) -> list[Recorded]:
+    """The record of the step that `as_step` would make now, if it would replay or reuse one."""
+    hosted = _hosted()
+    if hosted is None or not hosted.numbering.records:
+        return []
+    return hosted.numbering.records_of("ctx.step", (step(name=step_name(name))(_unused), (call,), {}), content)
+
+
+def host_records(key: str, content: Any = None) -> list[Recorded]:
+    """Likewise, the records in the `ctx.host` with this key that would begin now."""
+    hosted = _hosted()
+    return [] if hosted is None else hosted.numbering.records_of("ctx.host", (None, key), content)
+
+
+def has_steps(suffixes: tuple[str, ...]) -> bool:
+    """Whether the journal has a step, anywhere, whose name has one of these endings."""
+    attempt = executing_attempt.get()
+    return attempt is not None and any((one.name or "").endswith(suffixes) for one in attempt.replay.recorded.values())
+
+
 def _unused(call: object) -> None:
     """Stands for the function of a step where only its name counts."""
 
@@ -329,49 +340,3 @@ async def as_step(
         if sharing is None:
             return await current_context().step(marked, call)
         return await sharing.around(lambda: current_context().step(marked, call))
-
-
-async def decide(
-    policy: Policy,
-    tool: str,
-    arguments: dict[str, Any],
-    call: str,
-    schema: Mapping[str, Any] | None,
-    *,
-    is_guarded: bool = False,
-    is_done: bool = False,
-) -> Decision | None:
-    """Whether an agent may make a call. People may be asked about several at once.
-
-    Gives None where the policy wants to ask people and no workflow runs the agent.
-
-    Args:
-        policy: see `consent`.
-        tool: the name of the tool.
-        arguments: of the call.
-        call: tells the call from an equal one, for example its id.
-        schema: JSON Schema of the arguments. People may change them if it is one that requests can have. Whether
-            arguments that do not fit it can be converted is for the framework to say.
-        is_guarded: the tool itself wants an approval of this call. Only a rule that names the tool lifts that.
-        is_done: the journal has the call. If it has no request about it, none is made now.
-    """
-    rule = rule_for(policy, tool, arguments)
-    if is_guarded and isinstance(rule, Allow) and not names(policy, tool, arguments):
-        rule = Ask()
-    if is_done and isinstance(rule, Ask) and not is_hosted_recorded(call):
-        rule = Allow()
-    if not isinstance(rule, Ask):
-        return Decision(isinstance(rule, Allow), arguments, rule.reason if isinstance(rule, Deny) else "")
-    ctx = workflow_context()
-    if ctx is None:
-        return None
-    edit = None if schema is None or problems_of(schema) else schema
-    return await ctx.host(ask(ctx, rule, tool, dict(arguments), edit, _is_lenient), key=call)
-
-
-def _is_lenient(question: str, payload: dict[str, Any]) -> bool:
-    """62416b8 denied a call whose arguments did not fit, without a record. What followed from that is replayed."""
-    hosted = _hosted()
-    if hosted is None or not (hosted.numbering.has_old_steps and hosted.numbering.is_replaying):
-        return True
-    return hosted.numbering.knows("ctx.wait_for_approval", (question, None, payload))

@@ -14,16 +14,18 @@ from agents.items import ToolApprovalItem
 from agents.tool import get_function_tool_origin
 from pydantic_core import to_jsonable_python
 
+from osprotocol._runtime.records import Recorded
+from osprotocol.agents._decisions import Outcome, current_rule, decide, may_hold
 from osprotocol.agents._hosted import (
     StepSettings,
-    decide,
+    host_records,
     is_hosted,
     is_hosted_recorded,
     is_old_journal,
     is_recorded,
-    needs_decision,
+    step_records,
 )
-from osprotocol.agents.consent import Decision
+from osprotocol.agents._verdicts import History, Verdict
 from osprotocol.agents.policy import Allow, Policy, rule_for
 
 
@@ -93,6 +95,7 @@ class Scope:
         awaits_runner: the next `Runner.run` of that agent is this one.
         result: the latest.
         interrupted: the agents as tools that wait for approvals, by their tools and the ids of their calls.
+        notices: by the id of an edited call, what the model has yet to be told about it.
     """
 
     options: Options
@@ -100,8 +103,9 @@ class Scope:
     awaits_runner: bool = False
     result: RunResult | RunResultStreaming | None = None
     interrupted: dict[tuple[str, str], Scope] = field(default_factory=dict)
+    notices: dict[str, str] = field(default_factory=dict)
     proxies: dict[tuple[int, int], Any] = field(default_factory=dict)
-    _grants: dict[tuple[str, str], Decision] = field(default_factory=dict)
+    _grants: dict[tuple[str, str], Outcome] = field(default_factory=dict)
 
     def expect_runner(self) -> None:
         """Claim the next `Runner.run` of the agent."""
@@ -112,20 +116,20 @@ class Scope:
         outer = f"{self.options.agent}.{part}"
         return outer if self.agent == self.options.agent or is_recorded(outer, call) else f"{self.agent}.{part}"
 
-    def grant(self, tool: str, call: str, decision: Decision) -> None:
+    def grant(self, tool: str, call: str, decision: Outcome) -> None:
         """Let one call of a tool pass `permit`."""
         self._grants[tool, call] = decision
 
-    async def permit(self, call: ToolCall, is_done: Callable[[], bool]) -> Decision:
-        """Whether a call that the SDK is about to make may run. `is_done` tells whether the journal has it."""
+    async def permit(self, call: ToolCall, execution: Callable[[], list[Recorded]]) -> Outcome:
+        """Whether a call that the SDK is about to make may run. `execution` gives what the journal has of it."""
         policy = self.options.policy
         granted = self._grants.pop((call.tool, call.id), None)
         if granted is not None:
             return granted
-        if call.is_broken or not needs_decision(policy, call.tool):
-            return Decision(True, call.arguments)
-        was_unasked = call.id in self.options.allowed_ids
-        return await self._decide(policy, call, is_guarded=False, is_done=is_done if was_unasked else None)
+        if call.is_broken:
+            return Outcome(True, call.arguments)
+        was_unasked = call.id in self.options.allowed_ids and may_hold(policy, call.tool)
+        return await self._decide(policy, call, execution, is_guarded=False, was_unasked=was_unasked)
 
     async def settle(self, state: RunState[Any]) -> None:
         """Approve or reject all calls at which the SDK has stopped."""
@@ -136,7 +140,7 @@ class Scope:
             if decision.allowed:
                 state.approve(item)
             else:
-                state.reject(item, rejection_message=decision.reason)
+                state.reject(item, rejection_message=decision.notice)
 
     def _waiting(self) -> list[tuple[object, Scope, str]]:
         """The calls at which agents as tools have stopped: each with its scope, and the id of the call here."""
@@ -147,36 +151,48 @@ class Scope:
             found += [(_identity(item), _claim(deeper, item, inner)[0], call) for item in inner.result.interruptions]
         return found
 
-    async def _ask(self, item: ToolApprovalItem, waiting: list[tuple[object, Scope, str]]) -> Decision:
+    async def _ask(self, item: ToolApprovalItem, waiting: list[tuple[object, Scope, str]]) -> Outcome:
         owner, outer_call = _claim(waiting, item, self)
         call, step_calls = _call_of(item)
         policy = {} if call.is_broken and callable(self.options.policy) else self.options.policy
 
-        def is_done() -> bool:
+        def execution() -> list[Recorded]:
             if outer_call is not None:  # its step is out of sight, in the continuation of an agent as a tool
-                return is_hosted_recorded(outer_call)
-            return is_recorded(self.step_name(call.tool, call.id), call.id) or is_hosted_recorded(call.id)
+                return host_records(outer_call)
+            steps = [one for id in step_calls for one in step_records(self.step_name(call.tool, id), id)]
+            return steps or host_records(call.id)
 
         was_unasked = isinstance(rule_for(policy, call.tool, call.arguments), Allow)
-        decision = await self._decide(policy, call, is_guarded=True, is_done=is_done if was_unasked else None)
+        decision = await self._decide(policy, call, execution, is_guarded=True, was_unasked=was_unasked)
         if decision.allowed:
             for step_call in step_calls:
                 owner.grant(call.tool, step_call, decision)
         return decision
 
     async def _decide(
-        self, policy: Policy, call: ToolCall, *, is_guarded: bool, is_done: Callable[[], bool] | None
-    ) -> Decision:
-        """`is_done` is given for a call that releases up to 62416b8 let through unasked. If one did, that stands."""
+        self,
+        policy: Policy,
+        call: ToolCall,
+        execution: Callable[[], list[Recorded]],
+        *,
+        is_guarded: bool,
+        was_unasked: bool,
+    ) -> Outcome:
+        """`was_unasked`: releases up to 62416b8 let such a call through. If one did, that stands."""
         key = call.id
-        if is_done is not None and is_old_journal():
+        if was_unasked and is_old_journal():
             key = f"{call.id} asked"  # in such a journal, the id may be the key of an agent as a tool
-            if is_done() and not is_hosted_recorded(key):
+            if execution() and not is_hosted_recorded(key):
                 self.options.allowed_ids.add(call.id)
-                return Decision(True, call.arguments)
-        decision = await decide(policy, call.tool, call.arguments, key, call.schema, is_guarded=is_guarded)
+                return Outcome(True, call.arguments)
+
+        def history(arguments: dict[str, Any]) -> History:
+            return History(host_records(key), execution(), step_records(self.step_name("model", None), None))
+
+        rule = current_rule(policy, call.tool, call.arguments, is_guarded=is_guarded)
+        decision = await decide(Verdict(policy, call.tool, call.arguments, rule, call.id, history), key, call.schema)
         assert decision is not None  # in a workflow, there are people
-        if decision.allowed:
+        if decision.allowed and (is_guarded or may_hold(policy, call.tool)):
             self.options.allowed_ids.add(call.id)
         return decision
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from typing import Any
 from weakref import WeakKeyDictionary
 
@@ -11,7 +12,7 @@ from agents import OpenAIConversationsSession, Session, SQLiteSession
 from agents.memory import is_openai_responses_compaction_aware_session
 from pydantic_core import to_jsonable_python
 
-from osprotocol.agents._hosted import as_step, warn
+from osprotocol.agents._hosted import as_step, has_steps, warn
 from osprotocol.agents._openai_proxies import Proxy, awaited
 from osprotocol.context import Context, current_context, current_step
 
@@ -19,8 +20,8 @@ _METHODS = ("get_items", "add_items", "pop_item", "clear_session")
 
 _writes_in_memory: WeakKeyDictionary[SQLiteSession, set[str]] = WeakKeyDictionary()
 """The steps whose writes a session without a file has."""
-_replayed_additions: WeakKeyDictionary[Context, set[str]] = WeakKeyDictionary()
-"""The ids of the sessions to which a run added items before its replay."""
+_checked: WeakKeyDictionary[Context, set[str]] = WeakKeyDictionary()
+"""The ids of the sessions that the replay of a run has looked into."""
 
 
 def problem_of(session: Session) -> str | None:
@@ -65,9 +66,6 @@ class SessionInSteps(Proxy):
             return to_jsonable_python(await awaited(call()))
 
         items: list[Any] = await self._step("get_items", read, call)
-        if not items and not self._is_replayed and self._target.session_id in self._additions:
-            lost = f"session {self._target.session_id!r} has lost the items that this run added"
-            warn(f"{lost}; use a session that survives a restart")
         self._latest = items[:]
         return items
 
@@ -88,8 +86,19 @@ class SessionInSteps(Proxy):
             written.add(outcome["write"])
             await awaited(call())  # the session was made anew, and has lost that write
         elif self._is_replayed and items and not self._is_in_memory:
-            self._additions.add(self._target.session_id)
+            await self._warn_if_empty(call.keywords)
         return outcome["result"]
+
+    async def _warn_if_empty(self, options: dict[str, Any]) -> None:
+        """Warn if the session has none of the items that the run added before this replay."""
+        id, checked = self._target.session_id, _checked.setdefault(current_context(), set())
+        if id in checked or has_steps((".session.clear_session", ".session.pop_item")):
+            return
+        checked.add(id)
+        with suppress(Exception):  # a replay does not depend on the session
+            if not await awaited(self._target.get_items(limit=1, **options)):
+                lost = f"session {id!r} has lost the items that this run added"
+                warn(f"{lost}; unless you have cleared it, use a session that survives a restart")
 
     async def _step(self, method: str, body: Callable[[], Awaitable[Any]], call: functools.partial[Any]) -> Any:
         name, wrapper = f"{self._scope.agent}.session.{method}", call.keywords.get("wrapper")
@@ -112,7 +121,3 @@ class SessionInSteps(Proxy):
     @property
     def _is_in_memory(self) -> bool:
         return isinstance(self._target, SQLiteSession) and str(self._target.db_path) == ":memory:"
-
-    @property
-    def _additions(self) -> set[str]:
-        return _replayed_additions.setdefault(current_context(), set())

@@ -21,6 +21,7 @@ from agents import (
     CustomTool,
     FunctionTool,
     Handoff,
+    ItemHelpers,
     LocalShellTool,
     ModelBehaviorError,
     RunContextWrapper,
@@ -41,12 +42,13 @@ from agents.tool import (
 from agents.tool_context import ToolContext
 from pydantic_core import to_jsonable_python
 
+from osprotocol._runtime.records import Recorded
 from osprotocol._values.tagged.objects import UnstorableError, dump_tagged, load_tagged
-from osprotocol.agents._hosted import as_step, is_hosted_recorded, is_old_journal, is_recorded, settings_of, warn
+from osprotocol.agents._decisions import Outcome
+from osprotocol.agents._hosted import as_step, host_records, is_old_journal, settings_of, step_records, warn
 from osprotocol.agents._openai_models import dump_usage, load_usage
 from osprotocol.agents._openai_proxies import Proxy, awaited, substitute
-from osprotocol.agents._openai_scope import Scope, ToolCall, scope
-from osprotocol.agents.consent import Decision
+from osprotocol.agents._openai_scope import Scope, ToolCall, current_scope, scope
 from osprotocol.codec import StepCodec
 from osprotocol.context import current_context
 from osprotocol.errors import InvalidOptionError
@@ -66,6 +68,16 @@ def install() -> None:
     substitute(LocalShellTool, executor=_ShellInSteps.of)
     substitute(ApplyPatchTool, editor=_EditorInSteps.of)
     substitute(Handoff, on_invoke_handoff=_HandoffInSteps.of)
+    ItemHelpers.tool_call_output_item = staticmethod(partial(_output_item, ItemHelpers.tool_call_output_item))
+
+
+def _output_item(make: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
+    """What the model and the session get of an output. Hooks, guardrails and the result see it without a notice."""
+    item, current = make(*args, **options), current_scope()
+    if current is not None and (notice := current.notices.pop(item["call_id"], "")):
+        first: Any = notice if isinstance(item["output"], str) else [{"type": "input_text", "text": notice}]
+        item["output"] = first + item["output"]
+    return item
 
 
 def _timeout(scope: Scope, tool: FunctionTool, seconds: float | None) -> float | None:
@@ -108,8 +120,8 @@ class _ToolStep(StepCodec[_Outcome]):
         self._call = call
         self._context = context
 
-    def is_done(self) -> bool:
-        return is_recorded(self.name, self._call)
+    def records(self) -> list[Recorded]:
+        return step_records(self.name, self._call)
 
     async def run(self, body: Callable[[], Any]) -> Any:
         context = self._context
@@ -217,12 +229,11 @@ class _FunctionInSteps(Proxy):
         call = ToolCall.of_text(tool.name, context.tool_call_id, text, tool)
         agent = _agent_of(tool)
         step = _ToolStep(self._scope, tool.name, call.id, context)
-        is_done = step.is_done if agent is None else partial(is_hosted_recorded, call.id)
-        decision = await self._scope.permit(call, is_done)
+        decision = await self._scope.permit(call, step.records if agent is None else partial(host_records, call.id))
         if decision.arguments != call.arguments:
-            text = json.dumps(decision.arguments)
+            text, self._scope.notices[call.id] = json.dumps(decision.arguments), decision.notice
         if not decision.allowed:
-            output = decision.reason
+            output = decision.notice
         elif agent is not None:
             return await self._run_agent(agent, context, text, decision)
         else:
@@ -235,7 +246,7 @@ class _FunctionInSteps(Proxy):
             tool = _raising(tool, step)
         return await invoke_function_tool(function_tool=tool, context=context, arguments=text)
 
-    async def _run_agent(self, agent: str, context: ToolContext[Any], text: str, decision: Decision) -> Any:
+    async def _run_agent(self, agent: str, context: ToolContext[Any], text: str, decision: Outcome) -> Any:
         """An agent as a tool is no step, but makes its own."""
         outer, key = self._scope, (self._owner.name, context.tool_call_id)
         inner = outer.interrupted.pop(key, None) or Scope(outer.options, agent)
@@ -322,8 +333,8 @@ class _LocalInSteps(Proxy):
     ) -> Any:
         name = self._owner.name
         step = _ToolStep(self._scope, name, id, context)
-        decision = await self._scope.permit(ToolCall(name, id, arguments), step.is_done)
-        return await step.run(body) if decision.allowed else denied(decision.reason)
+        decision = await self._scope.permit(ToolCall(name, id, arguments), step.records)
+        return await step.run(body) if decision.allowed else denied(decision.notice)
 
 
 class _CustomInSteps(_LocalInSteps):

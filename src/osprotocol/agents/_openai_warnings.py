@@ -10,11 +10,12 @@ NOT_DURABLE = (
     "Runner.run and Runner.run_streamed are not durable: a replay repeats their requests and their tools; "
     "use osprotocol.agents.openai.run_agent, or call them in a step"
 )
+_RUNNER_MODULES = ("agents.run", "agents.run_internal.run_loop", "agents.run_internal.tool_execution")
 
 
 def _notice(module: str) -> None:
-    # Each turn of an agent makes tasks. So does the connection to an MCP server, which is no call.
-    if module.startswith("agents.") and not module.startswith("agents.mcp") and scope.get() is None:
+    # Each turn of an agent makes tasks. So do sessions, MCP servers and the closing of providers, which ask no model.
+    if module in _RUNNER_MODULES and scope.get() is None:
         warn(NOT_DURABLE)
 
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 from pydantic_ai.exceptions import ApprovalRequired, ModelRetry, ToolFailed, UserError
-from pydantic_ai.messages import ToolCallPart
+from pydantic_ai.messages import ModelMessage, ModelRequest, ToolCallPart, UserPromptPart
 from pydantic_ai.output import OutputContext
 from pydantic_ai.tools import (
     DeferredToolRequests,
@@ -21,10 +21,11 @@ from pydantic_ai.tools import (
 from pydantic_core import to_jsonable_python
 
 from osprotocol._lifecycle.schema import problems_in, problems_of
-from osprotocol.agents._hosted import decide, is_hosted_recorded, is_recorded, needs_decision
+from osprotocol.agents._decisions import ALLOW_ALL, Outcome, current_rule, decide, may_hold, stop_if_removed
+from osprotocol.agents._hosted import host_records, is_hosted_recorded, is_replaying, step_records
 from osprotocol.agents._pydantic_ai_outputs import function_of
 from osprotocol.agents._pydantic_ai_run import AgentRun, run_of
-from osprotocol.agents.consent import Decision
+from osprotocol.agents._verdicts import History, Verdict
 from osprotocol.agents.policy import Allow, Ask, Policy, names, rule_for
 
 _DEFAULT_OUTPUT_TOOL = "final_result"
@@ -36,34 +37,69 @@ class Approvals:
     def __init__(self, agent: str, policy: Policy) -> None:
         self._agent, self._policy = agent, policy
 
-    def marked(self, tool: ToolDefinition) -> ToolDefinition:
+    def marked(self, ctx: RunContext[Any], tool: ToolDefinition) -> ToolDefinition:
         """A tool as one that requires an approval, if no call of it may run without a decision."""
-        is_held = tool.kind == "function" and not callable(self._policy) and needs_decision(self._policy, tool.name)
-        return replace(tool, kind="unapproved") if is_held else tool
+        is_held = tool.kind == "function" and not callable(self._policy) and may_hold(self._policy, tool.name)
+        if not is_held:
+            return tool
+        run_of(ctx).marked.add(tool.name)
+        return replace(tool, kind="unapproved")
+
+    def match_journal(self, ctx: RunContext[Any], calls: Sequence[ToolCallPart]) -> None:
+        """Prepare to replay the calls of a recorded answer, although the tools or the policy may have changed."""
+        run = run_of(ctx)
+        for call in calls if is_replaying() else ():
+            tool, history = ctx.tools.get(call.tool_name), self._history(run, call.tool_name, call.tool_call_id)
+            if tool is None:
+                stop_if_removed(call.tool_name, call.args_as_dict(), history)
+            elif call.tool_name in run.marked and history.has_begun and not history.questions:
+                tool.kind = "function"  # it ran before the approvals of its turn; `check` holds its other calls
 
     async def check(self, ctx: RunContext[Any], call: ToolCallPart, tool: ToolDefinition, args: dict[str, Any]) -> None:
         """Called before each tool runs.
 
         Raises:
-            ApprovalRequired: the policy is a function, and does not allow this call.
+            ApprovalRequired: the call is not simply allowed.
             ToolFailed: something else has approved the call, and the policy does not.
         """
         policy, run, which = self._policy, run_of(ctx), (ctx.run_step, call.tool_call_id, call.tool_name)
         if which in run.decided:
             run.decided.remove(which)
             return
-        if not (callable(policy) or (ctx.tool_call_approved and (call.tool_name in policy or "*" in policy))):
-            return
+        is_named = callable(policy) or (ctx.tool_call_approved and (call.tool_name in policy or "*" in policy))
+        if callable(policy) and run.is_from_release and not ctx.tool_call_approved:
+            raise ApprovalRequired  # releases held every call, and their journals have the steps in that order
+        if not (is_named or (call.tool_name in run.marked and not ctx.tool_call_approved)):
+            policy = ALLOW_ALL
         arguments, _ = _arguments(call, _as_json(args), tool.parameters_json_schema)
-        if not ctx.tool_call_approved:
-            # Releases held every call for such a policy, and their journals have the steps in that order.
-            if run.is_from_release or not isinstance(rule_for(policy, call.tool_name, arguments), Allow):
-                raise ApprovalRequired
-            return
+        verdict = self._verdict(ctx, policy, call, arguments, is_guarded=False)
+        if not ctx.tool_call_approved and not isinstance(verdict.rule, Allow):
+            run.held[which] = verdict
+            raise ApprovalRequired
         # A handler of the user's, or `deferred_tool_results`, does not stand in for the people whom the policy names.
-        decision = await decide(policy, call.tool_name, arguments, _key(run, call), None, is_done=self._ran(run, call))
+        decision = await decide(verdict, _key(run, call), None)
         if decision is not None and not decision.allowed:
-            raise ToolFailed(decision.reason)
+            raise ToolFailed(decision.notice)
+
+    def _verdict(
+        self, ctx: RunContext[Any], policy: Policy, call: ToolCallPart, arguments: dict[str, Any], *, is_guarded: bool
+    ) -> Verdict:
+        run, name, id = run_of(ctx), call.tool_name, call.tool_call_id
+        held = run.held.pop((ctx.run_step, id, name), None)
+        if held is not None and held.arguments == arguments:
+            return held
+        rule, key = current_rule(policy, name, arguments, is_guarded=is_guarded), _key(run, call)
+        if run.is_from_release and isinstance(rule, Ask) and run.has_gone_on() and not is_hosted_recorded(key):
+            rule = Allow()  # the release made the call without a request, and perhaps without a step
+        return Verdict(policy, name, arguments, rule, key, lambda _: self._history(run, name, id))
+
+    def _history(self, run: AgentRun, tool: str, call: str | None, key: str | None = None) -> History:
+        """A step has the name of its tool without the prefixes of toolsets. One that is not durable is hosted."""
+        words, hosted = tool.split("_"), host_records(key or f"{run.label} {call}")
+        names = (f"{self._agent}.{'_'.join(words[at:])}" for at in range(len(words)))
+        steps = [one for name in names for one in step_records(name, [[run.label, call]])]
+        next_turn = step_records(run.model_step, [[run.label, None]]) if run.model_step else []
+        return History(hosted, steps, next_turn, is_passed=bool(hosted))
 
     async def answer(self, ctx: RunContext[Any], requests: DeferredToolRequests) -> DeferredToolResults:
         """Decide about the calls that are held. Outside of workflows, those that need people stay held."""
@@ -75,15 +111,10 @@ class Approvals:
             tool = ctx.tools[call.tool_name]
             validated = requests.validated_args.get(call.tool_call_id, {})
             arguments, schema = _arguments(call, validated, tool.parameters_json_schema)
+            # The policy holds no call that it allows, so the tool has asked.
+            is_guarded = tool.kind == "unapproved" or not (callable(self._policy) and run.is_from_release)
             decision = self._refused_by_release(run, call, tool) or await decide(
-                self._policy,
-                call.tool_name,
-                arguments,
-                _key(run, call),
-                schema,
-                # The policy holds no call that it allows, so the tool has asked.
-                is_guarded=tool.kind == "unapproved" or not (callable(self._policy) and run.is_from_release),
-                is_done=self._ran(run, call),
+                self._verdict(ctx, self._policy, call, arguments, is_guarded=is_guarded), _key(run, call), schema
             )
             if decision is None:
                 return
@@ -93,21 +124,14 @@ class Approvals:
                 run.decided.add((ctx.run_step, call.tool_call_id, call.tool_name))
                 changed = None if decision.arguments == arguments else decision.arguments
                 approvals[call.tool_call_id] = ToolApproved(override_args=changed)
+                run.notices[call.tool_call_id] = decision.notice
             else:
-                approvals[call.tool_call_id] = ToolDenied(decision.reason)
+                approvals[call.tool_call_id] = ToolDenied(decision.notice)
 
         await asyncio.gather(*map(answer_one, requests.approvals))
         return requests.build_results(approvals=approvals, answered_by=answered_by)
 
-    def _ran(self, run: AgentRun, call: ToolCallPart) -> bool:
-        """Whether a release has gone past a call. Its step has the tool's name without the prefixes of toolsets."""
-        if not run.is_from_release:
-            return False
-        words, asked = call.tool_name.split("_"), [[run.label, call.tool_call_id]]
-        steps = (f"{self._agent}.{'_'.join(words[at:])}" for at in range(len(words)))
-        return run.has_gone_on() or any(is_recorded(step, asked) for step in steps)
-
-    def _refused_by_release(self, run: AgentRun, call: ToolCallPart, tool: ToolDefinition) -> Decision | None:
+    def _refused_by_release(self, run: AgentRun, call: ToolCallPart, tool: ToolDefinition) -> Outcome | None:
         """Releases asked nobody about arguments that Pydantic AI has to convert, and told the model so."""
         schema, sent = tool.parameters_json_schema, call.args_as_dict()
         if not run.is_from_release or problems_of(schema) or not (problems := problems_in(sent, schema)):
@@ -115,7 +139,7 @@ class Approvals:
         if is_hosted_recorded(_key(run, call)) or not isinstance(rule_for(self._policy, call.tool_name, sent), Ask):
             return None
         told = "; ".join(f"$.arguments{path[1:]}: {problem}" for path, problem in problems)
-        return Decision(False, sent, f"The arguments are not valid: {told}") if run.has_gone_on() else None
+        return Outcome(False, sent, f"The arguments are not valid: {told}") if run.has_gone_on() else None
 
     def output_name(self, ctx: RunContext[Any], context: OutputContext, output: Any) -> str | None:
         """What a policy and the steps call an output. None for plain data, unless the policy names its tool."""
@@ -138,8 +162,6 @@ class Approvals:
             ModelRetry: it may not be called.
             UserError: people must decide, and no workflow runs the agent.
         """
-        if not needs_decision(self._policy, name):
-            return output
         run, call, tool = run_of(ctx), context.tool_call, context.tool_def
         if ctx.partial_output:
             is_allowed = isinstance(rule_for(self._policy, name, _output_arguments(context, output)), Allow)
@@ -151,19 +173,40 @@ class Approvals:
         arguments, schema = _output_arguments(context, output), None
         if call is not None and tool is not None:
             arguments, schema = _arguments(call, arguments, tool.parameters_json_schema)
-        decision = await decide(self._policy, name, arguments, key, schema, is_done=is_done)
+        rule = rule_for(self._policy, name, arguments)
+        if is_done and isinstance(rule, Ask) and not is_hosted_recorded(key):
+            rule = Allow()
+        verdict = Verdict(
+            self._policy, name, arguments, rule, key, lambda _: self._history(run, name, ctx.tool_call_id, key)
+        )
+        decision = await decide(verdict, key, schema)
         if decision is None:
             raise UserError(f"The output {name!r} needs an approval; run the agent in a workflow, with ctx.host.")
         if not decision.allowed:
-            raise ModelRetry(decision.reason)
+            raise ModelRetry(decision.notice)
         if decision.arguments == arguments:
             return output
         assert tool is not None
+        run.notices[ctx.tool_call_id] = decision.notice
         assert ctx.tool_manager is not None
         validator = (ctx.tool_manager.tools or {})[tool.name].args_validator
         changed = validator.validate_python(decision.arguments, context=ctx.validation_context)
         is_whole = not isinstance(changed, dict) or (isinstance(output, dict) and output.keys() == changed.keys())
         return changed if is_whole else next(iter(changed.values()))  # hooks get a single argument by itself
+
+
+def add_notices(run: AgentRun, messages: Sequence[ModelMessage]) -> None:
+    """Tell the model of edited calls, in the request that has their results. Only text results change."""
+    for message in reversed(messages if run.notices else ()):
+        if not isinstance(message, ModelRequest):
+            break
+        for part in message.parts:
+            if notice := hasattr(part, "tool_call_id") and run.notices.pop(part.tool_call_id, ""):
+                if isinstance(part.content, str):
+                    part.content = notice + part.content
+                else:
+                    text = f"Call {part.tool_call_id} of {part.tool_name}: {notice.strip()}"
+                    message.parts = [*message.parts, UserPromptPart(text, timestamp=part.timestamp)]
 
 
 def _key(run: AgentRun, call: ToolCallPart) -> str:

@@ -10,6 +10,7 @@ from pydantic_ai.tools import RunContext
 
 from osprotocol._runtime.core.running_steps import executing_attempt
 from osprotocol.agents._hosted import is_recorded, is_replaying
+from osprotocol.agents._verdicts import Verdict
 
 
 @dataclass
@@ -23,6 +24,9 @@ class AgentRun:
         model_step: the name of its last request to a model.
         is_from_release: whether a release up to 62416b8 has stored the answer to that request.
         decided: the calls that the policy has allowed and that have not begun, as (turn, id, tool).
+        held: the verdicts on the calls that wait for a decision, likewise.
+        marked: the tools that require an approval only because of the policy.
+        notices: by the id of a call, what the model has yet to be told about it.
         output_kind: which member of a union of outputs the model has picked in its last text.
     """
 
@@ -32,6 +36,9 @@ class AgentRun:
     model_step: str | None = None
     is_from_release: bool = False
     decided: set[tuple[int, str, str]] = field(default_factory=set)
+    held: dict[tuple[int, str, str], Verdict] = field(default_factory=dict)
+    marked: set[str] = field(default_factory=set)
+    notices: dict[str | None, str] = field(default_factory=dict)
     output_kind: str | None = None
 
     def has_gone_on(self) -> bool:

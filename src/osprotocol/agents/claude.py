@@ -27,8 +27,10 @@ from claude_agent_sdk.types import DeferredToolUse, HookCallback
 
 from osprotocol.agents._claude_totals import Turns, added_up, out_of_turns, session_error, spent_in
 from osprotocol.agents._closures import ClosedOver
+from osprotocol.agents._decisions import ALLOW_ALL, Outcome, edit_notice, outcome_of
 from osprotocol.agents._hosted import about, as_step
-from osprotocol.agents.consent import Decision, consent
+from osprotocol.agents._verdicts import Verdict
+from osprotocol.agents.consent import ask
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
 from osprotocol.codec import StepCodec
 from osprotocol.context import Context, current_step
@@ -37,6 +39,7 @@ from osprotocol.errors import InvalidOptionError
 _RESULT = frozenset(one.name for one in fields(ResultMessage))
 _OUTPUT_TOOL = "StructuredOutput"
 """How Claude hands over the result for `output_format`. It has no effect, so only a rule that names it counts."""
+_CONTINUE = "Continue from where you left off."
 _MODES_THAT_PROMPT = ("default", "acceptEdits")
 Entries = dict[str, list[Any]]
 """Lines of the files of a session. The main file is the empty name, the others are those of subagents."""
@@ -74,16 +77,17 @@ async def run_claude(
     """
     options = options or ClaudeAgentOptions()
     variables = ClosedOver(options.hooks, options.can_use_tool, options.mcp_servers, options.stderr, on_message)
-    decided: dict[str, Decision] = {}
+    decided: dict[str, Outcome] = {}
     past: list[_Part] = []
     told: Any = {"prompt": prompt}
+    failure: Exception | None = None
     while True:
         session = _Session(options, policy, on_message, prompt, past, decided)
         with variables.restored():
             part: _Part = await as_step(
                 "claude",
                 told,
-                partial(variables.watch, session.run),
+                partial(variables.watch, partial(session.run, failure)),
                 codec=_Parts(),
                 settings={"at_most_once": at_most_once},
                 raises=(Exception,),
@@ -91,12 +95,19 @@ async def run_claude(
                 content=[prompt, past[-1].result.session_id if past else options.system_prompt],
             )
         past.append(part)
+        failure = session.postponed_failure
+        if part.has_failed:
+            decided, told = {}, {"prompt": _CONTINUE}
+            continue
         held = part.result.deferred_tool_use
         # A hook of the user's may defer a call too. That one is for the caller, as it is with `query`.
-        if held is None or policy is None or not part.is_for_people:
+        if held is None or not part.is_for_people:
             return added_up([one.result for one in past])
+        rules = ALLOW_ALL if policy is None else policy
+        verdict = Verdict(rules, held.name, held.input, rule_for(rules, held.name, held.input), held.id)
         with about(part.result.session_id):
-            decision = await consent(ctx, policy, held.name, held.input, edit={"type": "object"})
+            ask_people = partial(ask, ctx, tool=held.name, arguments=held.input, edit={"type": "object"})
+            decision = await outcome_of(verdict, ask_people)
         decided = {held.id: decision}
         told = {"tool": held.name, "allowed": decision.allowed, "arguments": decision.arguments}
 
@@ -112,6 +123,8 @@ class _Part:
         usd: what it cost; None in the records of releases.
         hook_answers: what the user's hooks said about the deferred call, by their place in the options.
         is_for_people: whether it was the policy that deferred the call.
+        has_failed: the session failed after an approved call. The next step raises the error, so that a retry
+            continues from here and does not repeat the call.
     """
 
     result: ResultMessage
@@ -120,11 +133,12 @@ class _Part:
     usd: float | None = None
     hook_answers: dict[str, Any] = field(default_factory=dict)
     is_for_people: bool = True
+    has_failed: bool = False
 
 
 class _Parts(StepCodec[_Part]):
     def dump(self, value: _Part) -> Any:
-        return asdict(value)
+        return {name: one for name, one in asdict(value).items() if name != "has_failed" or one}  # as 0.2.0 reads it
 
     def load(self, data: Any) -> _Part:
         if not isinstance(data, dict):  # somebody answered what the interrupted session should have given
@@ -163,10 +177,13 @@ class _Session:
         on_message: Callable[[Message], Awaitable[None] | None] | None,
         prompt: str,
         past: list[_Part],
-        decided: dict[str, Decision],
+        decided: dict[str, Outcome],
     ) -> None:
         self._given, self._policy, self._on_message, self._past = options, policy, on_message, past
         self._prompt: str | AsyncIterator[Any] = _nothing() if past else prompt
+        if past and past[-1].has_failed:
+            self._prompt = _CONTINUE
+        self.postponed_failure: Exception | None = None
         self._files = _Files(past)
         self._held = past[-1].result.deferred_tool_use if past else None
         self._decided = decided
@@ -211,10 +228,22 @@ class _Session:
             left["max_budget_usd"] = max(self._given.max_budget_usd - spent, 1e-9)  # it must be positive
         return left
 
-    async def run(self) -> _Part:
-        """Continue the session."""
+    async def run(self, failure: Exception | None = None) -> _Part:
+        """Continue the session, unless the step before has left it a `failure` to raise."""
+        if failure is not None:
+            raise failure
         results: list[ResultMessage] = []
-        turns, earlier = Turns(), [part.result for part in self._past]
+        turns = Turns()
+        try:
+            return await self._run(results, turns)
+        except Exception as error:
+            if not (results and self._resumed and any(one.allowed for one in self._decided.values())):
+                raise
+            self.postponed_failure = error
+            return _Part(results[-1], self._files.entries, turns.count, has_failed=True)
+
+    async def _run(self, results: list[ResultMessage], turns: Turns) -> _Part:
+        earlier = [part.result for part in self._past]
         try:
             await self._follow(results, turns)
         except ResultError as error:
@@ -253,7 +282,7 @@ class _Session:
                 if is_wanted and inspect.isawaitable(waiting := self._on_message(message)):
                     await waiting
 
-    def _decision(self, hook: str, call: Any, tool_use_id: str | None) -> Decision | None:
+    def _decision(self, hook: str, call: Any, tool_use_id: str | None) -> Outcome | None:
         """What people said, if a hook is asked about the deferred call. A later call may have the same id."""
         held = self._held
         is_other = held is not None and (held.name, held.input) != (call["tool_name"], call["tool_input"])
@@ -276,11 +305,11 @@ class _Session:
 
     async def _check(self, call: Any, tool_use_id: str | None, context: Any) -> Any:
         """Claude asks whether it may call a tool. Without an answer, its own rules decide."""
-        if self._policy is None:
-            return {}
         decision = self._decision("policy", call, tool_use_id)
         if decision is not None:
             return self._decided_answer(call, decision)
+        if self._policy is None:
+            return {}
         if self._is_last_turn:  # after a resumed call, Claude asks its model once more, whatever its limit is
             return _answer("deny", permissionDecisionReason="No turns are left.")
         tool = call["tool_name"]
@@ -306,10 +335,13 @@ class _Session:
                 self._deferred.add(tool_use_id)
                 return _answer("defer")
 
-    def _decided_answer(self, call: Any, decision: Decision) -> dict[str, Any]:
+    def _decided_answer(self, call: Any, decision: Outcome) -> dict[str, Any]:
         if not decision.allowed:
-            return _answer("deny", permissionDecisionReason=decision.reason)
-        changed = {} if decision.arguments == call["tool_input"] else {"updatedInput": decision.arguments}
+            return _answer("deny", permissionDecisionReason=decision.notice)
+        changed: dict[str, Any] = {}
+        if decision.arguments != call["tool_input"]:
+            notice = edit_notice(decision.by, decision.arguments)
+            changed = {"updatedInput": decision.arguments, "additionalContext": notice}
         # The approval stands in for Claude's question to a person, but not for a mode or a function that decides.
         has_judge = self._given.can_use_tool is not None or self._given.permission_prompt_tool_name is not None
         would_prompt = not has_judge and call.get("permission_mode") in _MODES_THAT_PROMPT

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, assert_never
 from weakref import WeakKeyDictionary
 
 from osprotocol._lifecycle.schema_graph import moved_to
+from osprotocol.agents._verdicts import EARLIER_CONSENT, Verdict, payload_of
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
 from osprotocol.context import Context
 from osprotocol.errors import InvalidValueError
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.protocol.request import Approval
 from osprotocol.workflow import step
+
+_EXPIRED = "Nobody approved the call in time."
+_REJECTED = "rejected the call."
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +43,7 @@ class _Earlier:
     def __init__(self, by: tuple[str, ...]) -> None:
         self._by = by
 
-    @step(name="earlier-consent")
+    @step(name=EARLIER_CONSENT)
     async def find(self, tool: str, arguments: dict[str, Any]) -> tuple[str, ...]:
         """Who allowed all further calls of the tool."""
         return self._by
@@ -60,24 +64,34 @@ async def consent(
         ctx: the context of the workflow.
         policy: a mapping from tool names to rules, such as ``{"search": Allow(), "refund": Ask(), "*": Deny("no")}``.
             ``*`` matches all other tools; without it, they need an approval. Or a function that takes the tool's name
-            and arguments and returns a rule. The function runs again on replay, so it must be deterministic.
+            and arguments and returns a rule. A call keeps its rule on replay, but a new `Deny` stops it unless
+            the run has gone on since.
         tool: the name of the tool.
         arguments: the arguments of the call. Must be JSON.
         edit: JSON Schema of the arguments. Approvers may then change them. Arguments that do not fit are not allowed.
 
-    Survives a crash: the request, its votes and the decision, including one for the rest of the run.
+    Survives a crash: the rule, the request, its votes and the decision, including one for the rest of the run.
 
     Raises:
         InvalidOptionError: the policy does not return a rule, or `edit` is not a JSON Schema.
     """
     given = dict(arguments)
-    match rule_for(policy, tool, given):
+    verdict = Verdict(policy, tool, given, rule_for(policy, tool, given))
+    return await _apply(verdict, lambda rule: ask(ctx, rule, tool, given, edit))
+
+
+async def _apply(verdict: Verdict, ask_people: Callable[[Ask], Awaitable[Decision]]) -> Decision:
+    """Return the decision that follows from a verdict."""
+    match verdict.rule:
         case Allow():
-            return Decision(True, given)
+            return Decision(True, verdict.arguments)
         case Deny(reason):
-            return Decision(False, given, reason)
+            return Decision(False, verdict.arguments, reason)
         case Ask() as rule:
-            return await ask(ctx, rule, tool, given, edit)
+            decision = await ask_people(rule)
+            denial = verdict.denial_after_approval(decision.arguments) if decision.allowed else None
+            verdict.record()
+            return decision if denial is None else Decision(False, verdict.arguments, denial)
         case unknown:
             assert_never(unknown)
 
@@ -101,12 +115,11 @@ async def ask(
         is_lenient: given the question and its payload, whether to ask although the arguments do not fit `edit`.
     """
     allowed, scope = _allowed.setdefault(ctx, {}), (tool, rule.config)
-    payload: dict[str, Any] = {"tool": tool, "arguments": arguments}
+    payload = payload_of(rule, tool, arguments)
     if rule.rest_of_run:
         earlier = await ctx.step(_Earlier(allowed.get(scope, ())).find, tool, arguments)
         if earlier:
             return Decision(True, arguments, by=earlier)
-        payload["rest_of_run"] = False
     schema = _schema_of(payload, edit) if rule.rest_of_run or edit is not None else None
     message = rule.message or f"Allow {tool}?"
     try:
@@ -123,16 +136,16 @@ async def ask(
     by = tuple(response.by for response in approval.responses if response.approved is approval.approved)
     if not approval.approved:
         return Decision(False, arguments, _reason(approval), by)
-    approved = payload if schema is None else approval.value
+    approved = approval.value or payload
     if approved.get("rest_of_run"):
         allowed[scope] = by
-    return Decision(True, arguments if edit is None else approved["arguments"], by=by)
+    return Decision(True, approved["arguments"], by=by)
 
 
 def _reason(approval: Approval) -> str:
     if approval.outcome == "expired":
-        return "Nobody approved the call in time."
-    return approval.reason or f"{approval.approved_by} rejected the call."
+        return _EXPIRED
+    return approval.reason or f"{approval.approved_by} {_REJECTED}"
 
 
 def _schema_of(payload: dict[str, Any], edit: Mapping[str, Any] | None) -> dict[str, Any]:

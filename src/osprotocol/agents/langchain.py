@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextvars import ContextVar
+from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from osprotocol._extras import require_extra
@@ -16,22 +18,25 @@ from langchain_core.messages import ToolMessage
 from langchain_core.tools import StructuredTool
 from langchain_core.tracers.context import register_configure_hook
 from langgraph.constants import TAG_NOSTREAM
+from langgraph.types import Command
 from pydantic import BaseModel, ValidationError
 from pydantic_core import to_json
 
+from osprotocol.agents._decisions import ALLOW_ALL, Outcome, decide, edit_notice, stop_if_removed
 from osprotocol.agents._hosted import (
     StepSettings,
     about,
-    decide,
+    host_records,
     is_old_journal,
     settings_of,
+    step_records,
     workflow_context,
 )
 from osprotocol.agents._langchain_graphs import install
-from osprotocol.agents._langchain_model import content_of, durable_model, refuse_sync, with_steps
+from osprotocol.agents._langchain_model import content_of, durable_model, refuse_sync, step_name_of, with_steps
 from osprotocol.agents._langchain_tools import Handler, Result, ToolStep
 from osprotocol.agents._langchain_warnings import effectless_tools
-from osprotocol.agents.consent import Decision
+from osprotocol.agents._verdicts import History, Verdict, may_have_verdicts
 from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
 from osprotocol.errors import WorkflowDefinitionError
 
@@ -98,49 +103,88 @@ class Durable(AgentMiddleware[Any, Any, Any]):
         return _refusal(request, rule.reason) if isinstance(rule, Deny) else handler(request)
 
     async def awrap_tool_call(self, request: ToolCallRequest, handler: Handler) -> Result:
-        context, call, note = workflow_context(), request.tool_call, ""
-        if request.tool is None:
-            return await handler(request)  # tells the model that there is no such tool
+        context, call, notice, old_notice = workflow_context(), request.tool_call, "", ""
         name = call["name"]
         content = None if context is None else [name, call["args"], content_of(request.state["messages"])]
-        if self._policy is not None:
+        history = partial(self._history, request, content)
+        if request.tool is None:
+            stop_if_removed(name, call["args"], history(call["args"]))
+            return await handler(request)  # tells the model that there is no such tool
+        if self._policy is not None or may_have_verdicts() or host_records(call["id"], content):
+            policy = ALLOW_ALL if self._policy is None else self._policy
             with about(content):
-                decision, arguments = await _decision(self._policy, request, handler)
-            if not isinstance(decision, Decision):
-                return decision
-            if not decision.allowed:
-                return _refusal(request, decision.reason)
-            if decision.arguments != arguments:
-                note = f"{', '.join(decision.by)} changed the arguments of this call to {decision.arguments}.\n\n"
-                request = request.override(tool_call={**call, "args": decision.arguments})
+                outcome, arguments = await _decision(policy, request, handler, history)
+            if not isinstance(outcome, Outcome):
+                return outcome
+            if not outcome.allowed:
+                return _refusal(request, outcome.notice)
+            if outcome.arguments != arguments:
+                notice = outcome.notice
+                old_notice = edit_notice(outcome.by, outcome.arguments)
+                request = request.override(tool_call={**call, "args": outcome.arguments})
         if context is None:
             return await handler(request)
         if name in self._agents:
             with about(content):
-                return await context.host(_guarded(self._agents, handler, request), key=f"{name} {call['id']}")
-        result = await ToolStep(request, handler, settings_of(self._tool_settings, name)).run(content)
-        if note and isinstance(result, ToolMessage) and isinstance(result.content, str):
-            return result.model_copy(update={"content": note + result.content})
+                result = await context.host(_guarded(self._agents, handler, request), key=f"{name} {call['id']}")
+        else:
+            result = await ToolStep(request, handler, settings_of(self._tool_settings, name)).run(content)
+            if isinstance(result, ToolMessage) and isinstance(result.content, str):
+                notice = old_notice  # releases up to 0.2.0 told the model in this case alone
+        return _with_notice(result, call["id"], notice) if notice else result
+
+    def _history(self, request: ToolCallRequest, content: Any, arguments: dict[str, Any]) -> History:
+        name, id = request.tool_call["name"], request.tool_call["id"]
+        if name in self._agents:
+            return History(host_records(id, content), host_records(f"{name} {id}", content))
+        step = step_name_of(request.runtime.config.get("metadata"), name)
+        return History(host_records(id, content), step_records(step, {"id": id, "arguments": arguments}, content))
+
+
+def _with_notice(result: Any, call: str, notice: str) -> Any:
+    """A tool's result with a text in front of what the model gets."""
+    if isinstance(result, Command) and isinstance(result.update, dict) and "messages" in result.update:
+        return replace(
+            result, update=result.update | {"messages": _with_notice(result.update["messages"], call, notice)}
+        )
+    if isinstance(result, list):
+        return [_with_notice(one, call, notice) for one in result]
+    if not (isinstance(result, ToolMessage) and result.tool_call_id == call):
         return result
+    first: Any = notice if isinstance(result.content, str) else [{"type": "text", "text": notice}]
+    return result.model_copy(update={"content": first + result.content})
 
 
-async def _decision(policy: Policy, request: ToolCallRequest, handler: Handler) -> tuple[Decision | Result, Any]:
+async def _decision(
+    policy: Policy, request: ToolCallRequest, handler: Handler, history: Callable[[dict[str, Any]], History]
+) -> tuple[Outcome | Result, Any]:
     """The decision about a call, and the arguments that it is about. Or LangChain's answer to invalid arguments."""
     call, model = request.tool_call, request.tool.tool_call_schema
-    name, arguments = call["name"], call["args"]
-    schema = model if isinstance(model, dict) else model.model_json_schema()
+    name, arguments, is_valid = call["name"], call["args"], True
     if not _fits(model, arguments) and not is_old_journal():  # earlier releases decided about them as they were
         try:
             arguments = model.model_validate(arguments).model_dump(mode="json", by_alias=True, exclude_unset=True)
         except ValidationError:
-            if isinstance(rule_for(policy, name, arguments), Ask):
-                schema = None  # the tool's own validators may accept them
-                if (refusal := await _validate(request, handler)) is not None:
-                    return refusal, arguments
-    decision = await decide(policy, name, arguments, call["id"], schema)
-    if decision is None:
+            is_valid = False  # the tool's own validators may accept them
+    answer = next((one.id for one in reversed(request.state["messages"]) if getattr(one, "tool_calls", None)), None)
+    verdict = Verdict(
+        policy,
+        name,
+        arguments,
+        rule_for(policy, name, arguments),
+        [answer, call["id"]],
+        lambda approved: history(call["args"] if approved == arguments else approved),
+    )
+    schema = None
+    if isinstance(verdict.rule, Ask):
+        if is_valid:
+            schema = model if isinstance(model, dict) else model.model_json_schema()
+        elif (refusal := await _validate(request, handler)) is not None:
+            return refusal, arguments
+    outcome = await decide(verdict, call["id"], schema)
+    if outcome is None:
         raise _nobody_to_ask(name)
-    return decision, arguments
+    return outcome, arguments
 
 
 def _fits(model: Any, arguments: dict[str, Any]) -> bool:

@@ -13,6 +13,7 @@ require_extra("openai-agents", "osprotocol.agents.openai")
 from agents import Agent, RunConfig, Runner, RunResult, TResponseInputItem, UserError, gen_trace_id
 
 from osprotocol.agents import _openai_models, _openai_runner, _openai_tools
+from osprotocol.agents._decisions import ALLOW_ALL
 from osprotocol.agents._hosted import StepSettings, about, as_first_seen, label_of
 from osprotocol.agents._openai_scope import Options, Scope, scope
 from osprotocol.agents._openai_sessions import problem_of
@@ -66,7 +67,7 @@ async def run_agent(
     config = RunConfig(**given) if isinstance(given, dict) else given or RunConfig()
     owns_provider = given is None or (isinstance(given, dict) and "model_provider" not in given)
     current = Scope(
-        Options(agent.name, policy or {}, model or {}, tools or {}, stream, config.model_provider), agent.name
+        Options(agent.name, policy or ALLOW_ALL, model or {}, tools or {}, stream, config.model_provider), agent.name
     )
     content = [agent.name, input, as_first_seen(options.get("context"))]
 

@@ -10,7 +10,7 @@ from osprotocol._extras import require_extra
 
 require_extra("pydantic-ai", "osprotocol.agents.pydantic_ai")
 
-from pydantic_ai.agent import EventStreamHandler
+from pydantic_ai.agent import EventStreamHandler, ModelRequestNode
 from pydantic_ai.capabilities import (
     RawOutput,
     ValidatedToolArgs,
@@ -25,14 +25,15 @@ from pydantic_ai.durable_exec import (
     conversation_id_from_run_id,
     replay_scope,
 )
-from pydantic_ai.messages import ToolCallPart
-from pydantic_ai.models import Model
+from pydantic_ai.messages import ModelResponse, ToolCallPart
+from pydantic_ai.models import Model, ModelRequestContext
 from pydantic_ai.output import OutputContext
 from pydantic_ai.run import AgentRunResult
 from pydantic_ai.tools import AgentDepsT, DeferredToolRequests, DeferredToolResults, RunContext, ToolDefinition
 from pydantic_ai.toolsets import AbstractToolset, ExternalToolset
 
 from osprotocol._clock import SystemClock, to_datetime
+from osprotocol.agents._decisions import ALLOW_ALL
 from osprotocol.agents._hosted import (
     StepSettings,
     as_first_seen,
@@ -43,7 +44,7 @@ from osprotocol.agents._hosted import (
     running_step,
     workflow_context,
 )
-from osprotocol.agents._pydantic_ai_approvals import Approvals
+from osprotocol.agents._pydantic_ai_approvals import Approvals, add_notices
 from osprotocol.agents._pydantic_ai_model import AskedInStep
 from osprotocol.agents._pydantic_ai_outputs import kind_in
 from osprotocol.agents._pydantic_ai_run import AgentRun, current_run, run_of
@@ -94,7 +95,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         name: str | None = None,
     ) -> None:
         super().__init__(models=models, event_stream_handler=event_stream_handler, name=name)
-        self._policy: Policy = {} if policy is None else policy
+        self._policy: Policy = policy or ALLOW_ALL
         self._settings = model or StepSettings(), tools or {}
         self._streams = stream
 
@@ -115,7 +116,20 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
             label = label_of(f"pydantic-ai {self.name}", _content_of(ctx), label)
         current_run.set(AgentRun(ctx.run_id, label, ctx.deps, is_from_release=is_old_journal()))
         with replay_scope():
-            return await super().wrap_run(ctx, handler=handler)
+            result = await super().wrap_run(ctx, handler=handler)
+        add_notices(run_of(ctx), result.all_messages())
+        return result
+
+    async def before_node_run(self, ctx: RunContext[AgentDepsT], *, node: Any) -> Any:
+        if isinstance(node, ModelRequestNode):
+            add_notices(run_of(ctx), [node.request])
+        return await super().before_node_run(ctx, node=node)
+
+    async def after_model_request(
+        self, ctx: RunContext[AgentDepsT], *, request_context: ModelRequestContext, response: ModelResponse
+    ) -> ModelResponse:
+        self._approvals.match_journal(ctx, response.tool_calls)
+        return await super().after_model_request(ctx, request_context=request_context, response=response)
 
     def get_default_run_id(self) -> str | None:
         context = workflow_context()
@@ -171,7 +185,7 @@ class Durable(BaseDurabilityCapability[AgentDepsT]):
         )
 
     async def prepare_tools(self, ctx: RunContext[AgentDepsT], tool_defs: list[ToolDefinition]) -> list[ToolDefinition]:
-        tools = list(map(self._approvals.marked, await super().prepare_tools(ctx, tool_defs)))
+        tools = [self._approvals.marked(ctx, tool) for tool in await super().prepare_tools(ctx, tool_defs)]
         if callable(self._policy) or any(tool.kind == "unapproved" for tool in tools):
             leave_function_step(self.name)
         return tools

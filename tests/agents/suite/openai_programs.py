@@ -26,6 +26,7 @@ from osprotocol import Retry
 from osprotocol.agents import Allow, Ask, Deny
 from osprotocol.agents.openai import run_agent
 from tests.agents.suite import Call, Failure, Prompt, Raw, Reject, Run, Suite, call, effect, in_turn
+from tests.agents.suite.scripts import rejection
 
 suite = Suite(__name__, page="openai.md", client_retries=False)
 MODEL = "gpt-4o"
@@ -41,7 +42,7 @@ async def ask(run: Run, agent: Agent[Any], input: Any = "Go.", ours: Any = None,
         for item in state.get_interruptions():
             answer = run.decide(item.name, _arguments(item.arguments))
             if isinstance(answer, Reject):
-                state.reject(item, rejection_message=answer.reason)
+                state.reject(item, rejection_message=rejection(answer.reason))
             else:
                 state.approve(item)
         result = await Runner.run(agent, state, **options)
@@ -497,7 +498,7 @@ async def hosted_mcp(run):
     "Approvals",
     in_turn([PAY, call("pay", to="eve")]),
     answer=lambda question: question.arguments["to"] == "ann" or Reject("fraud"),
-    expected="paid ann | fraud",
+    expected=f"paid ann | {rejection('fraud')}",
 )
 async def approvals(run):
     return (await ask(run, clerk(pay), ours={"policy": {"*": Allow()}})).final_output
@@ -584,7 +585,7 @@ async def streamed_agent_as_tool(run):
     ),
     answer=lambda question: question.arguments["to"] == "ann" or Reject("fraud"),
     parallel=True,
-    expected="paid ann | fraud",
+    expected=f"paid ann | {rejection('fraud')}",
 )
 async def one_agent_as_two_calls(run):
     return (await ask(run, clerk(expert(pay).as_tool(None, "Helps.")))).final_output

@@ -48,6 +48,7 @@ from pydantic_core import SchemaValidator, core_schema
 from osprotocol.agents import Allow, Ask, Deny
 from osprotocol.agents.pydantic_ai import Durable
 from tests.agents.suite import Call, Edit, Failure, Reject, Run, Suite, call, effect, in_turn
+from tests.agents.suite.scripts import edit_notice, rejection
 
 suite = Suite(__name__, page="pydantic-ai.md", client_retries=False)
 MODEL = "openai:gpt-4o"
@@ -67,7 +68,7 @@ def agent_of(run: Run, *tools: Any, policy: Any = None, durable: Any = None, **o
 
 def approval_of(answer: Any) -> Any:
     if isinstance(answer, Reject):
-        return ToolDenied(answer.reason)
+        return ToolDenied(rejection(answer.reason))
     return ToolApproved(override_args=answer.arguments if isinstance(answer, Edit) else None)
 
 
@@ -276,7 +277,7 @@ async def external_tools(run):
     in_turn([call("pay", amount=1), call("pay", amount=2), call("pay", amount=3)]),
     answer=lambda question: [True, Reject("fraud"), Edit({"amount": 30})][question.arguments["amount"] - 1],
     parallel=True,
-    expected="paid 1 | fraud | paid 30",
+    expected=f"paid 1 | {rejection('fraud')} | {edit_notice({'amount': 30})}paid 30",
 )
 async def approvals(run):
     return await output_of(run, agent_of(run, guarded(), policy={"*": Allow()}))

@@ -73,3 +73,13 @@ def in_turn(*answers: Answer) -> Script:
         return answers[prompt.turn] if prompt.turn < len(answers) else " | ".join(prompt.results) or "Done."
 
     return script
+
+
+def rejection(reason: str, by: str = "ann") -> str:
+    """What the adapters tell a model about a rejected call."""
+    return f"{by} rejected the call. It was not executed. Reason: {reason}"
+
+
+def edit_notice(arguments: dict[str, Any], by: str = "ann") -> str:
+    """What they put in front of the result of an edited call."""
+    return f"{by} changed the arguments of this call to {arguments}.\n\n"

@@ -275,7 +275,7 @@ def _copy_records(transaction: Transaction, key: int, kept: Replay, source: str)
         transaction.apply(key, c.TakeOver(_entries(layer.values()), forgotten=tuple(layer), code=code))
     for code, layer in _layers(kept.reusable):
         transaction.apply(key, c.TakeOver(_entries(layer.values()), offered=tuple(layer), code=code))
-    patches = tuple(c.Entry(PATCH, position, name) for position, name in sorted(kept.patches, key=str))
+    patches = tuple(c.Entry(PATCH, *patch, value=kept.patches[patch]) for patch in sorted(kept.patches, key=str))
     if kept.recorded or patches:
         transaction.apply(key, c.TakeOver((*_entries(kept.recorded.values()), *patches)))
 

@@ -43,11 +43,12 @@ class Numbering:
     """Assigns the positions within one `ctx.host`.
 
     Attributes:
+        position: of the `ctx.host`.
         root: the task that runs its code.
     """
 
     def __init__(self, attempt: Attempt, position: str) -> None:
-        self._attempt, self._position = attempt, position
+        self._attempt, self.position = attempt, position
         self._twins: dict[str, Twins] = {}
         self.root = Lineage(attempt.replay.scope or Scope(attempt.workflow.function), set())
 
@@ -84,7 +85,7 @@ class Numbering:
 
     def record_of(self, name: str, arguments: Any, content: Any = None) -> Recorded | None:
         """Return that record, even if a retry has undone it; None if there is none."""
-        return self._records.get(f"{self._known_prefix(name, arguments, content)}1")
+        return self.records.get(f"{self._known_prefix(name, arguments, content)}1")
 
     def takes_patch(self, name: str, *, is_recorded: bool) -> bool:
         """Return False where a release up to 0.2.0 may have got before. The answer is the same in every pass."""
@@ -94,17 +95,28 @@ class Numbering:
             return True
         last = replay.last_delivered
         if not is_recorded and (attempt.has_new_outcome or (last is not None and last.format >= STABLE_REPLAY)):
-            take_own_patch(attempt, self._position, name)
-        return (self._position, name) in replay.patches
+            take_own_patch(attempt, self.position, name)
+        return (self.position, name) in replay.patches
+
+    def records_of(self, name: str, arguments: Any, content: Any = None) -> list[Recorded]:
+        """Return the records of that operation, and of those in it, that this pass can replay or reuse."""
+        replay, prefix = self._attempt.replay, self._known_prefix(name, arguments, content)
+        if prefix is None:
+            return []
+        own = self.records.get(f"{prefix}1")
+        found = [own] if own else [one for position, one in self.records.items() if position.startswith(prefix)]
+        reusable = () if host_of(f"{prefix}1") in replay.diverged else replay.reusable.by_id
+        return [one for one in found if one.position in replay.recorded or (id(one) in reusable and not one.failure)]
 
     @cached_property
     def recorded_names(self) -> set[str]:
         """The names of the operations that earlier passes and attempts have called here."""
-        return {one.name or "" for one in self._records.values()}
+        return {one.name or "" for one in self.records.values()}
 
     @cached_property
-    def _records(self) -> dict[str, Recorded]:
-        replay, prefix = self._attempt.replay, f"{self._position}."
+    def records(self) -> dict[str, Recorded]:
+        """The records that earlier passes and attempts have made here, by position."""
+        replay, prefix = self._attempt.replay, f"{self.position}."
         records = {one.position: one for one in (*replay.undone, *replay.reusable)} | replay.recorded
         return {position: one for position, one in records.items() if position.startswith(prefix)}
 
@@ -133,11 +145,11 @@ class Numbering:
         """Whether the journal has undelivered outcomes, or operations here or after this code not yet called again."""
         replay = self._attempt.replay
         is_ahead = not replay.is_over or self._was_passed
-        return is_ahead or any(position.startswith(f"{self._position}.") for position in replay.unclaimed)
+        return is_ahead or any(position.startswith(f"{self.position}.") for position in replay.unclaimed)
 
     @property
     def _was_passed(self) -> bool:
-        branch, dot, number = (host_of(self._position) or self._position).rpartition(".")
+        branch, dot, number = (host_of(self.position) or self.position).rpartition(".")
         return self._attempt.replay.has_passed(f"{branch}{dot}{int(number) + 1}")
 
     @property
@@ -146,7 +158,7 @@ class Numbering:
 
         Also if that code has ended without any step: calls that are steps today were none then.
         """
-        is_old = self._attempt.replay.old_hosts.get(host_of(self._position) or self._position)
+        is_old = self._attempt.replay.old_hosts.get(host_of(self.position) or self.position)
         return self._was_passed if is_old is None else is_old
 
     def _prefix(self, name: str, arguments: Any, subject: Subject) -> tuple[str, Callable[[], str] | None]:
@@ -174,11 +186,11 @@ class Numbering:
                 "run each in a ctx.host(..., key=...) of its own"
             )
             self._attempt.stop_for_mismatch(
-                Difference(self._position, "equal operations", "them in another order", text, {})
+                Difference(self.position, "equal operations", "them in another order", text, {})
             )
             raise asyncio.CancelledError("the run no longer runs here") from None
         if self._attempt.replay.reusable and self._twins_of(call).has_replaced(caller, turn, subject, label):
-            self._attempt.replay.diverged.add(host_of(self._position) or self._position)
+            self._attempt.replay.diverged.add(host_of(self.position) or self.position)
         if not (subject.exact or self.root.born):
             return label, None  # no other task runs concurrently
         mark = Mark(
@@ -206,11 +218,11 @@ class Numbering:
         return twins
 
     def _kind_of(self, call: str) -> str:
-        return short_digest(f"{self._position} {call}".encode())
+        return short_digest(f"{self.position} {call}".encode())
 
     def _numbered(self, call: str, label: str) -> str:
         digest = hashlib.sha256(f"{call} {label}".encode()).digest()
-        return f"{self._position}.{HOSTED + int.from_bytes(digest[:_NUMBER_BYTES])}."
+        return f"{self.position}.{HOSTED + int.from_bytes(digest[:_NUMBER_BYTES])}."
 
 
 def _identifying(name: str, arguments: Any) -> tuple[Any, ...]:

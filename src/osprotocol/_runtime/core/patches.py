@@ -21,12 +21,17 @@ if TYPE_CHECKING:
 _Line: TypeAlias = tuple[CodeType, int]
 
 
-def take_own_patch(attempt: Attempt, position: str, name: str) -> None:
-    """Record, once, that the run behaves differently here than release 0.2.0 would, and keep its workers away."""
-    if (position, name) not in attempt.replay.patches:
-        attempt.replay.note_patch(position, name)
+def take_own_patch(
+    attempt: Attempt, position: str, name: str, value: str | None = None, *, critical: bool = True
+) -> None:
+    """Record, once, that the run behaves differently here than release 0.2.0 would, and keep its workers away.
+
+    A patch with another value replaces the earlier one. One that is not `critical` is lost only with all later records.
+    """
+    if attempt.replay.patches.get((position, name), "") != value:
+        attempt.replay.note_patch(position, name, value)
         attempt.out.require_format(STABLE_REPLAY)
-        attempt.out.record(c.Entry(PATCH, position, name))
+        attempt.out.record(c.Entry(PATCH, position, name, value=value), critical=critical)
 
 
 class Patch:

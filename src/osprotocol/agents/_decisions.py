@@ -1,0 +1,103 @@
+"""How an adapter decides about a tool call, and what it tells the model about the decision."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any, NamedTuple
+
+from osprotocol._lifecycle.schema import problems_of
+from osprotocol._runtime.core.awaitables import hosting
+from osprotocol._runtime.core.mismatch import Difference
+from osprotocol.agents._hosted import workflow_context
+from osprotocol.agents._verdicts import History, Verdict
+from osprotocol.agents.consent import _EXPIRED, _REJECTED, Decision, _apply, ask
+from osprotocol.agents.policy import Allow, Ask, Deny, Policy, names, rule_for
+
+ALLOW_ALL: Policy = {"*": Allow()}
+"""The policy of an agent that has none."""
+
+
+class Outcome(NamedTuple):
+    """A `Decision` as an adapter needs it.
+
+    Attributes:
+        notice: for the model. It replaces the result of a call that is not allowed, and precedes that of an edited one.
+    """
+
+    allowed: bool
+    arguments: dict[str, Any]
+    notice: str = ""
+    by: tuple[str, ...] = ()
+
+
+def may_hold(policy: Policy, tool: str) -> bool:
+    """Whether a policy may do anything but allow a new call of a tool."""
+    return callable(policy) or not isinstance(rule_for(policy, tool, {}), Allow)
+
+
+def current_rule(policy: Policy, tool: str, arguments: dict[str, Any], *, is_guarded: bool) -> Allow | Ask | Deny:
+    """The rule for a new call. If the tool itself wants an approval, only a rule that names the tool lifts that."""
+    rule = rule_for(policy, tool, arguments)
+    return Ask() if is_guarded and isinstance(rule, Allow) and not names(policy, tool, arguments) else rule
+
+
+async def decide(verdict: Verdict, key: str, schema: Mapping[str, Any] | None) -> Outcome | None:
+    """Whether a hosted agent may make a call. None if people must be asked, and no workflow runs the agent.
+
+    Args:
+        verdict: on the call.
+        key: of the `ctx.host` in which people are asked, so that they can be asked about several calls at once.
+        schema: JSON Schema of the arguments. People may change them if it is one that requests can have. Whether
+            arguments that do not fit it can be converted is for the framework to say.
+    """
+    ctx = workflow_context()
+
+    async def ask_people(rule: Ask) -> Decision:
+        assert ctx is not None
+        edit = None if schema is None or problems_of(schema) else schema
+        return await ctx.host(ask(ctx, rule, verdict.tool, dict(verdict.arguments), edit, _is_lenient), key=key)
+
+    return None if ctx is None and isinstance(verdict.rule, Ask) else await outcome_of(verdict, ask_people)
+
+
+async def outcome_of(verdict: Verdict, ask_people: Callable[[Ask], Awaitable[Decision]]) -> Outcome:
+    """Apply a verdict, and put the decision into words for the model."""
+    decision = await _apply(verdict, ask_people)
+    notice = decision.reason
+    if not verdict.is_from_release:
+        if decision.allowed and decision.arguments != verdict.arguments:
+            notice = edit_notice(decision.by, decision.arguments)
+        elif not decision.allowed and decision.by and not notice.endswith((_EXPIRED, _REJECTED)):
+            notice = f"{', '.join(decision.by)} {_REJECTED} It was not executed. Reason: {notice}"
+    return Outcome(decision.allowed, decision.arguments, notice, decision.by)
+
+
+def edit_notice(by: tuple[str, ...], arguments: dict[str, Any]) -> str:
+    """The text that precedes the result of an edited call."""
+    return f"{', '.join(by)} changed the arguments of this call to {arguments}.\n\n"
+
+
+def stop_if_removed(tool: str, arguments: dict[str, Any], history: History) -> None:
+    """Stop the run if the journal has a call of a tool that the agent does not have.
+
+    Raises:
+        CancelledError: the run was stopped.
+    """
+    hosted = hosting.get()
+    records = history.execution if history.has_begun else history.question_about(tool, arguments) and history.questions
+    if hosted is not None and records and records[0].position in hosted.attempt.replay.recorded:
+        text = (
+            f"The journal has a call of the tool {tool!r}, which the agent no longer has. "
+            f"Keep the tool until its runs have ended, and stop new calls with Deny(...)"
+        )
+        hosted.attempt.stop_for_mismatch(Difference(records[0].position, f"tool {tool}", "no such tool", text, {}))
+        raise asyncio.CancelledError("the run no longer runs here")
+
+
+def _is_lenient(question: str, payload: dict[str, Any]) -> bool:
+    """62416b8 denied a call whose arguments did not fit, without a record. What followed from that is replayed."""
+    hosted = hosting.get()
+    if hosted is None or not (hosted.numbering.has_old_steps and hosted.numbering.is_replaying):
+        return True
+    return hosted.numbering.knows("ctx.wait_for_approval", (question, None, payload))

@@ -1,0 +1,204 @@
+"""Verdicts: the rule that a tool call got when it was first made. A replay applies it, whatever the policy is now.
+
+A verdict is stored as a patch, so it takes no position, moves no idempotency key, and survives a retry. Releases up to
+0.2.0 stored none. There, the request or the step of a call shows what its verdict was.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple
+from weakref import WeakKeyDictionary
+
+from osprotocol._lifecycle.positions import after, group_of
+from osprotocol._runtime.arguments import Arguments
+from osprotocol._runtime.core.awaitables import hosting
+from osprotocol._runtime.core.patches import take_own_patch
+from osprotocol._runtime.core.running_steps import executing_attempt
+from osprotocol._runtime.records import Recorded
+from osprotocol._values.json import decode, encode
+from osprotocol.agents.policy import Allow, Ask, Deny, Policy, rule_for
+from osprotocol.context import Context
+from osprotocol.protocol.approval import ApprovalConfig
+from osprotocol.workflow import OwnCode, running
+
+EARLIER_CONSENT = "earlier-consent"
+"""The step that precedes a request under ``Ask(rest_of_run=True)``."""
+_QUESTIONS = {("request", "approval"), ("step", EARLIER_CONSENT)}
+_count_by_call: WeakKeyDictionary[Context, Counter[tuple[str, str]]] = WeakKeyDictionary()
+
+
+class History(NamedTuple):
+    """What the journal has of a call, as far as this pass has yet to replay it.
+
+    Attributes:
+        consent: the records in the place where people are asked about it.
+        execution: those of its step, or of the agent that it runs.
+        next_turn: those of the next request to the model. What follows that belongs to another call with the same id.
+        is_passed: whether anything else shows that the code has acted on its verdict.
+    """
+
+    consent: Sequence[Recorded] = ()
+    execution: Sequence[Recorded] = ()
+    next_turn: Sequence[Recorded] = ()
+    is_passed: bool = False
+
+    @property
+    def has_begun(self) -> bool:
+        """Whether the tool has begun."""
+        return bool(self.execution) and _order(self.execution) <= _order(self.next_turn)
+
+    @property
+    def is_over(self) -> bool:
+        """Whether it is too late to stop the call."""
+        return self.is_passed or self.has_begun or not _order(self.next_turn)[0]
+
+    @property
+    def questions(self) -> list[Recorded]:
+        """The records that may be of asking people about it."""
+        until = min(_order(self.execution), _order(self.next_turn))
+        return [one for one in self.consent if (one.kind, one.name) in _QUESTIONS and _order([one]) <= until]
+
+    def question_about(self, tool: str, arguments: dict[str, Any]) -> Ask | None:
+        """Return the question that was asked about exactly this call, and let its request replay under any rules."""
+        found = None
+        for one in self.questions:
+            if one.kind == "step" and Arguments((tool, arguments), {}).differing(one.digest or "") is None:
+                found = Ask(rest_of_run=True)
+            elif one.kind == "request" and one.begun is not None:
+                message = decode(one.begun.value)["prompt"]
+                rule = Ask(message=message, rest_of_run=found is not None)
+                text = Arguments((message, payload_of(rule, tool, arguments)), {})
+                if text.differing((one.digest or "").partition(".")[0]) is None:
+                    one.accepted.add((one.name, text.digest))
+                    return rule
+        return found
+
+
+def _order(records: Sequence[Recorded]) -> tuple[bool, float]:
+    """Return when the first of some records was made. Those that a retry has set aside follow those that it keeps."""
+    attempt = executing_attempt.get()
+    kept = {} if attempt is None else attempt.replay.recorded
+    return min(((kept.get(one.position) is not one, one.last.number) for one in records), default=(True, float("inf")))
+
+
+class Verdict:
+    """The verdict on one call. Outside a workflow's own code, it is the current rule.
+
+    Args:
+        policy: the current one.
+        tool: the name of the tool.
+        arguments: of the call.
+        current: the rule that the call would get if it were new.
+        call: tells it from equal calls that are made side by side.
+        history: looks the call up, given the arguments that it runs with. Default: by the position of the caller.
+
+    Attributes:
+        rule: the one to apply.
+        is_from_release: a release up to 0.2.0 has delivered people's decision, so later records have its wording.
+    """
+
+    def __init__(
+        self,
+        policy: Policy,
+        tool: str,
+        arguments: dict[str, Any],
+        current: Allow | Ask | Deny,
+        call: object = None,
+        history: Callable[[dict[str, Any]], History] | None = None,
+    ) -> None:
+        self.tool, self.arguments, self.rule, self.is_from_release = tool, arguments, current, False
+        self._policy, self._current, self._history = policy, current, history or self._history_here
+        self._stored: dict[str, Any] = {}
+        self._is_inferred = False
+        here, hosted = running.get(), hosting.get()
+        self._attempt = attempt = executing_attempt.get()
+        self._branch = None if attempt is None else attempt.branch_here()
+        if attempt is None or attempt.unwinding or not isinstance(here, OwnCode) or not (self._branch or hosted):
+            self._attempt = None
+            return
+        if self._branch is not None:
+            position = f"{self._branch.prefix}1"
+        else:
+            assert hosted is not None
+            position, call = hosted.numbering.position, call or hosted.numbering.caller.kin
+        digest = Arguments((call, tool, arguments), {}).digest
+        counts = _count_by_call.setdefault(here.context, Counter())
+        counts[position, digest] += 1
+        self._patch = position, f"osprotocol verdict {digest} {counts[position, digest]}"
+        self._stored = decode(attempt.replay.patches.get(self._patch)) or {}
+        self.rule = self._replayed() if self._stored else self._inferred()
+        self.record()
+
+    def _replayed(self) -> Allow | Ask | Deny:
+        """Return the stored rule, or a current one that holds a call which has not begun and has no request."""
+        ask, self._is_inferred = self._stored.get("ask"), self._stored.get("inferred", False)
+        if ask is None and "deny" in self._stored:
+            return Deny(self._stored["deny"])
+        rule = Allow() if ask is None else Ask(**ask | {"config": ApprovalConfig.from_json(encode(ask["config"]))})
+        if rule == self._current and not self._is_inferred:
+            return rule
+        history = self._history(self.arguments)
+        if isinstance(rule, Ask) and history.question_about(self.tool, self.arguments):
+            return rule
+        return rule if isinstance(self._current, Allow) or history.is_over else self._current
+
+    def _inferred(self) -> Allow | Ask | Deny:
+        """Return the rule that the journal proves, or else the current one."""
+        history, current = self._history(self.arguments), self._current
+        if (asked := history.question_about(self.tool, self.arguments)) is not None:
+            self._is_inferred = True
+            self.is_from_release = any(one.kind == "request" and one.completed for one in history.questions)
+            return Ask(current.config, asked.message, asked.rest_of_run) if isinstance(current, Ask) else asked
+        return Allow() if history.has_begun and not history.questions else current
+
+    def _history_here(self, arguments: dict[str, Any]) -> History:
+        """Return the history of a call whose step only the user's code knows."""
+        assert self._attempt is not None
+        replay, branch, hosted = self._attempt.replay, self._branch, hosting.get()
+        if branch is None:
+            assert hosted is not None
+            records = hosted.numbering.records.values()
+            # Without a verdict, a request among other operations may be about an equal call.
+            is_own = self._stored or all((one.kind, one.name) in _QUESTIONS for one in records)
+            own = [one for one in (records if is_own else ()) if group_of(one.position) == hosted.numbering.position]
+            return History(own, is_passed=replay.expected is not None)
+        position = f"{branch.prefix}{branch.count + 1}"
+        first, second = replay.recorded.get(position), replay.recorded.get(after(position))
+        own = [one for one in (first, first and first.name == EARLIER_CONSENT and second) if one]
+        moved = replay.reusable.with_name("request", "approval") if self._stored else ()
+        return History([*own, *moved], is_passed=replay.has_passed(position))
+
+    def denial_after_approval(self, approved: dict[str, Any]) -> str | None:
+        """Return the reason for which the policy stops a call that people have approved, if it has not begun."""
+        if "deny" not in self._stored and self._attempt is not None:
+            is_known = approved == self.arguments and callable(self._policy)
+            rule = self._current if is_known else rule_for(self._policy, self.tool, approved)
+            if isinstance(rule, Deny) and not self._history(approved).is_over:
+                self._stored["deny"] = rule.reason
+        return self._stored.get("deny")
+
+    def record(self) -> None:
+        """Store the verdict. A first one waits for the end of the replay, which may still contradict it."""
+        attempt, rule = self._attempt, self.rule
+        if attempt is None or not (self._stored or (attempt.replay.expected is None and not self.is_from_release)):
+            return
+        self._stored["tool"] = self.tool
+        if isinstance(rule, Ask):
+            ask = {"config": rule.config.to_wire(), "message": rule.message, "rest_of_run": rule.rest_of_run}
+            self._stored |= {"ask": ask, "inferred": self._is_inferred}
+        elif isinstance(rule, Deny):
+            self._stored = {"tool": self.tool, "deny": rule.reason}
+        take_own_patch(attempt, *self._patch, encode(self._stored), critical=False)
+
+
+def payload_of(rule: Ask, tool: str, arguments: dict[str, Any]) -> dict[str, Any]:
+    """Return the payload of the request about a call."""
+    return {"tool": tool, "arguments": arguments} | ({"rest_of_run": False} if rule.rest_of_run else {})
+
+
+def may_have_verdicts() -> bool:
+    """Return False if the run that executes here certainly has none."""
+    attempt = executing_attempt.get()
+    return attempt is not None and bool(attempt.replay.patches)

@@ -1,0 +1,191 @@
+"""A decision stands: in every adapter, for every decision, whatever happens meanwhile."""
+
+import asyncio
+import json
+import shutil
+import subprocess
+import sys
+from contextlib import AsyncExitStack, aclosing
+from datetime import UTC, datetime
+from itertools import product
+from pathlib import Path
+
+import pytest
+
+from osprotocol import ApprovalConfig, testing
+from osprotocol.agents import Allow, Ask, Deny
+from tests.agents import decisions_program as program
+from tests.agents.decisions_program import ADAPTERS, DEADLINE_S, Code, answer, clerk
+from tests.agents.suite import call, in_turn
+from tests.agents.suite.provider import Provider
+from tests.agents.suite.scripts import Failure
+from tests.patience import PATIENCE_S
+from tests.releases.catalog import check_out, environment_of, is_in_history
+
+pytestmark = pytest.mark.agents
+
+REFUNDS = {"approve": ["refund 300"], "edit": ["refund 45"], "reject": [], "expire": [], "deny": []}
+TOLD = {
+    "approve": "done",
+    "edit": "ann changed the arguments of this call to {'amount': 45}.",
+    "reject": "ann rejected the call. It was not executed. Reason: Paid in full.",
+    "expire": "Nobody approved the call in time.",
+    "deny": "Never.",
+}
+TOLD_BY_OWN_CODE = TOLD | {"edit": "done", "reject": "Paid in full."}
+DEPLOYS = {
+    "looser policy": {"policy": {"*": Allow()}},
+    "no policy": {"policy": None},
+    "stricter policy": {"policy": {"*": Ask(ApprovalConfig(approvers=["bob", "eve"], required_approvals=2))}},
+    "new Deny": {"policy": {"*": Deny("Closed.")}},
+    "other model": {"model": "second"},
+    "tool removed": {"has_refund": False},
+}
+LAST = "Close?"
+
+
+class Model:
+    """Calls both tools, at once unless it is told otherwise. Once it has their results, it may fail."""
+
+    is_down = False
+    told = None
+
+    def __call__(self, prompt):
+        prefix, text = "mcp__shop__" * ("clerk" in prompt.system), " ".join(prompt.users)
+        calls = [call(f"{prefix}look_up", order=7), call(f"{prefix}refund", amount=300)]
+        if len(prompt.results) < len(calls) and "Say:" not in text:
+            return in_turn(*(calls if "In turn." in text else [calls]))(prompt)
+        self.told = json.dumps(prompt.body)
+        return Failure(400) if self.is_down else "Bye."
+
+
+@pytest.fixture(scope="module")
+def provider():
+    with Provider() as provider, pytest.MonkeyPatch.context() as patch:
+        for name, value in provider.environment.items():
+            patch.setenv(name, value)
+        yield provider
+
+
+@pytest.fixture
+def model(provider, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(program, "code", Code())
+    provider.script = Model()
+    return provider.script
+
+
+def ledger():
+    return [tuple(json.loads(line)) for line in Path("ledger").read_text().splitlines()]
+
+
+async def question_of(execution):
+    """The request with which the run has left memory; None if it has ended."""
+    opened = set()
+    async with aclosing(execution.events()) as events:
+        async for event in events:
+            if event.type == "request.opened":
+                opened.add(event.data["requestId"])
+            if event.type == "run.parked" or event.name == "attention":
+                for request in (await execution.refresh()).requests:
+                    if request.id in opened:
+                        return request
+    await execution.refresh()
+    return None
+
+
+async def crash_in_the_refund(client, monkeypatch):
+    """Crash after the effect of the refund and before its record."""
+    is_paid = asyncio.Event()
+
+    async def hang():
+        is_paid.set()
+        await asyncio.Event().wait()
+
+    with monkeypatch.context() as patch:
+        patch.setattr(program, "after_refund", hang)
+        await is_paid.wait()
+        await client.crash()
+
+
+@pytest.mark.parametrize("meanwhile", ["nothing", "kill", "retry", *DEPLOYS])
+@pytest.mark.parametrize("decision", REFUNDS)
+@pytest.mark.parametrize("adapter", ADAPTERS)
+async def test_a_decision_stands(adapter, decision, meanwhile, model, monkeypatch):
+    refunds, told = REFUNDS[decision], (TOLD_BY_OWN_CODE if adapter in ("plain", "langgraph") else TOLD)[decision]
+    model.is_down = meanwhile == "retry"
+    if decision == "deny":
+        program.code.policy["refund"] = Deny("Never.")
+    async with AsyncExitStack() as clients:
+        client = await clients.enter_async_context(testing.connect(always_park=True, autojump=False))
+        execution = await clerk.start(adapter)
+        request = await question_of(execution)
+        vars(program.code).update(DEPLOYS.get(meanwhile, {}))
+        if decision == "expire":
+            await client.clock.advance(DEADLINE_S + 1)
+        elif decision != "deny":
+            await answer(request, decision)
+        if meanwhile == "kill":
+            await (crash_in_the_refund(client, monkeypatch) if refunds else client.crash())
+            client = await clients.enter_async_context(testing.connect(beside=client, always_park=True))
+            execution = await client.get(execution.id)
+            if adapter == "claude" and (request := await question_of(execution)).kind == "attention":
+                await request.respond("retry")
+        if meanwhile == "retry":
+            assert await execution.wait() == "failed"
+            model.is_down = False
+            execution = await execution.retry()
+        if (request := await question_of(execution)) and request.prompt == LAST:
+            await request.approve()
+            request = await question_of(execution)
+        end = execution.status if request is None else request.kind
+
+    if refunds and meanwhile in ("new Deny", "tool removed"):
+        refunds, told = [], "Closed."
+    # An interrupted step runs again with its key. A session of Claude that asks nobody is a single step.
+    may_repeat = meanwhile == "kill" or (adapter, decision, meanwhile) == ("claude", "deny", "retry")
+    effects = list(dict.fromkeys(ledger())) if may_repeat else ledger()
+    assert [effect for effect, _ in effects] == ["look up", *refunds]
+    assert len({key for _, key in effects}) == len(effects)
+    if meanwhile == "tool removed":
+        # Claude itself rejects a session that waits for a tool which is gone.
+        assert end == ("attention" if adapter != "claude" else "completed" if decision == "deny" else "failed")
+    else:
+        assert (end, told in model.told) == ("completed", True), (request and request.prompt, model.told)
+
+
+OLD_RUNS = list(product(("plain", "openai", "pydantic-ai", "langchain", "claude"), ("open", "edit", "reject")))
+
+
+@pytest.fixture(scope="module")
+def old_runs(provider, tmp_path_factory):
+    if not is_in_history("762eaf45"):
+        pytest.skip("git lacks the release")
+    provider.script, root = Model(), tmp_path_factory.mktemp("runs")
+    folders = [root / " ".join(one) for one in OLD_RUNS]
+    for folder in folders:
+        folder.mkdir()
+    environment = environment_of(check_out("762eaf45", tmp_path_factory.mktemp("release")))
+    subprocess.run([sys.executable, "-P", program.__file__, *folders], env=environment, check=True, timeout=PATIENCE_S)
+    return root
+
+
+@pytest.mark.parametrize("deploy", ["nothing", "looser policy", "no policy", "stricter policy"])
+@pytest.mark.parametrize(("adapter", "decision"), OLD_RUNS)
+async def test_a_decision_about_a_run_of_the_last_release_stands(adapter, decision, deploy, old_runs, model):
+    shutil.copytree(old_runs / f"{adapter} {decision}", ".", dirs_exist_ok=True)
+    vars(program.code).update(DEPLOYS.get(deploy, {}))
+    clock = testing.VirtualClock(datetime.now(UTC))
+    async with testing.connect(path=Path("runs.db"), clock=clock, always_park=True) as client:
+        execution = await client.get(Path("id").read_text())
+        if decision == "open":
+            await answer(await question_of(execution), "reject")
+        if (request := await question_of(execution)).prompt == LAST:
+            await request.approve()
+            request = await question_of(execution)
+    assert [effect for effect, _ in ledger()] == ["look up", *REFUNDS.get(decision, [])]
+    if (adapter, deploy) == ("plain", "stricter policy"):  # nothing shows whether it was allowed or denied
+        assert request.kind == "attention"
+    else:
+        assert execution.status == "completed", request and request.prompt
+        assert model.told is None if decision != "open" else adapter == "plain" or TOLD["reject"] in model.told
