@@ -4,7 +4,7 @@ import fcntl
 import os
 import pty
 import re
-import select
+import selectors
 import signal
 import subprocess
 import sys
@@ -30,6 +30,13 @@ def osp_process(folder: Path, *words: str, stdin: str | None = None) -> subproce
         [*COMMAND, *words], cwd=folder, env=environment(), capture_output=True, text=True, input=stdin or "",
         timeout=PATIENCE_S, check=False,
     )  # fmt: skip
+
+
+def is_readable(descriptor: int, within_s: float) -> bool:
+    """Unlike `select.select`, this takes descriptors above 1,023."""
+    with selectors.DefaultSelector() as selector:
+        selector.register(descriptor, selectors.EVENT_READ)
+        return bool(selector.select(within_s))
 
 
 def _take_terminal() -> None:
@@ -76,7 +83,7 @@ class OnTerminal:
                 raise AssertionError(f"{text!r} was not shown:\n{self.text}")
 
     def _read(self) -> bool:
-        if not select.select([self._ours], [], [], PATIENCE_S)[0]:
+        if not is_readable(self._ours, PATIENCE_S):
             return False
         try:
             data = os.read(self._ours, 65_536)

@@ -3,7 +3,6 @@
 import json
 import os
 import pty
-import select
 import shutil
 import subprocess
 import sys
@@ -12,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.cli.terminal import is_readable
 from tests.patience import PATIENCE_S
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
@@ -157,7 +157,7 @@ class Terminal:
         """What the terminal has shown when `text` appears after what was read before."""
         read, deadline = "", time.monotonic() + PATIENCE_S
         while text not in read:
-            ready, _, _ = select.select([self._ours], [], [], max(0.0, deadline - time.monotonic()))
+            ready = is_readable(self._ours, max(0.0, deadline - time.monotonic()))
             assert ready, f"{text!r} did not appear in {read!r}"
             assert time.monotonic() < deadline, f"{text!r} did not appear in {read!r}"
             try:

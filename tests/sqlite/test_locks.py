@@ -231,3 +231,14 @@ def test_pythons_sqlite3_may_open_anything_else(store: Store, tmp_path: Path) ->
         sqlite3.connect(name).close()
     store.close()
     sqlite3.connect(store.path).close()
+
+
+def test_connections_that_outlive_their_stores_do_not_pile_up_descriptors(tmp_path: Path) -> None:
+    counts = []
+    for number in range(4):
+        store = open_store(tmp_path / f"{number}.db")
+        own = apsw.Connection(str(tmp_path / f"{number}.db"))
+        store.close()
+        own.close()
+        counts.append(len(os.listdir("/dev/fd")))
+    assert counts[-1] <= counts[0]

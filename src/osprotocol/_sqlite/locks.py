@@ -138,6 +138,11 @@ class FileLocks:
 
     # ------------------------------------------------------------------ beginning and end
 
+    @property
+    def is_unused(self) -> bool:
+        """Whether its stores are closed, and also the program's own connections that outlived them."""
+        return not self._stores and not _connections_to(self.path)
+
     def share(self) -> None:
         """Another store of this process is open."""
         self._stores += 1
@@ -205,6 +210,8 @@ _opening = threading.Lock()
 def hold_file(path: Path) -> FileLocks:
     """The locks of this process on a database that a store has just opened."""
     with _opening:
+        for file in [file for file, locks in _held.items() if locks.is_unused]:
+            _held.pop(file).close()
         real = os.path.realpath(path)
         file = identity_of(real)
         if file not in _held:
