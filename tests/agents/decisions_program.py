@@ -30,6 +30,7 @@ from osprotocol.agents.openai import run_agent
 from osprotocol.errors import InputExpiredError
 
 DEADLINE_S = 3600
+NEVER = Deny("Never.")
 ASK = Ask(ApprovalConfig(approvers=["ann"], timeout_ms=DEADLINE_S * 1000))
 
 
@@ -106,8 +107,8 @@ async def with_langgraph(ctx):
 
     async def review(request, execute):
         call = request.tool_call
-        rule = (code.policy or {}).get(call["name"]) if request.tool else None
-        answer = interrupt(call["args"]) if isinstance(rule, Ask) else call["args"]
+        rule = code.policy and code.policy.get(call["name"], code.policy.get("*"))
+        answer = call["args"] if rule in (None, Allow(), NEVER) else interrupt(call["args"])
         if isinstance(rule, Deny) or isinstance(answer, str):
             return ToolMessage(rule.reason if isinstance(rule, Deny) else answer, tool_call_id=call["id"])
         return await execute(request.override(tool_call={**call, "args": answer}))
@@ -154,10 +155,12 @@ ADAPTERS = {
 }
 
 
-@workflow(name="clerk")
-async def clerk(ctx: Context, adapter: str) -> None:
+async def work(ctx: Context, adapter: str) -> None:
     """Its last request shows what the model was told, so a replay with other words does not match."""
     await ctx.wait_for_approval("Close?", payload=await ADAPTERS[adapter](ctx))
+
+
+clerk = workflow(name="deciding-clerk")(work)
 
 
 async def answer(request, decision):

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from osprotocol import ApprovalConfig, testing
+from osprotocol import ApprovalConfig, testing, workflow
 from osprotocol.agents import Allow, Ask, Deny
 from tests.agents import decisions_program as program
-from tests.agents.decisions_program import ADAPTERS, DEADLINE_S, Code, answer, clerk
+from tests.agents.decisions_program import ADAPTERS, DEADLINE_S, Code, answer
 from tests.agents.suite import call, in_turn
 from tests.agents.suite.provider import Provider
 from tests.agents.suite.scripts import Failure
@@ -108,6 +108,15 @@ async def crash_in_the_refund(client, monkeypatch):
         await client.crash()
 
 
+def end_of(adapter, decision, meanwhile):
+    if adapter == "langgraph":
+        is_skipped = meanwhile in ("looser policy", "no policy") and decision not in ("expire", "deny")
+        return "attention" if is_skipped else "completed"
+    if meanwhile != "tool removed" or (adapter, decision) == ("claude", "deny"):
+        return "completed"
+    return "failed" if adapter == "claude" else "attention"  # Claude rejects a session whose waiting tool is gone
+
+
 @pytest.mark.parametrize("meanwhile", ["nothing", "kill", "retry", *DEPLOYS])
 @pytest.mark.parametrize("decision", REFUNDS)
 @pytest.mark.parametrize("adapter", ADAPTERS)
@@ -115,12 +124,14 @@ async def test_a_decision_stands(adapter, decision, meanwhile, model, monkeypatc
     refunds, told = REFUNDS[decision], (TOLD_BY_OWN_CODE if adapter in ("plain", "langgraph") else TOLD)[decision]
     model.is_down = meanwhile == "retry"
     if decision == "deny":
-        program.code.policy["refund"] = Deny("Never.")
+        program.code.policy["refund"] = program.NEVER
     async with AsyncExitStack() as clients:
         client = await clients.enter_async_context(testing.connect(always_park=True, autojump=False))
-        execution = await clerk.start(adapter)
+        execution = await workflow(name="deciding-clerk")(program.work).start(adapter)
         request = await question_of(execution)
         vars(program.code).update(DEPLOYS.get(meanwhile, {}))
+        if adapter == "langgraph" and meanwhile in DEPLOYS:  # the others also cope with a changed setting
+            workflow(name="deciding-clerk", version="2")(program.work)
         if decision == "expire":
             await client.clock.advance(DEADLINE_S + 1)
         elif decision != "deny":
@@ -140,18 +151,19 @@ async def test_a_decision_stands(adapter, decision, meanwhile, model, monkeypatc
             request = await question_of(execution)
         end = execution.status if request is None else request.kind
 
-    if refunds and meanwhile in ("new Deny", "tool removed"):
-        refunds, told = [], "Closed."
+    expected_end = end_of(adapter, decision, meanwhile)
+    if meanwhile == "new Deny" and (refunds or (adapter, decision) == ("langgraph", "reject")):
+        told = "Closed."
+    if meanwhile in ("new Deny", "tool removed") or expected_end != "completed":
+        refunds = []
     # An interrupted step runs again with its key. A session of Claude that asks nobody is a single step.
     may_repeat = meanwhile == "kill" or (adapter, decision, meanwhile) == ("claude", "deny", "retry")
     effects = list(dict.fromkeys(ledger())) if may_repeat else ledger()
     assert [effect for effect, _ in effects] == ["look up", *refunds]
     assert len({key for _, key in effects}) == len(effects)
-    if meanwhile == "tool removed":
-        # Claude itself rejects a session that waits for a tool which is gone.
-        assert end == ("attention" if adapter != "claude" else "completed" if decision == "deny" else "failed")
-    else:
-        assert (end, told in model.told) == ("completed", True), (request and request.prompt, model.told)
+    assert end == expected_end, request and request.prompt
+    if end == "completed" and meanwhile != "tool removed":
+        assert told in model.told
 
 
 OLD_RUNS = list(product(("plain", "openai", "pydantic-ai", "langchain", "claude"), ("open", "edit", "reject")))

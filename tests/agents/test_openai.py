@@ -627,3 +627,54 @@ def test_the_runner_gets_a_warning_without_an_import_of_the_adapter(tmp_path: Pa
     command = [sys.executable, "forgetful.py"]
     output = subprocess.check_output(command, cwd=tmp_path, text=True, timeout=PATIENCE_S)
     assert "Runner.run and Runner.run_streamed are not durable" in output
+
+
+class _Listed(SQLiteSession):
+    """Keeps its items in a list."""
+
+    def __init__(self, items):
+        self.session_id, self.db_path, self.items = "chat", "list", items
+
+    async def get_items(self, limit=None):
+        return self.items[-(limit or 0) :]
+
+    async def add_items(self, more):
+        self.items.extend(more)
+
+
+async def _warnings_after_a_replay(work):
+    async with EmbeddedHarness() as h:
+
+        async def flow(ctx: Context) -> None:
+            await work(ctx, Agent(name="clerk", model=scripted(h, "clerk")))
+            await ctx.wait_for_approval("Go on?")
+
+        execution = await h.start(h.define(flow))
+        async for event in execution.events():
+            if event.type == "request.opened":
+                break
+        await h.restart()
+        execution = await h.again(execution)
+        await execution.approve()
+        await execution.result
+        return [line.message for line in await execution.read_logs() if line.level == "warning"]
+
+
+@pytest.mark.parametrize("survives", [True, False])
+async def test_a_session_that_is_empty_after_a_replay_is_reported(survives):
+    kept = []
+    found = await _warnings_after_a_replay(
+        lambda ctx, agent: run_agent(ctx, agent, "Hello.", session=_Listed(kept if survives else []))
+    )
+    assert [text.partition(";")[0] for text in found] == (
+        [] if survives else ["session 'chat' has lost the items that this run added"]
+    )
+
+
+async def test_a_task_of_a_session_is_not_taken_for_a_run_of_an_agent():
+    async def prepare_and_run(ctx, agent):
+        with closing(SQLiteSession("chat")) as session:
+            await session.clear_session()
+            await run_agent(ctx, agent, "Hello.", session=session)
+
+    assert await _warnings_after_a_replay(lambda ctx, agent: ctx.host(prepare_and_run(ctx, agent))) == []

@@ -24,7 +24,7 @@ class Shop:
                     await ctx.step(self.pay, **decision.arguments)
                 await ctx.wait_for_approval("Next?")
 
-        @workflow(name="shop")
+        @workflow(name="consenting-shop")
         async def flow(ctx: Context, amounts: list[int]) -> None:
             await (pay_all(ctx, amounts) if place == "workflow" else ctx.host(pay_all(ctx, amounts)))
 
@@ -136,7 +136,7 @@ async def test_tasks_keep_their_own_verdicts_in_any_order():
     async def both(ctx):
         return dict(await asyncio.gather(*(may_pay(ctx, role) for role in roles)))
 
-    @workflow(name="roles")
+    @workflow(name="consenting-roles")
     async def flow(ctx: Context) -> dict:
         found = await ctx.host(both(ctx))
         await ctx.wait_for_approval("Next?")

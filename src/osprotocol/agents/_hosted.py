@@ -218,12 +218,10 @@ def is_recorded(name: str, call: object, content: Any = None) -> bool:
     return hosted is not None and hosted.numbering.knows("ctx.step", (named, (call,), {}), content)
 
 
-def recorded_key(name: str, call: object, content: Any = None) -> str | None:
-    """The idempotency key of that step, even if a retry has undone it; None if the journal does not have it."""
+def record_of(name: str, call: object, content: Any = None) -> Recorded | None:
+    """The record of that step, even if a retry has undone it; None if the journal does not have it."""
     hosted, named = _hosted(), step(name=step_name(name))(_unused)
-    if hosted is None or (found := hosted.numbering.record_of("ctx.step", (named, (call,), {}), content)) is None:
-        return None
-    return found.key or f"{hosted.attempt.state.root_of_steps}:{found.position}"
+    return None if hosted is None else hosted.numbering.record_of("ctx.step", (named, (call,), {}), content)
 
 
 def takes_new_path(place: Any, *, is_recorded: bool = False) -> bool:

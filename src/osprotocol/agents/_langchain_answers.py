@@ -70,7 +70,7 @@ class Answers:
         self._caller_by_index = {} if caller_by_index is None else caller_by_index
         self._used: set[int] = set()
         self._lock = threading.Lock()
-        self.is_checked = False
+        self.is_checked = self._is_matching = False
 
     @contextmanager
     def matching(self, *, in_graphs: bool = True) -> Iterator[RunnableConfig]:
@@ -80,6 +80,7 @@ class Answers:
             yield self._config
             return
         _intercept_calls()
+        self._is_matching = True
         scratchpad = replace(self._scratchpad, interrupt_counter=self._index)
         token = current_answers.set(self if in_graphs else None)
         try:
@@ -90,6 +91,11 @@ class Answers:
             raise
         finally:
             current_answers.reset(token)
+
+    def unused(self) -> list[Any]:
+        """The newest answer, in a list, unless the task has used it."""
+        answers = self._scratchpad.resume if self._is_matching else []
+        return [] if len(answers) - 1 in self._used else answers[-1:]
 
     def check(self) -> None:
         """Say why people are asked again, if the task has stopped without using the newest answer.

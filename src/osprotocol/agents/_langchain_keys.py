@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Awaitable, Collection, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -19,7 +19,9 @@ from langgraph.errors import GraphInterrupt
 
 from osprotocol._runtime.core.running_steps import RunningStep, executing_attempt
 from osprotocol._runtime.marks import short_digest
-from osprotocol.agents._hosted import recorded_key, running_step, takes_new_path, warn
+from osprotocol._runtime.records import Recorded
+from osprotocol.agents._hosted import record_of, running_step, takes_new_path, warn
+from osprotocol.agents._langchain_skips import AnswerGuard
 from osprotocol.agents._langgraph_state import digest_of
 
 _JOIN_S = 60
@@ -40,11 +42,15 @@ class Visit:
         self._executions, self._inherits = 0, False
         self.key: str | None = None
         self.is_old = False
+        self.guard = AnswerGuard()
+        self._record: Recorded | None = None
 
     def prepare(self, name: str, call: object, content: Any = None, *, has_tools: bool = False) -> None:
         """Call this before each `as_step`, with its arguments."""
         self._executions += 1
-        recorded, is_changed = recorded_key(name, call, content), has_tools or self._executions > 1
+        self._record = found = record_of(name, call, content)
+        recorded = None if found is None else found.key or f"{self._root}:{found.position}"
+        is_changed = has_tools or self._executions > 1
         if is_changed and not takes_new_path([name, call, self._executions], is_recorded=recorded is not None):
             self.key, self.is_old = None, True
         self.key, self._inherits = self.key or recorded, self.key is not None
@@ -54,15 +60,21 @@ class Visit:
         step = running_step()
         assert isinstance(step, RunningStep)
         self.key = key = str(self.key) if self._inherits else step.idempotency_key
-        step.find_key = lambda: key
+
+        def find_key() -> str:
+            self.guard.note_effect()
+            return key
+
+        step.find_key, self._record = find_key, None
         return step
 
-    def dump(self) -> dict[str, str]:
+    def dump(self) -> dict[str, Any]:
         """The key for the record of an interrupt, which a retry may move. It omits the run: a fork has other keys."""
-        return {"key": str(self.key).removeprefix(self._root)}
+        return {"key": str(self.key).removeprefix(self._root), **self.guard.dump(is_interrupted=True)}
 
     def load(self, record: dict[str, Any]) -> None:
-        """Take the key from such a record, if it has one."""
+        """Take in the record of an execution, with its key if it has one."""
+        self.guard.load(record, self._record)
         if key := record.get("key"):
             self.key = self._root + key if key.startswith(":") else key
 
@@ -109,13 +121,16 @@ class Calls(BaseCallbackHandler):
         self._by_name: dict[str, _Call] = {}
         self.running: dict[UUID, _Call] = {}
         self._lock = threading.Lock()
+        self._note_effect: Callable[[], None] = lambda: None
 
     @contextmanager
     def keyed(self, visit: Visit) -> Iterator[None]:
         """In the block, each call has its own idempotency key."""
         step, readers = visit.enter(), set()
+        self._note_effect = visit.guard.note_effect
 
         def find_key() -> str:
+            self._note_effect()
             readers.add(name := caller())
             if visit.is_old and len(readers) > 1:
                 text = f"the calls in {step.name!r} share one idempotency key, since release 0.2.0 began that node"
@@ -132,6 +147,7 @@ class Calls(BaseCallbackHandler):
 
     def claim(self, tool: str, arguments: Any, id: str | None = None, task: str = "") -> _Call:
         """Name the next call. One that repeats a failed call has its name."""
+        self._note_effect()
         kind = digest_of([caller(), tool, arguments])
 
         def is_free(name: str) -> bool:

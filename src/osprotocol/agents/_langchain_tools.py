@@ -99,12 +99,12 @@ class ToolStep(WithEffects):
         await self._replay()
         if not isinstance(found, dict) or not found.keys() & {"result", "interrupt", "parent"}:
             return ToolMessage(str(found), tool_call_id=call["id"], name=call["name"])  # a person said what it gave
+        visit.load(found)
         if found.get("sent"):  # as earlier releases stored them
             runtime.config["configurable"][SEND](found["sent"])
         if "parent" in found:
             raise ParentCommand(found["parent"])
         if "interrupt" in found:
-            visit.load(found)
             interrupted.setdefault(place, []).append(visit)
         if (answers := current_answers.get()) is not None:
             answers.is_checked = True  # by the step, which alone knows the answers that it has used
@@ -126,6 +126,8 @@ class ToolStep(WithEffects):
     async def _execute(self, visit: Visit, expose: Callable[[], None]) -> dict[str, Any]:
         self._is_replayed, self._handled = False, None
         visit.enter()
+        if (answers := current_answers.get()) is not None:
+            visit.guard.unused = answers.unused
         errors = _Errors() if self._settings.get("retry") else None
         try:
             with (
@@ -141,11 +143,11 @@ class ToolStep(WithEffects):
             if getattr(stop, FROM_GRAPH, False):
                 problem = "runs an agent that stops at an interrupt; name it in Durable(agents=[...])"
                 raise WorkflowDefinitionError(self._request.tool_call["name"], problem) from None
-            if (answers := current_answers.get()) is not None:
+            if answers is not None:
                 answers.check()
             self._interrupt, (asked,) = stop, stop.args[0]
             return {"interrupt": asked.value, "schema": asked.response_schema, **visit.dump()}
-        outcome = {"result": _with_id(result)}
+        outcome = {"result": _with_id(result), **visit.guard.dump(is_interrupted=False)}
         if errors is not None and errors.last is not None:
             self._handled = errors.last, outcome
             raise errors.last

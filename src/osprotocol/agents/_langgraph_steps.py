@@ -155,12 +155,12 @@ class NodeStep:
         await self._replay()
         if not isinstance(found, dict) or not found.keys() & {_UPDATE, _INTERRUPTS, _PARENT}:
             return found  # a person said what the interrupted step gave
+        self._visit.load(found)
         if _PARENT in found:
             command = with_state(found[_PARENT], self._state)
             is_for_us = command.graph == self._namespace()
             raise ParentCommand(replace(command, graph=self._options["checkpoint_ns"]) if is_for_us else command)
         if _INTERRUPTS in found:
-            self._visit.load(found)
             self._stop(found[_INTERRUPTS])
         return with_state(found[_UPDATE], self._state)
 
@@ -191,8 +191,9 @@ class NodeStep:
                 noting_writes(self._effects["writes"]),
                 self._calls.keyed(self._visit),
                 using(self._config, {**changes, CONFIG_KEY_CHECKPOINTER: self._saver}) as own,
-                Answers(own, self._progress.callers).matching() as config,
+                (answers := Answers(own, self._progress.callers)).matching() as config,
             ):
+                self._visit.guard.unused = answers.unused
                 result = await with_all_tools(self._invoke(self._state, config))
         except GraphInterrupt as stop:
             if self._name in self._run.at_most_once:
@@ -201,10 +202,10 @@ class NodeStep:
             nested = set() if self._saver is None else self._saver.interrupt_ids
             return {_INTERRUPTS: [_told(one, is_nested=one.id in nested) for one in stop.args[0]], **self._visit.dump()}
         except ParentCommand as jump:
-            return {_PARENT: self._prepared(jump.args[0])}
+            return {_PARENT: self._prepared(jump.args[0]), **self._visit.guard.dump(is_interrupted=False)}
         else:
             is_finished = True
-            return {_UPDATE: self._prepared(result)}
+            return {_UPDATE: self._prepared(result), **self._visit.guard.dump(is_interrupted=False)}
         finally:
             self._note_progress(is_finished=is_finished)
 

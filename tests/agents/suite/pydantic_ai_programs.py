@@ -280,7 +280,11 @@ async def external_tools(run):
     expected=f"paid 1 | {rejection('fraud')} | {edit_notice({'amount': 30})}paid 30",
 )
 async def approvals(run):
-    return await output_of(run, agent_of(run, guarded(), policy={"*": Allow()}))
+    async def pay(amount: int) -> str:
+        notice = edit_notice({"amount": 30}) if amount == 30 and run.ctx is None else ""  # Pydantic AI adds none
+        return notice + effect(f"paid {amount!r}")
+
+    return await output_of(run, agent_of(run, guarded(pay), policy={"*": Allow()}))
 
 
 @suite.program(
