@@ -20,7 +20,7 @@ from pydantic_core import to_json
 
 from osprotocol import _limits
 from osprotocol._runtime.compat import old_digests
-from osprotocol._values.identity.bulk_content import Pandas2Content, WholeContent
+from osprotocol._values.identity.bulk_content import WholeContent
 from osprotocol._values.identity.content import as_json, plain
 from osprotocol._values.inspection.annotations import parameters_of
 from osprotocol._values.inspection.columns import MANY, IrregularError, flat
@@ -110,7 +110,9 @@ class Arguments:
         """As release 0.2.0 read them with today's libraries, and with pandas 2, which has two markers for a gap."""
         yield self.released
         if self._former is None:
-            readers = (Pandas2Content(gap, in_ns) for gap in (None, float("nan")) for in_ns in (True, False))
+            readers = (
+                old_digests.Pandas2Content(gap, in_ns) for gap in (None, float("nan")) for in_ns in (True, False)
+            )
             self._former = [Arguments(self.args, self.kwargs, one) for one in readers]
         yield from self._former
 

@@ -1,6 +1,6 @@
-"""The digests of arguments that releases 376b92e and 62416b8 wrote. Journals contain them, so they must not change.
+"""The digests of arguments that earlier releases wrote. Journals contain them, so they must not change.
 
-Both knew a value without a JSON form by its class alone, 376b92e binary data too.
+Releases 376b92e and 62416b8 knew a value without a JSON form by its class alone, 376b92e binary data too.
 """
 
 from __future__ import annotations
@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import fields, is_dataclass
 from functools import partial
 from typing import Any
@@ -15,7 +16,8 @@ from typing import Any
 from pydantic import BaseModel
 from pydantic_core import PydanticSerializationError, from_json, to_json
 
-from osprotocol._values.identity.content import Content
+from osprotocol._values.identity.bulk_content import WholeContent
+from osprotocol._values.identity.content import Content, Path
 
 _SCALARS = frozenset((str, int, float, bool, type(None)))
 _DEPTH = 128
@@ -97,3 +99,22 @@ def _field_names(kind: type, first: bool) -> list[str]:
     added = _ADDED_FIELDS.get(kind.__name__, "").split() if is_ours else ()
     later = ("by",) if (kind.__module__, kind.__name__) == ("osprotocol.protocol.run", "RunOptions") else ()
     return [name for name in names if name not in (*added, *later)]
+
+
+class Pandas2Content(WholeContent):
+    """Reads frames as release 0.2.0 did under pandas 2: strings as objects with a `gap`, times perhaps `in_ns`."""
+
+    __slots__ = ("_gap", "_in_ns")
+
+    def __init__(self, gap: float | None, in_ns: bool) -> None:
+        super().__init__()
+        self._gap, self._in_ns = gap, in_ns
+
+    def read(self, value: Any, path: Path = None) -> Any:
+        name = type(value).__name__
+        if "StringArray" in name and hasattr(value, "dtype"):
+            value = value.to_numpy(object, na_value=self._gap)
+        elif self._in_ns and name == "ndarray" and value.dtype.kind in "mM":
+            with suppress(OverflowError):  # pandas 2 had no such times
+                value = value.astype(f"{value.dtype.kind}8[ns]")
+        return super().read(value, path)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from contextlib import suppress
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from functools import partial
@@ -69,25 +68,6 @@ class WholeContent(Content):
                 self.has_secret |= reader.has_secret
                 return found
         return super()._items(items, keys, path)
-
-
-class Pandas2Content(WholeContent):
-    """Reads frames as release 0.2.0 did under pandas 2: strings as objects with a `gap`, times perhaps `in_ns`."""
-
-    __slots__ = ("_gap", "_in_ns")
-
-    def __init__(self, gap: float | None, in_ns: bool) -> None:
-        super().__init__()
-        self._gap, self._in_ns = gap, in_ns
-
-    def read(self, value: Any, path: Path = None) -> Any:
-        name = type(value).__name__
-        if "StringArray" in name and hasattr(value, "dtype"):
-            value = value.to_numpy(object, na_value=self._gap)
-        elif self._in_ns and name == "ndarray" and value.dtype.kind in "mM":
-            with suppress(OverflowError):  # pandas 2 had no such times
-                value = value.astype(f"{value.dtype.kind}8[ns]")
-        return super().read(value, path)
 
 
 class _Columns:

@@ -97,7 +97,7 @@ def _data(value: Any, by_name: bool, is_in_record: bool = False) -> Any:
 
 
 def _losses(value: Any, writable: Any, role: Role, is_exact: bool) -> Iterator[Loss]:
-    """What differs when each outermost record, array and time in a value is read as its own class."""
+    """What differs when each outermost record, array, time and numpy scalar in a value is read as its own class."""
     cls, trip = type(value), _round_trip(value, writable, role, is_exact)
     is_open = hasattr(cls, "__parameters__") and cls.__parameters__ != ()  # its receiver declares the type variables
     if trip is not None:
@@ -116,15 +116,15 @@ def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool) -> RoundT
     cls: Any = type(value)
     if isinstance(value, datetime) and scalars.name_of(cls) is None:
         cls = datetime  # no receiver can declare a subclass
-    elif kind_of(value) not in ("record", "array") and not isinstance(value, datetime | time | timedelta):
+    elif not (kind_of(value) in ("record", "array") or isinstance(value, time | timedelta) or scalars.name_of(cls)):
         return None
     try:
         compiled, data = compiled_type(cls), to_json(_data(writable, role == "message"), fallback=to_data)
         back = restore((compiled.exact if is_exact else compiled.usual).validate_json(data), _notes(writable))
+        trip = RoundTrip(compiled.excluded)
+        trip.compare_restored(value, back)
     except Exception:  # noqa: BLE001 - a validator of the user's may raise anything
         return None
-    trip = RoundTrip(compiled.excluded)
-    trip.compare_restored(value, back)
     return trip
 
 

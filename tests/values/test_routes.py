@@ -1,0 +1,147 @@
+"""On every route, a value arrives as it was sent, or somebody is told."""
+
+import json
+import warnings
+from collections import OrderedDict, defaultdict
+from dataclasses import dataclass
+from datetime import date, datetime
+from decimal import Decimal
+from http import HTTPStatus
+from typing import Annotated, Any, Generic, TypeVar
+
+import numpy as np
+import pandas as pd
+import pytest
+from dateutil import tz
+from pydantic import AfterValidator, BaseModel, Field, create_model
+
+from osprotocol import Context, step, testing
+from osprotocol._values.serialization.codec import Codec
+from osprotocol._values.serialization.untyped import dump_untyped
+from osprotocol.errors import InvalidValueError, RunFailedError
+from osprotocol.workflow import Workflow, register
+from tests.http.servers import site
+from tests.values.samples import SUMMER, Change, observed
+
+T = TypeVar("T")
+IMAGE = b"\x89PNG\r\n\x1a\n"
+LOCAL = datetime(2027, 3, 27, 9, tzinfo=tz.gettz("Europe/Berlin"))
+
+
+class SignedChange(Change):
+    by: str
+
+
+@dataclass
+class Page(Generic[T]):
+    item: T
+
+
+class CarrierError(Exception):
+    pass
+
+
+def in_model(name: str, annotation: Any, value: Any) -> tuple[Any, Any]:
+    model = create_model(name, field=(annotation, None))
+    return model, model(field=value)
+
+
+KEPT = {
+    "image": (bytes, IMAGE),
+    "images": (dict[str, list[bytes]], {"scans": [IMAGE, b"text", b"data:;base64,AA=="]}),
+    "zone": in_model("Zoned", datetime, SUMMER),
+    "declared Decimal": in_model("Priced", dict[str, Decimal], {"fee": Decimal("1.50")}),
+    "generic": (Page[date], Page(date(2027, 1, 1))),
+}
+AT_RISK = {
+    "Decimal": in_model("Fee", dict[str, Any], {"fee": Decimal("1.50")}),
+    "tuple": in_model("Pair", Any, (1, 2)),
+    "enum": in_model("Status", Any, HTTPStatus.OK),
+    "number as a key": in_model("Keyed", Any, {1: "a"}),
+    "OrderedDict": in_model("Ordered", Any, OrderedDict(a=1)),
+    "factory": in_model("Counts", defaultdict[str, int], defaultdict(lambda: 1)),
+    "subclass": in_model("Base", Change, SignedChange(by="ann")),
+    "excluded": in_model("Hidden", Annotated[int | None, Field(exclude=True)], 1),
+    "validator": in_model("Doubled", Annotated[int, AfterValidator(lambda number: 2 * number)], 1),
+    "dateutil zone": in_model("Visit", datetime, LOCAL),
+    "bare dateutil zone": (list[datetime], [LOCAL]),
+    "nanoseconds": (pd.Timedelta, pd.Timedelta(1_001)),
+    "unit": (np.timedelta64, np.timedelta64(3, "D")),
+}
+FROM_OUTSIDE = ["message", "answer", "edit"]
+ROUTES = ["input", "result", "exception", *FROM_OUTSIDE]
+
+
+async def carried(client: Any, route: str, annotation: Any, value: Any) -> tuple[bool, bool]:
+    """Whether the value arrived the same, and whether there was a warning or an error."""
+    seen = []
+
+    @step(raises=(CarrierError,))
+    async def produce() -> annotation:
+        if route == "exception":
+            raise CarrierError(value)
+        return value
+
+    async def receive(ctx: Context, got: annotation | None = None) -> None:
+        if route == "message":
+            got = await ctx.wait_for_message("value", annotation)
+        elif route == "answer":
+            got = await ctx.wait_for_input("Which?", annotation)
+        elif route == "edit":
+            [got] = (await ctx.wait_for_approval("This?", payload=[], edit=list[annotation])).value
+        elif route != "input":
+            try:
+                got = await ctx.step(produce)
+            except CarrierError as error:
+                [got] = error.args
+        seen.append(observed(got))
+
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always", RuntimeWarning)
+        try:
+            run = await client.start(register(Workflow(receive, name="carried")), value if route == "input" else None)
+            if route == "message":
+                await run.send("value", value)
+            elif route in FROM_OUTSIDE:
+                await run.attend(lambda one: one.respond(value) if route == "answer" else one.approve(value=[value]))
+            await run.result
+        except (InvalidValueError, RunFailedError):
+            if route not in ("input", "result"):
+                raise
+            return False, True
+    logged = [line for line in await run.read_logs() if line.level == "warning" and " failed" not in line.message]
+    return seen[-1] == observed(value), bool(caught or logged)
+
+
+@pytest.mark.parametrize("route", ROUTES)
+@pytest.mark.parametrize("name", KEPT)
+async def test_a_value_arrives_the_same_without_a_warning(name: str, route: str) -> None:
+    async with testing.connect(always_park=True) as client:
+        assert await carried(client, route, *KEPT[name]) == (True, False)
+
+
+@pytest.mark.parametrize("route", ROUTES)
+@pytest.mark.parametrize("name", AT_RISK)
+async def test_somebody_is_told_exactly_if_a_value_changes(name: str, route: str) -> None:
+    async with testing.connect(always_park=True) as client:
+        is_same, is_told = await carried(client, route, *AT_RISK[name])
+    assert is_same != is_told
+
+
+@pytest.mark.parametrize("route", FROM_OUTSIDE)
+@pytest.mark.parametrize("name", ["images", "Decimal"])
+async def test_the_same_holds_over_http(name: str, route: str) -> None:
+    async with site() as here:
+        assert await carried(here.client, route, *(KEPT | AT_RISK)[name]) == (name in KEPT, name in AT_RISK)
+
+
+def test_a_receiver_that_declares_dict_gets_plain_json() -> None:
+    text = dump_untyped({"fee": Decimal(1), "at": SUMMER, "pair": (1, 2), "scan": IMAGE}, "value", "message")
+    assert Codec[Any](dict, "value").load(text) == json.loads(text)
+
+
+def test_an_image_in_a_dict_arrives_in_the_field_of_a_model() -> None:
+    class Scan(BaseModel):
+        image: bytes
+
+    assert Codec[Scan](Scan, "value").load(dump_untyped({"image": IMAGE}, "value", "message")).image == IMAGE
