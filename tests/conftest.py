@@ -17,15 +17,12 @@ from hypothesis import HealthCheck, settings
 
 from osprotocol.server.auth import passwords
 from tests.faults import Faults
-from tests.patience import PATIENCE_S
+from tests.patience import TEST_LIMIT_S
 
 pytest.register_assert_rewrite("tests.conformance.scenarios")  # no test modules, but their asserts tell as much
 
 # A shell that starts us in the background has Ctrl-C ignored, which every process that we start would inherit.
 signal.signal(signal.SIGINT, signal.default_int_handler)
-
-# Later than whatever a test itself waits for, which says more about it.
-ASYNC_TEST_LIMIT_S = 2 * PATIENCE_S
 
 TESTS = Path(__file__).parent
 MARK_BY_FOLDER = {
@@ -81,6 +78,22 @@ def pytest_itemcollected(item: pytest.Item) -> None:
             item.add_marker(mark)
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
+    """Fails a test that blocks, at the line where it does. An async test that only waits has timed out before."""
+
+    def fail(*_: object) -> None:
+        pytest.fail(f"the test still hangs here after {TEST_LIMIT_S:g} s")
+
+    before = signal.signal(signal.SIGALRM, fail)
+    signal.setitimer(signal.ITIMER_REAL, 0 if item.get_closest_marker("long") else 1.05 * TEST_LIMIT_S)
+    try:
+        return (yield)
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        signal.signal(signal.SIGALRM, before)
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
     """Runs an `async def test_…` to its end in an event loop of its own."""
@@ -89,7 +102,7 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
         return None
     arguments = {name: pyfuncitem.funcargs[name] for name in inspect.signature(test).parameters}
     # A long test keeps its own budget.
-    limit_s = None if pyfuncitem.get_closest_marker("long") else ASYNC_TEST_LIMIT_S
+    limit_s = None if pyfuncitem.get_closest_marker("long") else TEST_LIMIT_S
 
     async def within_limit() -> None:
         async with asyncio.timeout(limit_s):
