@@ -5,6 +5,7 @@ SHELL := /bin/bash
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
+EXTRAS := server,mcp,notify,slack,sso,postgres,dev
 # Errors only.
 PIP := $(BIN)/python -m pip -qq --disable-pip-version-check
 PYTHONS := python3 python3.14 python3.13 python3.12 python3.11 python
@@ -27,14 +28,15 @@ PORT ?= 8321
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help setup check check-macos test test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses bench bench-server bench-growth bench-many bench-processes bench-agents docs site pictures format lock clean
+.PHONY: help setup lint check check-macos check-workflow test test-counts test-slow test-all test-long test-postgres test-agents test-agents-newest test-django-newest test-environments test-sign-in test-image chaos-postgres test-wheel add-release lab lab-long publish-lab run serve expenses bench bench-server bench-growth bench-many bench-processes bench-agents docs site pictures format lock clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' Makefile
 
 setup: $(STAMP) ## Prepare .venv with everything for development
 
-$(STAMP): pyproject.toml constraints.txt
+# Installs the checkout with the extras $(1), and the options $(2) of pip.
+define install
 	@if ! $(BIN)/python -c '$(IS_USABLE)' 2>/dev/null; then \
 	  for python in $(PYTHONS); do \
 	    if "$$python" -c '$(IS_USABLE)' 2>/dev/null; then found=$$python; break; fi; \
@@ -46,27 +48,50 @@ $(STAMP): pyproject.toml constraints.txt
 	  "$$found" -m venv --clear $(VENV) || exit 1; \
 	fi
 	@echo "Installing from constraints.txt"
-	@$(PIP) install -c constraints.txt hatchling editables
-	@$(PIP) install -c constraints.txt --no-build-isolation -e '.[server,mcp,notify,slack,sso,postgres,dev]'
+	@$(PIP) install $(2) -c constraints.txt hatchling editables
+	@$(PIP) install $(2) -c constraints.txt --no-build-isolation -e '.$(1)'
+endef
+
+# The examples install only what they use, and compile only what they import.
+$(STAMP)-run: pyproject.toml constraints.txt
+	$(call install,,--no-compile)
 	@touch $@
 
-check: setup ## Check style, types and layers
+$(STAMP)-serve: pyproject.toml constraints.txt
+	$(call install,[server],--no-compile)
+	@touch $@ $(STAMP)-run
+
+$(STAMP): pyproject.toml constraints.txt
+	$(call install,[$(EXTRAS)])
+	@touch $@ $(STAMP)-run $(STAMP)-serve
+
+lint: setup ## Check style and layers
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
-	$(BIN)/mypy
 	$(BIN)/lint-imports --no-logo
+
+check: lint ## Check style, layers and types
+	$(BIN)/mypy
 
 check-macos: setup ## Check the types as on macOS, which finds calls that only Linux has
 	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
 
-test: check ## Check, then run the quick tests
+check-workflow: ## Check the GitHub workflow (needs actionlint)
+	actionlint
+
+test: lint ## Check style and layers, then run the quick tests
 	$(BIN)/pytest $(PYTEST_ARGS)
 
-test-slow: setup ## Run the slow tests: processes, browsers, examples, public types, HTTP conformance, the small lab
-	$(BIN)/pytest -m 'slow and not long and not postgres and not agents and not provider and not image' $(PYTEST_ARGS)
+test-counts: setup ## Run the tests that count calls, objects or memory: each file alone, in a fixed order
+	set -e; for file in $$(grep -rl --include='test_*.py' 'pytest.mark.counts' tests); do \
+	  $(BIN)/pytest -q -m 'counts and not long' -p no:randomly "$$file"; \
+	done
 
-test-all: check ## Check, then run the quick and the slow tests
-	$(BIN)/pytest -m 'not long and not postgres and not agents and not provider and not image' $(PYTEST_ARGS)
+test-slow: setup ## Run the slow tests: processes, browsers, examples, public types, HTTP conformance, the small lab
+	$(BIN)/pytest -m 'slow and not counts and not long and not postgres and not agents and not provider and not image' $(PYTEST_ARGS)
+
+test-all: check test-counts ## Check, then run the quick and the slow tests
+	$(BIN)/pytest -m 'not counts and not long and not postgres and not agents and not provider and not image' $(PYTEST_ARGS)
 
 test-long: setup ## Run the suites that take minutes (BUDGET_S seconds each)
 	OSP_TEST_BUDGET_S=$(BUDGET_S) $(BIN)/pytest -m long -o faulthandler_timeout=0
@@ -116,10 +141,10 @@ test-wheel: setup ## Build the wheel and try it in a clean environment without e
 add-release: setup ## Record a release for the compatibility tests: make add-release REVISION=v0.2.0
 	$(BIN)/python -m tests.releases $(REVISION)
 
-run: setup ## Run the release notes example: make run [REPO=path/to/a/git/repository]
+run: $(STAMP)-run ## Run the release notes example: make run [REPO=path/to/a/git/repository]
 	@$(BIN)/python examples/release_notes.py $(if $(REPO),'$(REPO)')
 
-serve: setup ## Start the console with sample runs: make serve [PORT=8321]
+serve: $(STAMP)-serve ## Start the console with sample runs: make serve [PORT=8321]
 	@$(BIN)/python examples/console_samples.py
 	@exec $(BIN)/osp serve --db .osp/console/runs.db --port $(PORT) examples/console_samples.py examples/release_notes.py
 

@@ -75,6 +75,7 @@ def test_threads_share_one_connection() -> None:
     assert len(background()._unclosed) == 1
 
 
+@pytest.mark.counts
 def test_a_start_opens_nothing_and_takes_few_calls() -> None:
     """Counted are calls of Python functions, in the caller's thread and on the loop. Measured: 320."""
     names: list[str] = []

@@ -18,6 +18,8 @@ import osprotocol
 from osprotocol import Context, connect, step, testing, workflow
 from osprotocol.errors import StepFailedError
 
+pytestmark = pytest.mark.counts
+
 _OURS = osprotocol.__file__.removesuffix("__init__.py")
 _TIMES_AS_MANY = 4
 _RUNS = 50
@@ -103,7 +105,6 @@ async def _cost(flow: Any, items: int) -> int:
 
 
 @pytest.mark.parametrize("flow", [live, failing, children, replayed], ids=lambda flow: flow.name)
-@pytest.mark.slow
 async def test_a_map_costs_in_proportion_to_its_items(flow: Any) -> None:
     """Four times as many items cost about four times as much, not sixteen times."""
     few, many = await _cost(flow, 100), await _cost(flow, 100 * _TIMES_AS_MANY)
@@ -274,7 +275,6 @@ async def test_a_run_of_one_step_gives_the_collector_few_objects(tmp_path: Path)
         assert max(found) - before < _OBJECTS * _RUNS
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("_whole_groups")
 async def test_a_map_that_waits_for_child_runs_gives_the_collector_few_objects(tmp_path: Path) -> None:
     """For each of them: there may be ten thousand, and each full collection looks through all."""

@@ -144,6 +144,7 @@ async def _blocks_after(client: Client, first: int, count: int) -> int:
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("_small_caches")
+@pytest.mark.counts
 async def test_nothing_is_kept_of_runs_that_ended() -> None:
     """After runs of every kind memory is what it was before; somebody listens to all events the whole time."""
     with _folder() as folder:

@@ -313,6 +313,7 @@ _ROWS = {
 
 
 @pytest.mark.parametrize("name", _ROWS)
+@pytest.mark.counts
 def test_an_item_costs_no_python_call(name: str) -> None:
     kind, make = _ROWS[name]
     codec = Codec(list[kind], "value")

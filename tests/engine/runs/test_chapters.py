@@ -148,7 +148,7 @@ async def test_two_messages_at_once_reach_two_chapters() -> None:
         assert types.index("run.continued") > types.index("request.closed")
 
 
-@pytest.mark.slow
+@pytest.mark.counts
 async def test_a_loop_without_end_takes_no_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     """A run that only begins chapters leaves the loop to others, and nothing behind."""
     monkeypatch.setattr(_limits, "EARLIER_EVENTS_PER_RUN", 100)

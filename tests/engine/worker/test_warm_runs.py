@@ -116,6 +116,7 @@ async def calls_of(client, awaitable):
 # ------------------------------------------------------------------ what a wake costs
 
 
+@pytest.mark.counts
 async def test_a_turn_costs_the_same_after_ten_times_as_many():
     async with testing.connect(autojump=False) as client:
         chats = [await parked_chat(client, turns) for turns in (LONG, 10 * LONG)]
@@ -135,6 +136,7 @@ async def test_a_turn_reads_no_earlier_messages():
     assert 0 < steps[chats[1].id] < 1.2 * steps[chats[0].id]
 
 
+@pytest.mark.counts
 async def test_a_round_of_sleep_and_step_costs_the_same_after_ten_times_as_many():
     costs = []
     for rounds in (40, 400):
@@ -147,6 +149,7 @@ async def test_a_round_of_sleep_and_step_costs_the_same_after_ten_times_as_many(
     assert costs[1] < 1.2 * costs[0]
 
 
+@pytest.mark.counts
 async def test_a_vote_costs_the_same_among_ten_times_as_many_children():
     costs = []
     for many in (2 * LONG, 20 * LONG):
