@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection, Iterable
-from functools import partial
+from functools import cache, partial
 from typing import Final, NamedTuple
 
 from osprotocol._clock import US_PER_S
@@ -125,6 +125,7 @@ class NotificationDispatcher(BackgroundService):
         stored, requests = self._read_changed(reader, recipients)
         stored_revisions = {(row.request, row.address): row.revision for row in stored}
         new, open_keys = list[Notification](), {0}
+        delayed_until = cache(partial(outbox.delayed_until, reader))
         for request in requests:
             open_keys.add(request.key)
             try:
@@ -142,7 +143,8 @@ class NotificationDispatcher(BackgroundService):
                 if one.channel in self._semaphore_by_channel and (
                     stored_revisions.get((request.key, one.id), 0) < request.revision
                 ):
-                    new.append(Notification(request.run, request.key, one.id, request.revision, now + one.after_us))
+                    due_at = delayed_until(request.run, request.key, now, one.after_us)
+                    new.append(Notification(request.run, request.key, one.id, request.revision, due_at))
         closed = sorted({row.run for row in stored if row.revision and row.request not in open_keys})
         due_at_by_address = {} if closed else dict(reader.rows("next_notifications"))
         if recipients.problem_destinations and not closed:
@@ -179,7 +181,8 @@ class NotificationDispatcher(BackgroundService):
         due, next_at = list[Destination](), now + _SCAN_INTERVAL_US
         for one in destinations:
             if one.id in due_at_by_address and one.channel in self._semaphore_by_channel:
-                at = max(due_at_by_address[one.id], pace_by_address.get(one.id, Pace()).next_at)
+                at, pace = due_at_by_address[one.id], pace_by_address.get(one.id, Pace())
+                at = max(at, outbox.pause_ends_at(reader.query, one.id, pace, max(at, now)))
                 if at <= now:
                     due.append(one)
                 else:

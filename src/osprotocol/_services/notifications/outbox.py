@@ -8,13 +8,16 @@ the message and these commits repeats the message; nothing else does.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
+from math import inf
 from typing import Any, Final, NamedTuple
 
 from osprotocol._clock import US_PER_MS, US_PER_S
 from osprotocol._error_log import ErrorLog, is_outage
 from osprotocol._lifecycle.eligibility import VoterSlot
-from osprotocol._lifecycle.rules import parse_rules
+from osprotocol._lifecycle.rules import escalates_at, parse_rules
 from osprotocol._lifecycle.state import TITLE, RequestState
+from osprotocol._lifecycle.transition import timeout_at
 from osprotocol._services.accounts.stored_addresses import EVERYBODY
 from osprotocol._services.background import backoff_us
 from osprotocol._services.notifications.problems import Problem, failure_of, read_schedule_problems, unknown_at
@@ -23,6 +26,7 @@ from osprotocol._store.directory import Query
 from osprotocol._store.interface import Reader
 from osprotocol._store.transaction import Transaction
 from osprotocol._values.json import decode_or
+from osprotocol.errors import CorruptDatabaseError
 
 CLAIM_US: Final = 60 * US_PER_S
 """Longer than sending any message takes."""
@@ -52,7 +56,10 @@ class Notification(NamedTuple):
 
 
 class Pace(NamedTuple):
-    """The rate limit and failure state of a destination; see ``addresses`` in the schema."""
+    """The rate limit and failure state of a destination; see ``addresses`` in the schema.
+
+    A deadline can cut short the `gap` before `next_at`. A claim and a service's ``Retry-After`` are not part of it.
+    """
 
     next_at: int = 0
     gap: int = 0
@@ -174,10 +181,33 @@ def pace_by_address(fetch: Query) -> dict[str, Pace]:
     return {address: Pace._make(columns) for address, *columns in fetch("all_addresses")}
 
 
+def pause_ends_at(fetch: Query, address: str, pace: Pace, now: int) -> int:
+    """Return when the next message may go to a destination: after its pause, or earlier for a deadline."""
+    if pace.next_at <= now or not pace.gap:
+        return pace.next_at
+    paused_at = pace.next_at - pace.gap
+    [(urgent_at,)] = fetch("urgent_notification_at", address, paused_at, pace.next_at)
+    earliest_at = paused_at + min((1 + pace.failures) * US_PER_S, MIN_GAP_US)
+    return min(pace.next_at, max(urgent_at or pace.next_at, earliest_at))
+
+
+def delayed_until(reader: Reader, run: int, request: int, now: int, delay_us: int) -> int:
+    """Return when a delay ends. One that would take nearly all of a request's remaining time takes half of it."""
+    state, deadlines = reader.load(run) if delay_us else None, list[int | None]()
+    while state is not None:
+        own = [one for one in state.requests if one.key == request]
+        with suppress(CorruptDatabaseError):  # a damaged run has no timers
+            deadlines += [timeout_at(state), *(at for one in own for at in (one.expires_at, escalates_at(one.rules)))]
+        state = None if state.parent is None else reader.load(state.parent)
+    halves = [max((at - now) // 2, US_PER_S) for at in deadlines if at and 0 < 0.9 * (at - now) < delay_us]
+    return now + min([delay_us, *halves])
+
+
 def claim(transaction: Transaction, address: str) -> Claim | None:
     """Claim a destination. Return None if nothing may be sent there yet, or another process has claimed it."""
     pace, until = read_pace(transaction.rows, address), transaction.now + CLAIM_US
-    if pace.next_at > transaction.now or not transaction.execute("claim_address", address, pace.next_at, until):
+    is_paused = pause_ends_at(transaction.rows, address, pace, transaction.now) > transaction.now
+    if is_paused or not transaction.execute("claim_address", address, pace.next_at, until):
         return None
     return Claim(address, until, pace)
 
@@ -188,6 +218,7 @@ def read_digest(
     """Return the digest of what is due at a destination and still concerns its owner, with the settlements."""
     reader.require_durable()
     rows = list(map(_due_row, reader.rows("due_notifications", (destination.id, now, MAX_DIGEST_SIZE))))
+    rows.sort(key=lambda row: (row.request.expires_at if row.request and row.revision else None) or inf)
     requests = {row.request_key: row.request for row in rows if row.request is not None}
     recipients = Recipients(reader, now, strict=strict, requests=tuple(requests.values()), errors=errors)
     pending, results, settlements = list[PendingRequest](), list[RunResult](), list[Settlement]()
@@ -215,8 +246,8 @@ def read_digest(
                 pending.append(PendingRequest(shown, row.workflow, available, was_sent))
                 remind_ms = parse_rules(request.rules).remind_ms
                 due_at = None if remind_ms is None else now + remind_ms * US_PER_MS
-            elif available is not None:
-                due_at = min(available, now + MAX_GAP_US)  # an absence can also end early
+            elif available is not None:  # an absence can also end early
+                due_at = min(available, delayed_until(reader, row.run, request.key, now, MAX_GAP_US))
         else:
             continue  # the next scan of the open requests updates or deletes this row
         settlements.append(Settlement(row.run, row.request_key, row.revision, row.due_at, due_at, is_sent))
@@ -286,10 +317,11 @@ def release(
     now = transaction.now
     if problem is not None:
         failures, since = before.failures + 1, now if before.failing_since is None else before.failing_since
-        after = Pace(now + max(backoff_us(failures, random), wait_us), before.gap, failures, since, problem)
+        gap = max(backoff_us(failures, random) - wait_us, 0)
+        after = Pace(now + wait_us + gap, gap, failures, since, problem)
     elif sent:
         # The gap doubles for as long as notifications keep coming.
-        is_busy = now <= before.next_at + before.gap
+        is_busy = not before.failures and now <= before.next_at + before.gap
         gap = min(max(2 * before.gap, MIN_GAP_US), MAX_GAP_US) if is_busy else MIN_GAP_US
         after = Pace(now + gap, gap)
     transaction.execute("release_address", claimed.address, claimed.until, *after)

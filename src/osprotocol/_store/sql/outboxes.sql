@@ -120,7 +120,7 @@ SELECT next_at, gap, failures, failing_since, problem FROM addresses WHERE addre
 
 -- name: claim_address
 INSERT INTO addresses (address, next_at, gap, failures) VALUES (?1, ?3, 0, 0)
-ON CONFLICT (address) DO UPDATE SET next_at = excluded.next_at WHERE addresses.next_at = ?2;
+ON CONFLICT (address) DO UPDATE SET next_at = excluded.next_at, gap = 0 WHERE addresses.next_at = ?2;
 
 -- name: release_address
 UPDATE addresses SET next_at = ?3, gap = ?4, failures = ?5, failing_since = ?6, problem = ?7
@@ -140,6 +140,17 @@ SELECT n.run, n.request, n.revision, n.due_at, n.told_at, r.id, r.workflow, r.la
 {questions}
 FROM notifications n JOIN runs r ON r.key = n.run LEFT JOIN requests q ON q.key = n.request
 WHERE n.address = ? AND n.due_at <= ? ORDER BY n.due_at, n.request = 0, n.request LIMIT ?;
+
+-- When the first request that an address holds back from ?2 to ?3 has lost a tenth of its time. That time ends with the
+-- next timer of its run or of a run above it: an expiry, an escalation, a timeout, or a sleep that may win a race.
+-- name: urgent_notification_at
+WITH RECURSIVE held (since, run) AS (
+  SELECT CASE WHEN due_at > ?2 THEN due_at ELSE ?2 END, run FROM notifications
+  WHERE address = ?1 AND due_at < ?3 AND revision > 0
+  UNION ALL SELECT since, (SELECT parent FROM runs WHERE key = held.run) FROM held WHERE run IS NOT NULL
+)
+SELECT min((SELECT CASE WHEN due_at > since THEN since + (due_at - since) / 10 END FROM runs WHERE key = held.run))
+FROM held WHERE run IS NOT NULL;
 
 -- name: add_notification
 INSERT INTO notifications (run, request, address, revision, due_at) VALUES (?, ?, ?, ?, ?)
