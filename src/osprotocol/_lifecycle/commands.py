@@ -325,6 +325,8 @@ class AddStarters(NamedTuple):
     """These people asked for the run too: their start had its idempotency key, or joined it."""
 
     names: tuple[str, ...]
+    aliases: tuple[str, ...] = ()
+    """Their other names, which the commit fills in."""
 
 
 class Deliver(NamedTuple):

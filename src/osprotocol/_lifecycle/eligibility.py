@@ -6,7 +6,7 @@ Each person answers at most once, and each approver's voter slot counts once, wh
 from __future__ import annotations
 
 import unicodedata
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from enum import Enum
 from typing import Any, NamedTuple
 
@@ -74,6 +74,7 @@ class Eligibility(NamedTuple):
         aliases: (account address, user name) pairs.
         denials: those who cannot answer even with direct access to the database, each with the denial reason.
         is_alone: nobody else could approve this person's edit.
+        other_addresses: (address, user name) pairs that exclude the user, even if the address is now another's.
     """
 
     memberships: frozenset[tuple[str, str]] = frozenset()
@@ -84,6 +85,7 @@ class Eligibility(NamedTuple):
     aliases: frozenset[tuple[str, str]] = frozenset()
     denials: frozenset[tuple[str, DenialReason]] = frozenset()
     is_alone: bool = False
+    other_addresses: frozenset[tuple[str, str]] = frozenset()
 
     def key(self, name: str) -> str:
         """Return the key that all names of one person share."""
@@ -92,6 +94,14 @@ class Eligibility(NamedTuple):
             if address == spelled:
                 return user
         return spelled
+
+    def meant_by(self, names: Collection[str]) -> set[str]:
+        """Return the keys of all whom these names may mean. Use it to exclude people, never to admit them."""
+        people = set(map(self.key, names))
+        for address, user in self.other_addresses:
+            if address in map(name_key, names):
+                people.add(user)
+        return people
 
 
 class VoterSlot(NamedTuple):
@@ -143,9 +153,9 @@ class _VoterSlots:
         """Return the slot with this name, or the reason why nobody may answer from it."""
         key, rules, eligibility = self._key, self.rules, self._eligibility
         owner = key(name)
-        if owner in map(key, rules.not_by):
+        if rules.not_by and owner in eligibility.meant_by(rules.not_by):
             return DenialReason.NOT_BY
-        if owner in map(key, rules.starters):
+        if owner in eligibility.meant_by(rules.starters):
             if rules.four_eyes:
                 return DenialReason.FOUR_EYES
             if (
@@ -183,7 +193,7 @@ class _VoterSlots:
 def voter_slot_of(request: RequestState, person: str, eligibility: Eligibility) -> VoterSlot | DenialReason:
     """Return the slot from which a person may answer a request now, or the denial reason."""
     voter_slots, me = _VoterSlots(request, eligibility), eligibility.key(person)
-    if any(eligibility.key(answer["by"]) == me for answer in voter_slots.answers):
+    if voter_slots.answers and me in eligibility.meant_by([answer["by"] for answer in voter_slots.answers]):
         return DenialReason.ANSWERED
     if request.kind != "attention" and me in (barred := dict(eligibility.denials)):
         return barred[me]

@@ -393,7 +393,7 @@ def add_starters(transition: Transition, command: AddStarters) -> None:
     for request in state.requests:
         if request.is_open and request.topic is None:
             rules = parse_rules(request.rules)._replace(starters=transition.policy.starters)
-            excluded = set(map(name_key, new if rules.four_eyes else ()))
+            excluded = set(map(name_key, (*new, *command.aliases) if rules.four_eyes else ()))
             votes = [
                 one
                 for one in decode(request.responses)

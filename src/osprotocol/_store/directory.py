@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import cache
 from typing import Any
 
 from osprotocol._clock import to_datetime
@@ -27,6 +28,10 @@ Query = Callable[..., list[tuple[Any, ...]]]
 """Returns the rows of a named query, given its name and arguments."""
 _SHOWN = 40  # characters of an unknown name in an error
 _NO_USERS = Eligibility()
+OTHER_ADDRESSES = "other addresses of "
+"""With a user's identity, the setting that lists the addresses which their account has had or claimed."""
+FORMER_ADDRESS = "former address "
+"""With an address, the setting with the identity of the user whom it still names; "" if it only excludes them."""
 
 
 def user_of_row(row: tuple[Any, ...]) -> UserInfo:
@@ -58,11 +63,26 @@ def find(ask: Query, name: str) -> tuple[int, UserInfo]:
 
 
 def user_called(ask: Query, name: str) -> UserInfo | None:
-    """Return the user with that name, else with that account address. Invisible characters are ignored."""
+    """Return the user with that name, else that account address, else that former one. Ignore invisible characters."""
     plain = name_key(name)
     exact = identity(name) if name.isprintable() else plain
-    found = [user_of_row(row) for row in ask("users_called", exact, plain)]
-    return min(found, key=lambda one: (identity(one.name) != exact, identity(one.name) != plain), default=None)
+    found = [user_of_row(row) for row in ask("users_called", exact, plain, FORMER_ADDRESS + plain)]
+    return min(
+        found,
+        key=lambda one: (identity(one.name) != exact, identity(one.name) != plain, one.account not in (exact, plain)),
+        default=None,
+    )
+
+
+def other_addresses(ask: Query, user: UserInfo) -> list[str]:
+    """Return the addresses that a user's account has had or claimed. Some may be another user's now."""
+    return [one for (text,) in ask("find_setting", OTHER_ADDRESSES + identity(user.name)) for one in decode(text)]
+
+
+def names_of(ask: Query, user: UserInfo) -> list[str]:
+    """Return everything that a request can call a user: name, account address, and former ones that nobody took."""
+    former = [one for one in other_addresses(ask, user) if user_called(ask, one) == user]
+    return [name for name in (user.name, user.account, *former) if name]
 
 
 def why_unable(user: UserInfo, workflow: str | None = None) -> str | None:
@@ -106,30 +126,31 @@ def eligibility_of(
         strict: a starter may not approve their own run, as long as another user could and they are not named.
         workflow: that of the requests. Without it, the caller must check users' limits to some workflows.
     """
-    known = list(requests)
+    known, ask = list(requests), cache(ask)
     rules = list(_readable_rules(known))
     users = {name: user_called(ask, name) for name in dict.fromkeys((person, *others))}
-    me, key = users[person], _eligibility_among(users, workflow).key
+    among = _eligibility_among(ask, users, workflow)
+    me, key = users[person], among.key
     asked = set(map(key, users))
-    starters = {key(starter) for one in rules for starter in one.starters} if strict else set[str]()
+    starters = among.meant_by({starter for one in rules for starter in one.starters}) if strict else set[str]()
     restrained = frozenset(one for one in asked & starters if _has_other_approver(ask, one, workflow))
     absent: list[str] = []
     if any(request.approvers != "[]" for request in known):  # deputies matter only for named approvers
         handers = [handed.by for one in rules for handed in one.handed if key(handed.to) in asked]
         absent = [] if me is None else [name for (name,) in ask("covered_by", me.name, now)]
         users |= {name: user_called(ask, name) for name in {*handers, *absent} - users.keys()}
-    return _eligibility_among(users, workflow)._replace(
+    return _eligibility_among(ask, users, workflow)._replace(
         deputy_for=frozenset(map(name_key, absent)),
         no_self_approval=restrained,
         is_at_user=me is not None and is_group(me.name),
     )
 
 
-def _eligibility_among(found: Mapping[str, UserInfo | None], workflow: str | None) -> Eligibility:
+def _eligibility_among(ask: Query, found: Mapping[str, UserInfo | None], workflow: str | None) -> Eligibility:
     users = {name_key(user.name): user for user in found.values() if user is not None}
     if not users:
         return _NO_USERS
-    addresses = {name_key(user.account): name for name, user in users.items() if user.account}
+    addresses = {name_key(one): name for name, user in users.items() for one in names_of(ask, user)}
     outside = {name for name, user in users.items() if workflow is not None and not user.sees(workflow)}
     barred = dict.fromkeys(outside, DenialReason.OTHER_WORKFLOW)
     barred |= {name: DenialReason.DISABLED for name, user in users.items() if user.disabled}
@@ -137,6 +158,7 @@ def _eligibility_among(found: Mapping[str, UserInfo | None], workflow: str | Non
         memberships=frozenset((name, group_key(group)) for name, user in users.items() for group in user.groups),
         disabled=frozenset(name for name, user in users.items() if why_unable(user, workflow)),
         aliases=frozenset(pair for pair in addresses.items() if pair[0] not in users),
+        other_addresses=frozenset((one, name) for name, user in users.items() for one in other_addresses(ask, user)),
         denials=frozenset(barred.items()),
     )
 

@@ -7,7 +7,7 @@ from functools import cache, cached_property
 from itertools import islice
 from typing import Literal, NamedTuple
 
-from osprotocol._lifecycle.commands import Delegate, Reassign, Respond, Vote
+from osprotocol._lifecycle.commands import AddStarters, Delegate, Reassign, Respond, Vote
 from osprotocol._lifecycle.eligibility import (
     DenialReason,
     VoterSlot,
@@ -22,13 +22,22 @@ from osprotocol._lifecycle.eligibility import (
 )
 from osprotocol._lifecycle.rules import escalates_at, parse_rules
 from osprotocol._lifecycle.state import RequestState, RunState
-from osprotocol._store.directory import Query, check_can_answer, eligibility_of, user_called, user_of_row, why_unable
+from osprotocol._store.directory import (
+    FORMER_ADDRESS,
+    Query,
+    check_can_answer,
+    eligibility_of,
+    names_of,
+    user_called,
+    user_of_row,
+    why_unable,
+)
 from osprotocol._values.json import decode, encode, reads_stored
 from osprotocol.engine import Acting
 from osprotocol.errors import UserNotFoundError
 from osprotocol.protocol.http import UserInfo
 
-Answering = Vote | Respond | Delegate | Reassign
+Answering = Vote | Respond | Delegate | Reassign | AddStarters
 _SHOWN = 40  # characters of an unknown name in an error
 _REASONS = 5
 
@@ -149,11 +158,18 @@ class Roster:
             return found
         named = set(map(name_key, decode(with_later_approvers(request).approvers)))
         unknown = [name for name in (*rules.starters, *rules.not_by) if name_key(name) not in named]
-        unknown = [name for name in unknown if self.user(name) is None]
+        unknown = [
+            name
+            for name in unknown
+            if not (self.user(name) or self._ask("find_setting", FORMER_ADDRESS + name_key(name)))
+        ]
         if rules.four_eyes and set(rules.starters) <= set(unknown):
             starters = f"{', '.join(rules.starters)} (not a user)" if rules.starters else "a program"
             text = f"four_eyes excludes no user: the run was started by {starters}"
             found.append(Problem("four_eyes", f"{text}; name the starter with with_options(by=...)"))
+        elif rules.four_eyes and (strangers := [name for name in rules.starters if name in unknown]):
+            text = f"four_eyes excludes no user for the starter {', '.join(strangers)} (not a user)"
+            found.append(Problem("four_eyes", f"{text}; pass a user's name or account address as by"))
         if strangers := [name for name in rules.not_by if name in unknown]:
             text = f"not_by names {', '.join(strangers)}, but no user has such a name or account"
             found.append(Problem("not_by", f"{text}; check the names"))
@@ -221,6 +237,9 @@ def with_eligibility(ask: Query, command: Answering, state: RunState, who: Actin
     Raises:
         UserNotFoundError, InvalidOptionError: it hands a request on to a person who could not answer it.
     """
+    if isinstance(command, AddStarters):
+        users = filter(None, (user_called(ask, name) for name in command.names))
+        return command._replace(aliases=tuple(name for user in users for name in names_of(ask, user)))
     person, strict = command.by, who is not None and who.strict
     others: tuple[str, ...] = ()
     needs_account = who is not None

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple, Protocol
 
 from osprotocol._error_log import is_refusal
 from osprotocol._lifecycle.commands import (
+    AddStarters,
     CarryOver,
     Command,
     Delegate,
@@ -162,6 +163,7 @@ class Altered:
 
 
 _ANSWERING = (Vote, Respond, Delegate, Reassign)
+_ABOUT_PEOPLE = (*_ANSWERING, AddStarters)
 _NAMING = (*_ANSWERING, Deliver, RefuseAnswer, CarryOver, ReuseRequest)
 """The commands that name a request, which is then loaded even if it is closed."""
 
@@ -406,7 +408,7 @@ class Transaction(ABC):
             request_id = command.request_id
         if key is not None:
             state = self.state(key, request_id)
-            if isinstance(command, _ANSWERING):
+            if isinstance(command, _ABOUT_PEOPLE):
                 command = with_eligibility(self.rows, command, state, who, self.now)
             decision = decide(state, command, self.now, entries)
         else:

@@ -15,7 +15,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from osprotocol._lifecycle.eligibility import GROUP, group_key, name_key
-from osprotocol._store.directory import Query, user_called
+from osprotocol._store.directory import Query, names_of, user_called
 from osprotocol._values.json import decode_or
 from osprotocol.engine import RequestFilter
 
@@ -47,7 +47,7 @@ def inboxes_for(query: Query, filter: RequestFilter, now: int) -> list[Inbox]:
         people, groups = [filter.person], list[str]()
         if user is not None:
             covered = [user_called(query, name) for (name,) in query("covered_by", user.name, now)]
-            people += [name for one in (user, *covered) if one is not None for name in (one.name, one.account) if name]
+            people += [name for one in (user, *covered) if one is not None for name in names_of(query, one)]
             groups = [GROUP + group_key(group) for group in user.groups]
             allowed = () if user.disabled else user.workflows
         names = _spellings(query, {_without_spaces(key) for key in (*map(name_key, people), *groups)})

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from osprotocol import _limits
 from osprotocol._lifecycle.votes import identity
+from osprotocol._services.accounts.address_changes import follow_provider
 from osprotocol._services.accounts.users import check_groups, check_user_name, load_user
 from osprotocol._store.database import Database
 from osprotocol._store.directory import find
@@ -41,6 +42,7 @@ class Account(NamedTuple):
         address: a verified e-mail address, or a name. None if no address is verified.
         groups: None if the provider reports no groups.
         gap: why the address or the groups may be missing.
+        unverified: the e-mail address, if it is not verified.
     """
 
     issuer: str
@@ -48,6 +50,7 @@ class Account(NamedTuple):
     address: str | None
     groups: tuple[str, ...] | None
     gap: Gap | None = None
+    unverified: str = ""
 
 
 class SsoAccounts:
@@ -62,7 +65,7 @@ class SsoAccounts:
         return next((name for _key, name in rows), None)
 
     async def sign_in(self, account: Account, roles: Mapping[str, bool], *, via: str) -> UserInfo:
-        """Return the user of an account, after updating its roles and groups. The first sign-in adds the user.
+        """Return the user of an account, after updating its address, roles and groups. The first sign-in adds it.
 
         Args:
             account: the authenticated account.
@@ -143,7 +146,7 @@ def _add(transaction: Transaction, account: Account, roles: Mapping[str, bool], 
 
 
 def _update(transaction: Transaction, key: int, account: Account, roles: Mapping[str, bool], via: str) -> UserInfo:
-    """Set a user's roles and groups to the account's, with an audit record of the previous ones.
+    """Set a user's address, roles and groups to the account's, with an audit record of the previous ones.
 
     Raises:
         NotPermittedError: the provider has left out the groups, on which the user's rights depend.
@@ -156,7 +159,8 @@ def _update(transaction: Transaction, key: int, account: Account, roles: Mapping
         if set(user.roles) - set(granted) or (user.groups and account.gap.is_lasting):
             raise NotPermittedError(user.name, "sign in", account.gap.problem)
         groups = user.groups
-    detail: dict[str, object] = {}
+    address = account.address or account.unverified
+    detail = follow_provider(transaction, key, user, address, is_verified=account.address is not None)
     if granted != user.roles:
         transaction.execute("set_roles", key, encode(granted))
         transaction.execute("close_answer_links", key)
@@ -166,7 +170,7 @@ def _update(transaction: Transaction, key: int, account: Account, roles: Mapping
         detail |= {"groups": groups, "groupsBefore": user.groups}
     if detail:
         transaction.audit("user.change", Acting(user.name, via), None, {"user": user.name, **detail})
-    return user.model_copy(update={"roles": granted, "groups": groups})
+    return load_user(transaction, key)
 
 
 def _groups_of(account: Account) -> tuple[str, ...]:

@@ -11,6 +11,7 @@ from osprotocol._clock import from_datetime, to_iso
 from osprotocol._ids import Ids, check_name
 from osprotocol._invisible import has_invisible
 from osprotocol._lifecycle.votes import check_not_group, check_person, identity
+from osprotocol._services.accounts.address_changes import retire_address
 from osprotocol._services.accounts.slack import set_confirmed
 from osprotocol._store.database import Database
 from osprotocol._store.directory import Query, check_can_answer, find, user_of_row
@@ -146,7 +147,8 @@ class Users:
                 detail |= {"workflows": scope or "all", "workflowsBefore": user.workflows or "all"}
             if account is not None:
                 _reserve_account(transaction, key, account)
-                detail["account"] = account
+                retire_address(transaction, user, identity(account), keeps_rights=False)
+                detail |= {"account": account} | ({"accountBefore": user.account} if user.account else {})
             if password_hash is not None:
                 transaction.execute("set_password", key, password_hash)
                 detail["password"] = True

@@ -23,7 +23,7 @@ from osprotocol._lifecycle.rules import parse_rules
 from osprotocol._lifecycle.state import RequestState
 from osprotocol._services.accounts.stored_addresses import EVERYBODY, StoredAddress, addresses_by_owner, is_person
 from osprotocol._services.settings import read_setting
-from osprotocol._store.directory import Query, eligibility_of, user_of_row
+from osprotocol._store.directory import Query, eligibility_of, user_called, user_of_row
 from osprotocol._store.interface import Reader
 from osprotocol._values.json import decode_or, encode
 from osprotocol.errors import CorruptDatabaseError
@@ -131,7 +131,10 @@ class Recipients:
         owner = identity(name)
         if owner in self._user_by_owner or owner in self._members_by_group or owner in self._addresses_by_owner:
             return owner
-        return self._owner_by_alias.get(name_key(name), name_key(name))
+        if (alias := name_key(name)) not in self._owner_by_alias:
+            user = user_called(self._fetch, name)
+            self._owner_by_alias[alias] = alias if user is None else identity(user.name)
+        return self._owner_by_alias[alias]
 
     def name_of(self, owner: str) -> str | None:
         """Return a user's name as they spell it; None for a group."""

@@ -8,7 +8,7 @@ SELECT DISTINCT workflows FROM users WHERE identity <> ? AND disabled_at IS NULL
 
 -- name: users_called
 SELECT key, name, roles, password IS NOT NULL, created_at, disabled_at, groups, deputy, away_until, account, workflows FROM users
-WHERE identity IN (?1, ?2) OR account IN (?1, ?2);
+WHERE identity IN (?1, ?2, (SELECT value FROM settings WHERE name = ?3)) OR account IN (?1, ?2);
 
 -- name: any_user
 SELECT 1 FROM users WHERE roles LIKE ? LIMIT 1;

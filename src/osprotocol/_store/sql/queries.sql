@@ -298,6 +298,9 @@ SELECT key, issuer FROM users WHERE account = ?;
 -- name: connect_user
 UPDATE users SET account = ?2, issuer = ?3, subject = ?4 WHERE key = ?1;
 
+-- name: set_account
+UPDATE users SET account = ?2 WHERE key = ?1;
+
 -- name: set_away
 UPDATE users SET deputy = ?2, away_until = ?3 WHERE key = ?1;
 

@@ -116,6 +116,7 @@ class Provider:
             issuer=about["issuer"],
             subject=claims["sub"],
             address=claims["email"] if _is_verified(claims) else None,
+            unverified="" if _is_verified(claims) else str(claims.get("email") or ""),
             groups=tuple(one for one in groups if isinstance(one, str)) if isinstance(groups, list) else None,
             gap=gap,
         )
