@@ -40,6 +40,8 @@ services:
     environment:
       <<: *environment
       OSP_PUBLIC_URL: ${OSP_PUBLIC_URL:-http://localhost:8321}
+      # A proxy on this machine arrives from the gateway of one of Docker's default networks.
+      OSP_PROXY_FROM: ${OSP_PROXY_FROM:-172.16.0.0/12,192.168.0.0/16}
     ports:
       # For a reverse proxy on this machine.
       - 127.0.0.1:8321:8321

@@ -98,6 +98,7 @@ class ServerSettings:
         channels: over which people are notified.
         group_roles: pairs of a role and the group that has it; None is everybody whom the provider or proxy names.
         outgoing_proxy: through which the server calls other systems.
+        proxy_from: addresses or networks, besides loopback, whose ``X-Forwarded-For`` names the client.
     """
 
     host: str = "127.0.0.1"
@@ -112,3 +113,4 @@ class ServerSettings:
     channels: tuple[ChannelSettings | SlackSettings, ...] = ()
     group_roles: tuple[tuple[str, str | None], ...] = ()
     outgoing_proxy: OutgoingProxy | None = None
+    proxy_from: tuple[str, ...] = ()

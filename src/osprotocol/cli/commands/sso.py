@@ -52,7 +52,7 @@ ProxyFrom = Annotated[
     typer.Option(
         "--proxy-from",
         metavar="ADDRESS",
-        help="Address or network of that proxy. Its headers are ignored from anywhere else. Repeatable.",
+        help="Address or network of a reverse proxy whose headers are trusted. Repeatable.",
     ),
 ]
 
@@ -73,13 +73,19 @@ def sso_settings(
     """
     from osprotocol.server.settings import ProxySettings
 
-    if proxy_user is None and (proxy_groups is not None or proxy_from):
-        raise CommandError("--proxy-groups and --proxy-from need --proxy-user")
-    proxy = None if proxy_user is None else ProxySettings(proxy_user, proxy_groups, tuple(proxy_from or ()))
+    if proxy_user is None and proxy_groups is not None:
+        raise CommandError("--proxy-groups needs --proxy-user")
+    sources = tuple(proxy_from or ())
+    proxy = None if proxy_user is None else ProxySettings(proxy_user, proxy_groups, sources)
     rules = tuple(
         (role.lower(), group if sign else None) for role, sign, group in (one.partition("=") for one in sso_role or ())
     )
-    return {"provider": _provider(sso, sso_client, sso_groups), "proxy": proxy, "group_roles": rules}
+    return {
+        "provider": _provider(sso, sso_client, sso_groups),
+        "proxy": proxy,
+        "group_roles": rules,
+        "proxy_from": sources,
+    }
 
 
 def _provider(issuer: str | None, client: str | None, groups: str) -> ProviderSettings | None:

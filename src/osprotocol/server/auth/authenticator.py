@@ -20,6 +20,7 @@ from osprotocol.server.auth.permissions import Permission, Principal
 from osprotocol.server.auth.rate_limit import RateLimiter, address_of
 from osprotocol.server.auth.sessions import Sessions
 from osprotocol.server.sso.company import Company
+from osprotocol.server.sso.proxy import comes_from, network_of
 
 if TYPE_CHECKING:
     from osprotocol._services.services import Services
@@ -137,7 +138,8 @@ class Authenticator:
 
     def address(self, request: Request) -> str:
         """Return the client address that rate limits use for a request."""
-        return address_of(request.scope, self.settings.public_url is not None)
+        is_proxy = comes_from(request, map(network_of, self.settings.proxy_from))
+        return address_of(request.scope, self.settings.public_url is not None, is_proxy=is_proxy)
 
     async def _find_principal(self, request: Request) -> Principal | None:
         proxy_account = self.company.named_by_proxy(request)

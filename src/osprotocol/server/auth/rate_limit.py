@@ -157,14 +157,14 @@ class RateLimiter:
         return False
 
 
-def address_of(scope: Mapping[str, Any], behind_proxy: bool) -> str:
+def address_of(scope: Mapping[str, Any], behind_proxy: bool, *, is_proxy: bool = False) -> str:
     """Return the client address that rate limits use: an IPv4 address, or the /64 network of an IPv6 address.
 
     Behind a reverse proxy on the same host, this is the last entry of X-Forwarded-For, which the proxy added. Earlier
-    entries may come from the client and are ignored.
+    entries may come from the client and are ignored. `is_proxy` says that the peer is a proxy, wherever it is.
     """
     peer = str((scope.get("client") or ("unknown",))[0])
-    if behind_proxy and (peer == "unknown" or is_loopback(peer)):
+    if is_proxy or (behind_proxy and (peer == "unknown" or is_loopback(peer))):
         forwarded = Headers(raw=scope.get("headers", [])).getlist("x-forwarded-for")
         with suppress(ValueError):
             peer = str(ipaddress.ip_address(",".join(forwarded).rpartition(",")[2].strip()))

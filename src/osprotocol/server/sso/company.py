@@ -14,7 +14,7 @@ from osprotocol.errors import EngineError, InvalidOptionError
 from osprotocol.protocol.http import ROLES
 from osprotocol.server.settings import ServerSettings
 from osprotocol.server.sso.provider import BACK, Provider, check_safe
-from osprotocol.server.sso.proxy import Proxy
+from osprotocol.server.sso.proxy import Proxy, network_of
 from osprotocol.server.sso.visit import Visits
 
 if TYPE_CHECKING:
@@ -83,6 +83,8 @@ def check_company(settings: ServerSettings) -> None:
         InvalidOptionError: with the option, and what to do.
     """
     provider, proxy = settings.provider, settings.proxy
+    for source in settings.proxy_from:
+        network_of(source)
     if provider is not None and proxy is not None:
         raise InvalidOptionError("--sso", "cannot be used together with --proxy-user")
     if settings.group_roles and provider is None and proxy is None:

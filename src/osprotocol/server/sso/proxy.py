@@ -5,6 +5,7 @@ from __future__ import annotations
 import ipaddress
 import logging
 import re
+from collections.abc import Iterable
 
 from starlette.requests import HTTPConnection
 
@@ -31,11 +32,11 @@ class Proxy:
 
     def __init__(self, settings: ProxySettings) -> None:
         self._settings = settings
-        self._networks = [_network(source) for source in settings.sources]
+        self._networks = [network_of(source) for source in settings.sources]
 
     def account(self, connection: HTTPConnection) -> Account | None:
         """Whom the proxy names with a request; None if it names nobody, or the request did not come from there."""
-        if not self._sent(connection):
+        if not comes_from(connection, self._networks):
             return None
         name = _one(connection, self._settings.user)
         if not name:
@@ -44,17 +45,20 @@ class Proxy:
         listed = None if groups is None else tuple(one.strip() for one in _SEPARATOR.split(groups) if one.strip())
         return Account(ISSUER, identity(name), name, listed)
 
-    def _sent(self, connection: HTTPConnection) -> bool:
-        try:
-            peer = ipaddress.ip_address(connection.client.host if connection.client else "")
-        except ValueError:
-            return False
-        if isinstance(peer, ipaddress.IPv6Address) and peer.ipv4_mapped is not None:
-            peer = peer.ipv4_mapped
-        return any(peer in network for network in self._networks)
+
+def comes_from(connection: HTTPConnection, networks: Iterable[ipaddress.IPv4Network | ipaddress.IPv6Network]) -> bool:
+    """Whether the peer of a connection is in one of these networks."""
+    try:
+        peer = ipaddress.ip_address(connection.client.host if connection.client else "")
+    except ValueError:
+        return False
+    if isinstance(peer, ipaddress.IPv6Address) and peer.ipv4_mapped is not None:
+        peer = peer.ipv4_mapped
+    return any(peer in network for network in networks)
 
 
-def _network(source: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
+def network_of(source: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
+    """The network in a value of ``--proxy-from``."""
     try:
         network = ipaddress.ip_network(source)
     except ValueError as error:
