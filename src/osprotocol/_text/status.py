@@ -92,6 +92,11 @@ def error_line(type: str, message: str) -> str:
 # ------------------------------------------------------------------- requests
 
 
+def starters_text(names: tuple[str, ...], before: str = "") -> str:
+    """Return a run's starters after some words; "" without any. The first is often only an application's user."""
+    return before + listed(names, most=10) if names else ""
+
+
 def excluded_from(request: Request) -> list[str]:
     """Return the people who may not answer."""
     return [*request.not_by, *(request.started_by if request.four_eyes else ())]

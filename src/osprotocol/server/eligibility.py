@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from datetime import datetime
+from typing import NamedTuple
 
 from osprotocol import _limits
 from osprotocol._lifecycle.eligibility import DenialReason, VoterSlot, identity
 from osprotocol._text import format
+from osprotocol._text.request_search import has_words
 from osprotocol._text.status import now_asked
 from osprotocol.engine import RequestFilter
 from osprotocol.protocol.request import Request
@@ -19,6 +21,27 @@ INBOX_KINDS = ("approval", "input")
 MAX_INBOX_REQUESTS = 1_000
 """How many open requests of each kind are read and then sorted by urgency."""
 _MAX_COUNTED = 100
+_MAX_SEARCHED = 10_000
+
+
+class InboxFilter(NamedTuple):
+    """What an inbox is narrowed to; "" means anything. `mark` is the reader's decimal mark."""
+
+    workflow: str = ""
+    text: str = ""
+    mark: str = "."
+
+    @property
+    def query(self) -> dict[str, str]:
+        """The filter as the parameters of a URL."""
+        return {name: value for name, value in (("workflow", self.workflow), ("text", self.text)) if value}
+
+    def matches(self, request: Request) -> bool:
+        """Return whether a request, as the reader sees it, passes."""
+        return self.workflow in ("", request.workflow) and has_words(request, self.text, self.mark)
+
+
+_UNFILTERED = InboxFilter()
 
 
 async def voter_slot_or_denial(here: ScopedState, request: Request) -> VoterSlot | str:
@@ -94,15 +117,12 @@ def urgency(request: Request) -> tuple[bool, datetime, datetime]:
     return request.expires_at is None, request.expires_at or request.opened_at, request.opened_at
 
 
-async def waiting(here: ScopedState) -> tuple[list[Request], list[Request]]:
-    """Return the inbox requests that the user may answer, and all that the user sees, most urgent first."""
-    everything, _ = await oldest(here, None, MAX_INBOX_REQUESTS)
-    mine = (
-        (await oldest(here, here.who.name, MAX_INBOX_REQUESTS))[0]
-        if everything and here.who.may(Permission.ANSWER)
-        else []
-    )
-    return sorted(mine, key=urgency), sorted(everything, key=urgency)
+async def waiting(here: ScopedState, only: InboxFilter) -> tuple[list[Request], list[Request], bool]:
+    """Return the requests that the user may answer and all they see, most urgent first, and whether there are more."""
+    everything, has_more = await oldest(here, None, MAX_INBOX_REQUESTS, only)
+    may_have_own = (everything or has_more) and here.who.may(Permission.ANSWER)
+    mine = (await oldest(here, here.who.name, MAX_INBOX_REQUESTS, only))[0] if may_have_own else []
+    return sorted(mine, key=urgency), sorted(everything, key=urgency), has_more
 
 
 async def count(here: ScopedState) -> tuple[int, str]:
@@ -113,25 +133,30 @@ async def count(here: ScopedState) -> tuple[int, str]:
     return len(found), f"{len(found)}+" if has_more else str(len(found))
 
 
-async def oldest(here: ScopedState, person: str | None, limit: int = _MAX_COUNTED) -> tuple[list[Request], bool]:
+async def oldest(
+    here: ScopedState, person: str | None, limit: int = _MAX_COUNTED, only: InboxFilter = _UNFILTERED
+) -> tuple[list[Request], bool]:
     """Return the oldest open inbox requests of one user or all, up to `limit` per kind, and whether there are more."""
     found, has_more = list[Request](), False
     for kind in INBOX_KINDS:
         cursor: str | None = None
-        for _ in range(0, limit, _limits.PAGE_SIZE):
-            request_filter = RequestFilter(True, person, kind)
+        enough = len(found) + limit
+        for _ in range(0, _MAX_SEARCHED if only.text else limit, _limits.PAGE_SIZE):
+            request_filter = RequestFilter(
+                True, person, kind, workflows=frozenset([only.workflow]) if only.workflow else None
+            )
             page = await here.engine.requests(request_filter, min(limit, _limits.PAGE_SIZE), cursor)
-            found += page.items
+            found += filter(only.matches, page.items)
             cursor = page.next_cursor
-            if cursor is None:
+            if cursor is None or len(found) >= enough:
                 break
         has_more = has_more or cursor is not None
     return found, has_more
 
 
-async def next_of(here: ScopedState, view: str, after: Request) -> str | None:
+async def next_of(here: ScopedState, view: str, after: Request, only: InboxFilter = _UNFILTERED) -> str | None:
     """Return the id of the next request in a list view that the user may answer, wrapping around at the end."""
-    mine, everything = await waiting(here)
+    mine, everything, _ = await waiting(here, only)
     items = [one for one in (everything if view == "all" else mine) if one.id != after.id]
     following = [one for one in items if urgency(one) >= urgency(after)]
     answerable_ids = {one.id for one in mine}

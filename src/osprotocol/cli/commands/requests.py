@@ -9,7 +9,8 @@ import typer
 
 from osprotocol._text.changes import changes_of, summary
 from osprotocol._text.facts import facts_in
-from osprotocol._text.status import approvals_of, now_asked, tally
+from osprotocol._text.request_search import has_words
+from osprotocol._text.status import approvals_of, now_asked, starters_text, tally
 from osprotocol.cli.commands.runs import all_requests, find
 from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.changes import changed_payload
@@ -53,6 +54,10 @@ async def inbox(
     ] = None,
     run: Annotated[str | None, typer.Option("--run", metavar="RUN", help="Only requests of this run.")] = None,
     closed: Annotated[bool, typer.Option("--closed", help="Closed requests instead of open ones.")] = False,
+    workflow: Annotated[
+        list[str] | None, typer.Option("--workflow", "-w", metavar="NAME", help="Only this workflow. Repeatable.")
+    ] = None,
+    text: Annotated[str, typer.Option("--text", metavar="TEXT", help="Words in the prompt, payload or starters.")] = "",
 ) -> None:
     """List open requests, oldest first."""
     kind = kind and kind.lower()
@@ -61,7 +66,9 @@ async def inbox(
     async with session.connect() as client:
         run_id = (await client.get(run)).id if run is not None else None
         requests = await all_requests(client, open=not closed, person=person, kind=kind, run_id=run_id)
-    titles = ("REQUEST", "KIND", "WORKFLOW", "PROMPT", "WHO", "ASKED", "OUTCOME" if closed else "EXPIRES")
+    mark = readers_mark()
+    requests = [one for one in requests if (not workflow or one.workflow in workflow) and has_words(one, text, mark)]
+    titles = ("REQUEST", "KIND", "WORKFLOW", "PROMPT", "WHO", "ASKED", "OUTCOME" if closed else "EXPIRES", "STARTED BY")
     empty_text = "no closed requests" if closed else "no open requests"
     session.write_list(requests, titles, lambda request: _row(request, closed), empty_text)
 
@@ -70,8 +77,8 @@ def _row(request: Request, closed: bool) -> tuple[object, ...]:
     who = ", ".join(now_asked(request))
     if request.required_approvals > 1:
         who = f"{who or 'anyone'} ({approvals_of(request)}/{request.required_approvals})"
-    end = request.status if closed else when(request.expires_at)
-    return request.id, request.kind, request.workflow, _prompt_text(request), who, when(request.opened_at), end
+    end, by = request.status if closed else when(request.expires_at), starters_text(request.started_by)
+    return request.id, request.kind, request.workflow, _prompt_text(request), who, when(request.opened_at), end, by
 
 
 def _prompt_text(request: Request) -> str:

@@ -13,7 +13,7 @@ from osprotocol import _limits
 from osprotocol._client.engine_access import engine_of
 from osprotocol._tasks import cancel_all
 from osprotocol._text.changes import changes_of, summary
-from osprotocol._text.status import awaited, excluded_from, state_text, vote_word
+from osprotocol._text.status import awaited, excluded_from, starters_text, state_text, vote_word
 from osprotocol._values.attachments import attachments_in
 from osprotocol._values.json import encode
 from osprotocol._values.large import WHOLE_BYTES, preview_of
@@ -192,6 +192,7 @@ async def show(
     for open_request in requests:
         line = f"  {open_request.id}  {open_request.kind}: {short(open_request.prompt)}"
         line += f" (changed: {clean(summary(changes))})" if (changes := changes_of(open_request)) else ""
+        line += clean(starters_text(open_request.started_by, ", started by "))
         write("Open request:\n" + line)
     if steps:
         write("Steps:")
@@ -325,6 +326,7 @@ def _write_request(request: Request) -> None:
             "Status": request.status,
             "Prompt": request.prompt,
             "Changed": summary(changes_of(request), most=20),
+            "Started by": starters_text(request.started_by),
             "Approvers": ", ".join(request.approvers),
             "Not by": ", ".join(excluded_from(request)),
             "Later also": f"{', '.join(request.escalate_to)} from {instant(request.escalates_at)}"

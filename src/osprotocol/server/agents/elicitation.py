@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from osprotocol._text.status import starters_text
 from osprotocol._values.attachments import attachments_in, described
 from osprotocol._values.schemas.reader import is_text, plain_schema
 from osprotocol.protocol.request import Request
@@ -43,6 +44,8 @@ def asked_with(request: Request, page: str | None) -> str:
         parts.append(_lines(request.payload))
     if request.original is not None:
         parts.append(f"Before approvers changed it:\n{_lines(request.original)}")
+    if request.started_by:
+        parts.append(starters_text(request.started_by, "Started by ") + ".")
     if request.message:
         parts.append(f"The last answer was rejected: {request.message}")
     if request.expires_at is not None:

@@ -376,7 +376,9 @@ class ScopedEngine:
 
     async def requests(self, filter: RequestFilter, limit: int, cursor: str | None) -> Page[Request]:
         """Return a page of requests, like `list_runs`. The principal's own list has only what its roles may answer."""
-        scoped = replace(filter, strict=self._who.strict, workflows=self._who.workflows)
+        chosen = filter.workflows
+        workflows = self._who.workflows if chosen is None else frozenset(one for one in chosen if self._who.sees(one))
+        scoped = replace(filter, strict=self._who.strict, workflows=workflows)
         is_own = filter.person is not None and identity(filter.person) == identity(self._who.name)
 
         async def to_visible(request: Request) -> Request | None:

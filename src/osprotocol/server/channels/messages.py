@@ -19,7 +19,7 @@ from osprotocol._services.accounts.stored_addresses import EVERYBODY
 from osprotocol._services.notifications.outbox import MAX_DIGEST_SIZE, MAX_LISTED, Digest, RunResult
 from osprotocol._text.changes import changes_between, changes_of, summary
 from osprotocol._text.format import count, listed
-from osprotocol._text.status import ending, on_expiry, tally
+from osprotocol._text.status import ending, on_expiry, starters_text, tally
 from osprotocol._values.json import decode
 from osprotocol._values.redaction import redact_text
 from osprotocol.protocol.request import Request
@@ -155,9 +155,12 @@ def _request_message(digest: Digest, link: str) -> NotificationMessage:
 
 def notes_on(request: RequestState, workflow: str, now: int) -> tuple[str, ...]:
     """Return notes on who asks, the votes so far, and what happens without an answer."""
-    starters = [clean(name) for name in parse_rules(request.rules).starters[:1]]
-    asker = f"Asked by the workflow {clean(workflow)}" + "".join(f", started by {name}" for name in starters) + "."
+    asker = f"Asked by the workflow {clean(workflow)}{_started_by(request)}."
     return asker, *_votes(request), _expiry(request, now), *_escalation(request, now)
+
+
+def _started_by(request: RequestState) -> str:
+    return clean(starters_text(parse_rules(request.rules).starters, ", started by "))
 
 
 def subject_of(request: RequestState, now: int) -> str:
@@ -248,7 +251,10 @@ def _digest_message(digest: Digest, address: str, links: Sequence[str]) -> Notif
     ended = f"{count(len(results), 'result')} of your runs"
     paragraphs = list[Listing]()
     if requests:
-        subjects = [subject_of(one.request, digest.at) for one in requests[:MAX_LISTED]]
+        subjects = [
+            subject_of(one.request, digest.at) + _started_by(one.request)[:_MAX_SUBJECT_CHARACTERS]
+            for one in requests[:MAX_LISTED]
+        ]
         paragraphs.append(_listing(waiting, subjects, len(requests), links))
     if results:
         paragraphs.append(_listing(ended, [_result_item(one) for one in results[:MAX_LISTED]], len(results)))

@@ -9,8 +9,9 @@ from fastapi import Request as HttpRequest
 from fastapi.responses import HTMLResponse, Response
 
 from osprotocol import _limits
+from osprotocol._invisible import mark_invisible
 from osprotocol._text.facts import facts_in, totals_of
-from osprotocol._text.status import receipt
+from osprotocol._text.status import receipt, starters_text
 from osprotocol.errors import InvalidOptionError, OSProtocolError
 from osprotocol.protocol.http import BulkVote, BulkVoteBody
 from osprotocol.protocol.request import Request
@@ -21,6 +22,7 @@ from osprotocol.server.console.rendering import now, render
 from osprotocol.server.console.requests import answering
 from osprotocol.server.console.requests.answering import Question, question_of
 from osprotocol.server.console.routing import check_filters, number_in, page_router
+from osprotocol.server.eligibility import InboxFilter
 from osprotocol.server.routes.operations import decide, each
 from osprotocol.server.state import Here, ScopedState
 
@@ -45,7 +47,7 @@ async def inbox(
     """What waits, by deadline and then by age; the one that is looked at beside it."""
     question, wrong = None, ""
     try:
-        check_filters(http, ("view", "at", "start", "was", "select"))
+        check_filters(http, ("view", "workflow", "text", "at", "start", "was", "select"))
         if view not in dict(VIEWS):
             raise InvalidOptionError("view", f"must be one of {', '.join(dict(VIEWS))}")
     except InvalidOptionError as error:
@@ -72,12 +74,14 @@ async def show(
 ) -> HTMLResponse:
     """The page; without a question, wide screens show the first one."""
     view = view if view in dict(VIEWS) else "mine"
-    mine, everything = await eligibility.waiting(here)
+    only = filter_in(http)
+    mine, everything, has_more = await eligibility.waiting(here, only)
     items = {"mine": mine, "all": everything, "done": []}[view]
     if view == "done":
-        items = await _done(here)
+        items = await _done(here, only)
     start = max(0, start)
     shown = items[start : start + _SHOWN]
+    workflows = {only.workflow, *(one.workflow for one in (*everything, *items))}
     is_chosen = question is not None
     if question is None and shown:
         question = await question_of(here, shown[0])
@@ -92,7 +96,10 @@ async def show(
         start=start,
         earlier=max(0, start - _SHOWN) if start else None,
         later=start + _SHOWN if len(items) > start + _SHOWN else None,
-        is_full=len(everything) >= eligibility.MAX_INBOX_REQUESTS,
+        is_full=has_more,
+        narrowed=only.query,
+        workflows=sorted(workflows - {""}),
+        starters_text=starters_text,
         question=question,
         is_chosen=is_chosen,
         answered=was,
@@ -106,6 +113,12 @@ async def show(
     )
 
 
+def filter_in(http: HttpRequest) -> InboxFilter:
+    """The filter in the address. Links and forms pass it on."""
+    workflow, text = (http.query_params.get(name, "")[: _limits.SEARCH_CHARACTERS] for name in ("workflow", "text"))
+    return InboxFilter(mark_invisible(workflow.strip()), text.strip(), readers_mark())
+
+
 def _group(request: Request, moment: datetime) -> str:
     """Under which heading a request stands; the script in the browser knows where the day of the reader ends."""
     if request.expires_at is None:
@@ -113,7 +126,7 @@ def _group(request: Request, moment: datetime) -> str:
     return "today" if request.expires_at.date() <= moment.date() else "later"
 
 
-async def _done(here: ScopedState) -> list[Request]:
+async def _done(here: ScopedState, only: InboxFilter) -> list[Request]:
     """What people decided last, newest first."""
     found: dict[str, Request] = {}
     before: int | None = None
@@ -124,7 +137,7 @@ async def _done(here: ScopedState) -> list[Request]:
         for entry in entries:
             if entry.request_id is not None and entry.action in ("request.vote", "request.respond"):
                 request = found.get(entry.request_id) or await _known(here, entry.request_id)
-                if request is not None and request.kind in eligibility.INBOX_KINDS:
+                if request is not None and request.kind in eligibility.INBOX_KINDS and only.matches(request):
                     found[entry.request_id] = request
         if len(entries) < _limits.PAGE_SIZE or len(found) >= _SHOWN:
             break
@@ -173,6 +186,7 @@ async def decide_many(http: HttpRequest, here: Here, who: Answerer) -> Response:
             reason=reason,
             view=view,
             results=None,
+            narrowed=filter_in(http).query,
         )
     votes = {request_id: BulkVote(id=request_id, seen=seen) for request_id, seen in picks}
     body = BulkVoteBody(
@@ -183,5 +197,12 @@ async def decide_many(http: HttpRequest, here: Here, who: Answerer) -> Response:
     told = await each(votes, who, lambda request_id: decide(here, body, votes[request_id]))
     results = [(one, await _known(here, one.id)) for one in sorted(told, key=lambda one: one.ok)]
     return await render(
-        http, "decide_many.html", chosen=[], decision=decision, view=view, results=results, receipt=receipt
+        http,
+        "decide_many.html",
+        chosen=[],
+        decision=decision,
+        view=view,
+        results=results,
+        receipt=receipt,
+        narrowed=filter_in(http).query,
     )

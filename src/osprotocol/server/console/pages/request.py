@@ -30,7 +30,7 @@ from osprotocol.server.console.requests.answering import question_of
 from osprotocol.server.console.requests.payload import folded_in
 from osprotocol.server.console.routing import page_router, see
 from osprotocol.server.console.schema_forms.entries import Entries, entries_in, first_of
-from osprotocol.server.eligibility import has_answered, next_of
+from osprotocol.server.eligibility import InboxFilter, has_answered, next_of
 from osprotocol.server.http.files import file_response
 from osprotocol.server.state import Here, ScopedState
 
@@ -104,7 +104,7 @@ async def answer_request(
         )
     if who.request is not None:
         return see(request_by_link.address_of(after.id, sent[answer_links.FIELD]))
-    return await _thanks(here, after, sent["from"])
+    return await _thanks(here, after, sent["from"], inbox.filter_in(http))
 
 
 @router.post("/requests/{request_id}/delegate")
@@ -125,13 +125,13 @@ async def delegate_request(
     return see(f"/requests/{quote(after.id, safe='')}")
 
 
-async def _thanks(here: ScopedState, after: Request, came_from: str) -> Response:
+async def _thanks(here: ScopedState, after: Request, came_from: str, only: InboxFilter) -> Response:
     """Where the answer leads: back to the run, on to the next request, or to the receipt."""
     if came_from == "run":
         return see(f"/runs/{quote(after.run_id, safe='')}?{urlencode({'was': after.id})}")
     if came_from in ("mine", "all"):
-        following = await next_of(here, came_from, after)
-        place = {"view": came_from, **({"at": following} if following else {}), "was": after.id}
+        following = await next_of(here, came_from, after, only)
+        place = {"view": came_from, **only.query, **({"at": following} if following else {}), "was": after.id}
         return see(f"/inbox?{urlencode(place)}")
     return see(f"/requests/{quote(after.id, safe='')}")
 

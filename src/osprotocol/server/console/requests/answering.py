@@ -10,7 +10,7 @@ from markupsafe import Markup
 
 from osprotocol._lifecycle.eligibility import max_approvals_of
 from osprotocol._services.accounts.open_requests import Obstacles
-from osprotocol._text.status import ending, excluded_from, outstanding, receipt
+from osprotocol._text.status import ending, excluded_from, outstanding, receipt, starters_text
 from osprotocol._values.annex import notes_in
 from osprotocol._values.edits.unchanged_parts import zones_in
 from osprotocol.errors import InvalidAnswerError, NotPermittedError, OSProtocolError, RunNotFoundError
@@ -65,7 +65,7 @@ class Question:
 
     request: Request
     run: RunSnapshot | None
-    started_by: str | None
+    started_by: str
     title: str
     prompt: Markup
     payload: Markup
@@ -166,7 +166,7 @@ async def question_of(
     return Question(
         request=request,
         run=run,
-        started_by=next(iter(request.started_by), None),
+        started_by=starters_text(request.started_by),
         title=title_of(request),
         prompt=prompt_of(request),
         payload=payload_of(request, here.who),
