@@ -26,8 +26,10 @@ from osprotocol._values.inspection.annotations import parameters_of
 from osprotocol._values.inspection.columns import MANY, IrregularError, flat
 from osprotocol._values.inspection.kinds import LIVE, SCALARS, fields_at_default, kind_of, parts_of
 from osprotocol._values.inspection.streams import is_single_use
+from osprotocol._values.inspection.traversal import classes_in
 from osprotocol._values.json import encode
 from osprotocol._values.redaction import redact
+from osprotocol._values.serialization.declared_secrets import masked, schema_with_secrets
 from osprotocol.errors import InvalidValueError
 
 if TYPE_CHECKING:
@@ -206,8 +208,10 @@ def unpacked(
 
 
 def shown(args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
-    """The arguments as JSON has them, positional ones by number; a secret type keeps its secret."""
-    return {str(name): plain(value) for name, value in _by_name(args, kwargs).items()}
+    """The arguments as JSON has them, positional ones by number; without secret types and declared secrets."""
+    given = {str(name): value for name, value in _by_name(args, kwargs).items()}
+    data = {name: plain(value) for name, value in given.items()}
+    return masked(given, data) if any(map(schema_with_secrets, classes_in(given))) else data
 
 
 def _by_name(args: Sequence[Any], kwargs: dict[str, Any]) -> dict[Any, Any]:

@@ -109,7 +109,8 @@ def _decision_of_deleted(at: datetime, request_id: str, run_id: str, records: Se
 def _decision_of(at: datetime, request: Request, records: Sequence[AuditEntry]) -> Decision:
     original = request.payload if request.original is None else request.original
     shown_original, shown_payload, shown_answer = (
-        redact(value, fully=True, schema=request.schema_) for value in (original, request.payload, request.answer)
+        redact(value, fully=True, schema=request._redaction_schema)
+        for value in (original, request.payload, request.answer)
     )
     question = redact_text(request.prompt, fully=True)
     votes = [_vote(record, request.revision) for record in records] or list(

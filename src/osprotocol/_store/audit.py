@@ -13,6 +13,7 @@ from osprotocol._lifecycle.edits import payload_of
 from osprotocol._lifecycle.state import RequestState, RunState
 from osprotocol._text.changes import changes_between
 from osprotocol._values.json import decode, decode_or, encode
+from osprotocol._values.redaction import with_secrets_of
 from osprotocol.engine import Acting
 from osprotocol.errors import CorruptDatabaseError
 from osprotocol.protocol.http import AuditEntry
@@ -110,7 +111,11 @@ def _edit(command: c.Command, request: RequestState | None, before: RunState | N
     if not isinstance(command, c.Vote) or command.value is None or request is None or before is None:
         return {}
     earlier = next((one for one in before.requests if one.id == request.id), request)
-    changes = changes_between(decode(payload_of(earlier)), decode(payload_of(request)), decode(request.schema))
+    changes = changes_between(
+        decode(payload_of(earlier)),
+        decode(payload_of(request)),
+        with_secrets_of(request.payload, decode(request.schema)),
+    )
     named = [{"field": one.field, "from": one.old, "to": one.new} for one in changes[:_CHANGES]]
     more = {"moreChanges": len(changes) - _CHANGES} if len(changes) > _CHANGES else {}
     return {"changes": named, **more} if named else {}

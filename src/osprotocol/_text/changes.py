@@ -39,7 +39,11 @@ class FieldChange(NamedTuple):
 
 def changes_of(request: Request) -> list[FieldChange]:
     """Return how a request's payload differs from the original that the run submitted."""
-    return [] if request.original is None else changes_between(request.original, request.payload, request.schema_)
+    return (
+        []
+        if request.original is None
+        else changes_between(request.original, request.payload, request._redaction_schema)
+    )
 
 
 def changes_between(before: Any, after: Any, schema: Mapping[str, Any] | None) -> list[FieldChange]:

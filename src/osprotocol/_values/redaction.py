@@ -18,9 +18,12 @@ from typing import Any
 
 from pydantic_core import from_json, to_json
 
+from osprotocol._values.annex import notes_in
 from osprotocol._values.schemas.reader import Schema, child_branches, schemas_at
 
 MASK = "[redacted]"
+SECRETS = "secrets"
+"""The note in the annex of a payload that marks its declared secrets."""
 
 # Texts are untrusted and can be long. A repeating pattern can start at only one position in a word, so a search
 # takes linear time.
@@ -89,6 +92,12 @@ def redact(value: Any, *, fully: bool, schema: Mapping[str, Any] | None = None) 
         schema: the value's JSON Schema, for its ``format: password`` and ``writeOnly``.
     """
     return _redact(value, fully, schemas_at(schema) if fully and schema else [], schema or {}, 0)
+
+
+def with_secrets_of(payload: str | None, schema: dict[str, Any] | None) -> dict[str, Any] | None:
+    """Return the schema for redacting a request: its own, with the secrets that its stored payload marks."""
+    secrets, own = notes_in(payload or "").get(SECRETS), schema or {}
+    return own | {"allOf": [*own.get("allOf", ()), secrets]} if secrets else schema
 
 
 def redact_json(data: bytes, *, fully: bool, schema: Mapping[str, Any] | None = None) -> bytes:

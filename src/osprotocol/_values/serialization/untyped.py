@@ -13,19 +13,21 @@ from datetime import datetime, time, timedelta
 from typing import Any, Literal, TypeAlias
 
 from pydantic import BaseModel, RootModel
-from pydantic_core import to_json
+from pydantic_core import from_json, to_json
 
 from osprotocol import _limits
-from osprotocol._values.annex import Annexed, Notes, annex_for
+from osprotocol._values.annex import Annexed, Notes, annex_for, notes_in
 from osprotocol._values.frames import scalars
 from osprotocol._values.inspection.kinds import SCALARS, fields_of, kind_of, parts_of
 from osprotocol._values.inspection.traversal import PLAIN, classes_in
 from osprotocol._values.iterators import Allowance, is_lazy
 from osprotocol._values.problems import find_problem, is_utf8
+from osprotocol._values.redaction import SECRETS
 from osprotocol._values.serialization import binary
 from osprotocol._values.serialization.codec import WRITE_ERRORS, unwritable
 from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError
+from osprotocol._values.serialization.declared_secrets import masked, schema_of_masks, schema_with_secrets
 from osprotocol._values.serialization.losses import warn_of_losses
 from osprotocol._values.serialization.restoration import details_of, label_of, restore
 from osprotocol._values.serialization.roundtrip import Loss, RoundTrip
@@ -33,7 +35,7 @@ from osprotocol._values.serialization.substitution import replace_parts, with_pl
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
 Role: TypeAlias = Literal["message", "answer", "edit", "editable", "shown"]
-"""What a value is: the last two are payloads. One that is only shown is never read back, and has no annex.
+"""What a value is: the last two are payloads. One that is only shown is never read back; its annex only marks secrets.
 
 A record in a message has all its fields by name; elsewhere it is written as its class says, with aliases.
 """
@@ -66,6 +68,8 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
         annex = annex_for(_notes(writable) | exact)
     if (size := len(data) + len(annex)) > (limit := getattr(_limits, limit_name)):
         raise LimitExceededError(what, size, limit_name, limit)
+    if role in ("editable", "shown") and not classes <= PLAIN and any(map(schema_with_secrets, classes)):
+        annex = annex_for(notes_in(annex) | {SECRETS: schema_of_masks(masked(value, from_json(data)))})
     return data.decode() + annex
 
 

@@ -90,7 +90,9 @@ def redact_request(request: Request, *, fully: bool) -> Request:
     if not fully:
         return request
     redacted = redact_model(request, fully=True, skipped=frozenset(("schema_", *_SCHEMA_FIELDS)))
-    values = {name: redact(getattr(request, name), fully=True, schema=request.schema_) for name in _SCHEMA_FIELDS}
+    values = {
+        name: redact(getattr(request, name), fully=True, schema=request._redaction_schema) for name in _SCHEMA_FIELDS
+    }
     changed = {name: value for name, value in values.items() if value is not getattr(request, name)}
     if "payload" in changed or redacted.prompt is not request.prompt:
         changed["digest"] = MASK  # it could confirm a guess of a redacted value

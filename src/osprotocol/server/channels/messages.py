@@ -21,7 +21,7 @@ from osprotocol._text.changes import changes_between, changes_of, summary
 from osprotocol._text.format import count, listed
 from osprotocol._text.status import ending, on_expiry, starters_text, tally
 from osprotocol._values.json import decode
-from osprotocol._values.redaction import redact_text
+from osprotocol._values.redaction import redact_text, with_secrets_of
 from osprotocol.protocol.request import Request
 
 _MAX_SUBJECT_CHARACTERS: Final = 100
@@ -307,7 +307,15 @@ def _change_summary(request: RequestState | Request) -> str:
         return clean(summary(changes_of(request)))
     if not is_changed(request):
         return ""
-    return clean(summary(changes_between(decode(request.payload), decode(request.answer), decode(request.schema))))
+    return clean(
+        summary(
+            changes_between(
+                decode(request.payload),
+                decode(request.answer),
+                with_secrets_of(request.payload, decode(request.schema)),
+            )
+        )
+    )
 
 
 def _heading(request: RequestState) -> str:

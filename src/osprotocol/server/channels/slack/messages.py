@@ -130,7 +130,7 @@ def data_of(request: Request) -> str | None:
     if request.kind != "approval" or request.damaged or request.original is not None or attachments_in(request.payload):
         return None
     text = "" if request.payload is None else mark_invisible("\n".join(_lines(described(request.payload))))
-    has_secret = redact(request.payload, fully=True, schema=request.schema_) != request.payload
+    has_secret = redact(request.payload, fully=True, schema=request._redaction_schema) != request.payload
     is_cut = prompt_of(request) != mark_invisible(request.prompt)
     if has_secret or is_cut or len(text) > DATA_CHARACTERS or text.count("\n") >= DATA_LINES:
         return None
