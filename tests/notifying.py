@@ -90,9 +90,9 @@ class Office:
 
 
 @asynccontextmanager
-async def office(**settings: Any) -> AsyncIterator[Office]:
+async def office(given: VirtualClient | None = None, **settings: Any) -> AsyncIterator[Office]:
     """An office in which ann, bo and cy get mail."""
-    async with testing.connect(autojump=False, **settings) as client:
+    async with given or testing.connect(autojump=False, **settings) as client:
         made = Office(client)
         await made.services.addresses.set_channels(CHANNELS)
         for name in ("ann", "bo", "cy"):

@@ -225,3 +225,24 @@ async def test_what_is_folded_has_to_be_seen_before_it_is_approved(desk: Desk, h
     await seen.check()
     await press(page, "Approve")
     assert (await execution.result).startswith("approved by ada")
+
+
+async def test_a_filter_stays_through_news_an_answer_and_approving_all(desk: Desk) -> None:
+    for vendor in ("Other", "Acme", "Acme"):
+        await asked(desk, payload={"vendor": vendor})
+    page = await desk.sign_in("ada")
+    await page.goto("/inbox")
+    await page.get_by_label("Search requests").fill("acme")
+    await press(page, "Filter")
+    await expect(page.locator(".ask")).to_have_count(2)
+    for vendor in ("Other", "Acme"):
+        await asked(desk, payload={"vendor": vendor})
+    await press(page, "1 new question")
+    await expect(page.locator(".ask")).to_have_count(3)
+    await (await open_sheet(page, "Approve")).get_by_role("button", name="Approve").click()
+    await expect(page.locator(".ask")).to_have_count(2)
+    await page.locator("#select-all").check()
+    await page.locator(".ask-bulk [value=approve]").click()
+    await press(page, "Approve the selected")
+    await expect(page.get_by_role("heading", level=1)).to_have_text("2 of 2 decisions recorded")
+    assert [one.payload["vendor"] for one in (await desk.client.requests()).items] == ["Other", "Other"]

@@ -138,3 +138,15 @@ async def test_a_live_stream_delivers_events_while_it_is_open(tmp_path, keys):
                 pass
             await lines.aclose()
         assert stream.status_code == 200
+
+
+async def test_the_audit_log_has_the_real_address_of_a_client(tmp_path, keys):
+    trusted = ssl.create_default_context(cafile=keys / "runs.pem")
+    transport = httpx2.AsyncHTTPTransport(verify=trusted, local_address="127.0.0.2")
+    async with (
+        site(tmp_path, keys) as it,
+        httpx2.AsyncClient(base_url=it.http.base_url, transport=transport, timeout=PATIENCE_S) as http,
+    ):
+        http.headers["X-Forwarded-For"] = "192.0.2.9"
+        await submit(http, await http.get("/sign-in"), name="ann", password="an outdated password")
+        assert "127.0.0.2" in str(await it.served.services.audit_log.entries(limit=1))

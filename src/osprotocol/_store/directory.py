@@ -126,9 +126,10 @@ def eligibility_of(
         strict: a starter may not approve their own run, as long as another user could and they are not named.
         workflow: that of the requests. Without it, the caller must check users' limits to some workflows.
     """
-    known, ask = list(requests), cache(ask)
+    known = list(requests)
     rules = list(_readable_rules(known))
     users = {name: user_called(ask, name) for name in dict.fromkeys((person, *others))}
+    ask = cache(ask) if any(users.values()) else ask
     among = _eligibility_among(ask, users, workflow)
     me, key = users[person], among.key
     asked = set(map(key, users))

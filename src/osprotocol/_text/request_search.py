@@ -7,10 +7,11 @@ from typing import Any
 
 from osprotocol._lifecycle.eligibility import identity
 from osprotocol._text.facts import facts_in
+from osprotocol._text.numbers import Mark
 from osprotocol.protocol.request import Request
 
 
-def has_words(request: Request, text: str, mark: str) -> bool:
+def has_words(request: Request, text: str, mark: Mark) -> bool:
     """Return whether each word is in a request, which must be redacted for the reader. `mark` is their decimal mark."""
     if not text or text in (request.id, request.run_id):
         return True

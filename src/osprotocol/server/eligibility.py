@@ -8,6 +8,7 @@ from typing import NamedTuple
 from osprotocol import _limits
 from osprotocol._lifecycle.eligibility import DenialReason, VoterSlot, identity
 from osprotocol._text import format
+from osprotocol._text.numbers import Mark
 from osprotocol._text.request_search import has_words
 from osprotocol._text.status import now_asked
 from osprotocol.engine import RequestFilter
@@ -29,7 +30,7 @@ class InboxFilter(NamedTuple):
 
     workflow: str = ""
     text: str = ""
-    mark: str = "."
+    mark: Mark = "."
 
     @property
     def query(self) -> dict[str, str]:

@@ -130,9 +130,11 @@ class World:
 
 
 @asynccontextmanager
-async def world(settings: ServerSettings | None = None, **named: Any) -> AsyncIterator[World]:
+async def world(
+    settings: ServerSettings | None = None, given: VirtualClient | None = None, **named: Any
+) -> AsyncIterator[World]:
     """A server with one person for each role, named after it: ``viewer``, ``operator``, ``approver``, ``admin``."""
-    async with testing.connect(autojump=False, **named) as client:
+    async with given or testing.connect(autojump=False, **named) as client:
         services = services_of(client)
         made = World(client, services, create_app(client, services, settings or ServerSettings()))
         for role in ROLES:

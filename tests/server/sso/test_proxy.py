@@ -136,3 +136,11 @@ async def test_a_source_is_an_address_or_a_network(source: str) -> None:
     with pytest.raises(InvalidOptionError, match="--proxy-from"):
         async with world(behind(source)):
             pass
+
+
+@pytest.mark.parametrize(("peer", "logged"), [("172.18.0.1", "192.0.2.9"), ("10.0.0.1", "10.0.0.1")])
+async def test_only_a_named_proxy_can_report_the_address_of_a_client(peer: str, logged: str) -> None:
+    async with world(ServerSettings(proxy_from=("172.16.0.0/12",))) as it:
+        headers = OURS | {"X-Forwarded-For": "192.0.2.1, 192.0.2.9"}
+        await it.http(address=peer).post("/sign-in", data={"name": "admin", "password": "outdated"}, headers=headers)
+        assert logged in str(await it.services.audit_log.entries(limit=1))

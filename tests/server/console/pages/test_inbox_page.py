@@ -15,7 +15,7 @@ assert questions.order.name == "page-order"  # its workflows are started by name
 
 def listed(page: str) -> list[str]:
     """Ids of the requests in the list, in order."""
-    return re.findall(r'href="/inbox\?view=\w+&amp;at=([\w-]+)"[^>]* data-row>', page)
+    return re.findall(r'href="/inbox\?view=[^"]+&amp;at=([\w-]+)[^>]* data-row>', page)
 
 
 async def asked(made: World, name: str, value: object = None, person: str = "operator") -> Request:
