@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import weakref
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
@@ -209,6 +210,14 @@ def step(function: Any = None, /, **options: Any) -> Any:
     return decorate if function is None else decorate(function)
 
 
+_steps: weakref.WeakValueDictionary[int, StepDefinition] = weakref.WeakValueDictionary()
+
+
+def _results_of_steps(name: str | None) -> list[Codec[Any]]:
+    """The result types of this process's steps with that name."""
+    return [one.result for ref in _steps.valuerefs() if (one := ref()) is not None and one.options.name == name]
+
+
 def mark_step(function: Callable[..., Any], options: StepOptions) -> Any:
     """Return the function as a step with these options."""
     check_name(options.name, "step name")
@@ -223,7 +232,7 @@ def mark_step(function: Callable[..., Any], options: StepOptions) -> Any:
         others = {"process": options.process, "at_most_once": options.at_most_once}
         transactions.declare(options.name, options.transaction, is_async=is_async(function), other_options=others)
     marked = cast(Any, _plain(function))
-    marked.__osp_step__ = replace(define_step(function, options), marked=marked)
+    marked.__osp_step__ = _steps[id(marked)] = replace(define_step(function, options), marked=marked)
     marked.with_options = functools.partial(_with_options, function, options)
     return StepMethod(marked) if is_in_class(function) else marked
 

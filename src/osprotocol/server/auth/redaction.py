@@ -14,7 +14,7 @@ from osprotocol.protocol.large import preview
 from osprotocol.protocol.request import Request
 from osprotocol.protocol.schedule import ScheduleInfo
 from osprotocol.protocol.snapshot import RunSnapshot
-from osprotocol.workflow import Workflow, known_workflows
+from osprotocol.workflow import Workflow, _results_of_steps, known_workflows
 
 M = TypeVar("M", bound=BaseModel)
 
@@ -61,6 +61,8 @@ def redact_event(event: Event, *, fully: bool, workflow: str | None = None) -> E
     elif event.type == "run.completed" and data.get("result") is not None:
         is_known = workflow in known_workflows()
         data["result"] = redact(data["result"], fully=True, schema=_schemas(workflow)[1]) if is_known else MASK
+    elif event.type in ("step.completed", "child.completed") and "result" in data:
+        data["result"] = _redact_outcome(data["result"], event.type.partition(".")[0], event.name)
     elif event.type.startswith("request."):
         data = _mask_request_values(data)
     return redacted.model_copy(update={"data": data})
@@ -74,6 +76,18 @@ def redact_result(data: bytes, workflow: str) -> bytes:
 def _schemas(workflow: str | None) -> tuple[dict[str, Any] | None, dict[str, Any] | None]:
     known: Workflow[..., Any] | None = known_workflows().get(workflow or "")
     return (None, None) if known is None else (known.info.input_schema, known.info.output_schema)
+
+
+def _redact_outcome(result: Any, kind: str, name: str | None) -> Any:
+    """Redact the result of a step or child run by its declared type."""
+    if kind == "child":
+        return redact(result, fully=True, schema=_schemas(name)[1])
+    for codec in _results_of_steps(name):
+        try:
+            result = redact(result, fully=True, schema=codec.shared_schema(with_names=True))
+        except Exception:  # noqa: BLE001 - a type's own hooks can fail, and then its secrets are unknown
+            return MASK
+    return result
 
 
 def _mask_request_values(data: dict[str, Any]) -> dict[str, Any]:
@@ -93,6 +107,8 @@ def redact_request(request: Request, *, fully: bool) -> Request:
     values = {
         name: redact(getattr(request, name), fully=True, schema=request._redaction_schema) for name in _SCHEMA_FIELDS
     }
+    if request.kind == "attention" and isinstance(values["payload"], dict) and "result" in values["payload"]:
+        values["payload"] = values["payload"] | {"result": MASK}  # earlier code made it, so its type is unknown
     changed = {name: value for name, value in values.items() if value is not getattr(request, name)}
     if "payload" in changed or redacted.prompt is not request.prompt:
         changed["digest"] = MASK  # it could confirm a guess of a redacted value
@@ -155,6 +171,9 @@ def redact_any(value: Any, *, fully: bool) -> Any:
             return redact_schedule(value, fully=fully)
         case StepRecord(kind="request", result=dict() as data) if fully:
             return redact_model(value.model_copy(update={"result": _mask_request_values(data)}), fully=True)
+        case StepRecord(kind="step" | "child") if fully and value.result is not None:
+            result = _redact_outcome(value.result, value.kind, value.name)
+            return redact_model(value.model_copy(update={"result": result}), fully=True)
         case RunSnapshot() | LogLine() | StepRecord():
             return redact_model(value, fully=fully)
         case Page():
