@@ -58,7 +58,8 @@ async def child(ctx: Context) -> Card:
 async def issue(ctx: Context, editable: bool) -> None:
     await ctx.step(new_card)
     await ctx.run(child)
-    await ctx.wait_for_approval("Issue?", payload=PAYLOAD, edit=dict if editable else None)
+    payload = PAYLOAD | {"box": None, "root": None} if editable else PAYLOAD  # these would come back as dicts
+    await ctx.wait_for_approval("Issue?", payload=payload, edit=dict if editable else None)
     await ctx.wait_for_input("Another?", Card)
 
 

@@ -16,7 +16,7 @@ from osprotocol.cli.exits import CommandError
 from osprotocol.cli.interactive.changes import changed_payload
 from osprotocol.cli.interactive.forms import InputEndedError, ask_value, show_payload
 from osprotocol.cli.interactive.terminal import Terminal
-from osprotocol.cli.output import clean, say, short, to_json, when, write
+from osprotocol.cli.output import clean, on_terminal, say, short, to_json, when, write
 from osprotocol.cli.registry import command
 from osprotocol.cli.session import Session
 from osprotocol.cli.sources import text_of
@@ -77,8 +77,9 @@ def _row(request: Request, closed: bool) -> tuple[object, ...]:
     who = ", ".join(now_asked(request))
     if request.required_approvals > 1:
         who = f"{who or 'anyone'} ({approvals_of(request)}/{request.required_approvals})"
-    end, by = request.status if closed else when(request.expires_at), starters_text(request.started_by)
-    return request.id, request.kind, request.workflow, _prompt_text(request), who, when(request.opened_at), end, by
+    end = request.status if closed else when(request.expires_at)
+    by = [starters_text(request.started_by)] if on_terminal() else []  # scripts rely on the columns in a pipe
+    return request.id, request.kind, request.workflow, _prompt_text(request), who, when(request.opened_at), end, *by
 
 
 def _prompt_text(request: Request) -> str:
