@@ -122,7 +122,7 @@ BUGS = (
         "two servers have an address at the same time",
         "people get every message twice",
         "_services/notifications/outbox.py",
-        "if pace.next_at > transaction.now or not",
+        "if is_paused or not",
         "if not",
         Node("tests/services/notifications/test_notifications.py::test_two_servers_send_one_message"),
         r"assert 2 == 1",

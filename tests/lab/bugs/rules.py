@@ -66,7 +66,7 @@ BUGS = (
         "whoever answered for another answers for themselves too",
         "one person makes a quorum of two",
         _SEATS,
-        'if any(eligibility.key(answer["by"]) == me for answer in voter_slots.answers):',
+        'if voter_slots.answers and me in eligibility.meant_by([answer["by"] for answer in voter_slots.answers]):',
         "if any(eligibility.key(slot_owner(answer)) == me for answer in voter_slots.answers):",
         Cases("votes", 100),
         r"is told|counts as|the page says",

@@ -146,7 +146,7 @@ async def test_a_vote_in_a_form_counts_where_the_approval_allows_it() -> None:
         given = {"name": "ACME", "here": True}
         asked = await call(made, "clerk", "agents_delete", FORMS, **given)
         _, form = only(asked["inputRequests"])
-        assert form["message"] == "agents.delete: Delete ACME?\n\nname: ACME"
+        assert form["message"] == "agents.delete: Delete ACME?\n\nname: ACME\n\nStarted by clerk."
         vote = {"action": "accept", "content": {"decision": "approve", "reason": "old"}}
         result = await call(made, "clerk", "agents_delete", FORMS, brought_back(asked, vote), **given)
         assert text_of(result) == "approved by clerk: old"

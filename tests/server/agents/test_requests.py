@@ -104,6 +104,7 @@ async def test_a_form_names_files_links_and_the_deadline() -> None:
         [request] = (await made.client.requests()).items
         assert form["params"]["message"].split("\n\n")[1:] == [
             "bill: bill.txt (text/plain, 9 bytes)\norder: https://example.com/7",
+            "Started by clerk.",
             f"Expires at {request.to_wire()['expiresAt']}.",
             f"To open the files: http://127.0.0.1:8321/requests/{request.id}",
         ]

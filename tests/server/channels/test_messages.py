@@ -132,12 +132,12 @@ async def test_several_questions_are_one_list_with_a_link_to_each_and_to_the_inb
     """The first ten are named. What a run writes is no markup there either."""
     async with office() as it:
         for number in range(12):
-            await it.ask("ann", prompt=f"Pay <b>{number}?")
+            await it.ask("ann", prompt=f"Pay <b>{number}?", by="bo")
         await it.look()
         letter = compose_message(it.sent[-1], ADDRESS, [f"{LINK}{number}" for number in range(10)])
         assert (letter.subject, letter.link) == ("12 requests need your answer", f"{ADDRESS}/inbox")
-        assert f"- Pay <b>9?\n  {LINK}9\n- and 2 more\n" in letter.text
-        assert f'- <a href="{LINK}9">Pay &lt;b&gt;9?</a>\n- and 2 more</p>' in letter.html
+        assert f"- Pay <b>9?, started by bo\n  {LINK}9\n- and 2 more\n" in letter.text
+        assert f'- <a href="{LINK}9">Pay &lt;b&gt;9?, started by bo</a>\n- and 2 more</p>' in letter.html
         assert "10?" not in letter.text
 
 

@@ -54,8 +54,12 @@ def test_what_is_missing_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     for issuer, client in (("https://id.example.org", None), (None, "osp")):
         with pytest.raises(CommandError, match="--sso and --sso-client must be used together"):
             read(issuer, client)
-    with pytest.raises(CommandError, match="need --proxy-user"):
-        read(source=["10.0.0.7"])
+    with pytest.raises(CommandError, match="needs --proxy-user"):
+        sso_settings(None, None, "groups", None, None, "Remote-Groups", None)
+
+
+def test_a_proxy_can_be_named_although_it_signs_nobody_in() -> None:
+    assert read(source=["10.0.0.7"]) == ServerSettings(proxy_from=("10.0.0.7",))
 
 
 @pytest.mark.parametrize(
