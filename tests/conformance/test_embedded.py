@@ -7,7 +7,9 @@ from tests.conformance.scenarios import SCENARIOS, EmbeddedHarness, Scenario
 from tests.warm import keep_all_warm
 
 
-@pytest.mark.parametrize("always_park", [False, True], ids=["lingering", "parking"])
+@pytest.mark.parametrize(
+    "always_park", [pytest.param(False, marks=pytest.mark.slow), True], ids=["lingering", "parking"]
+)
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=[scenario.name for scenario in SCENARIOS])
 async def test_the_embedded_engine_keeps_the_sentence(scenario: Scenario, always_park: bool) -> None:
     """What the scenario's sentence says is true on the embedded engine."""

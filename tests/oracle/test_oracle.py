@@ -109,6 +109,7 @@ def test_a_departure_shows_the_program_and_the_difference() -> None:
         Oracle().check(Case(Program(RANDOM)))
 
 
+@pytest.mark.slow
 def test_a_search_reports_a_smaller_program_than_the_first_that_failed() -> None:
     failed: list[str] = []
 
@@ -122,6 +123,7 @@ def test_a_search_reports_a_smaller_program_than_the_first_that_failed() -> None
     assert len(str(caught.value)) < len(failed[0])
 
 
+@pytest.mark.slow
 def test_a_search_reports_an_error_that_is_no_departure() -> None:
     def check(trial: Trial) -> None:
         raise TimeoutError("the run hangs")

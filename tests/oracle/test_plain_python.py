@@ -30,6 +30,7 @@ def elsewhere() -> Iterator[Work]:
 
 
 @pytest.mark.parametrize("focus", FOCUSES)
+@pytest.mark.slow
 def test_generated_programs_do_what_plain_python_does(focus: str) -> None:
     oracle = Oracle()
     search(oracle.check_trial, focus, 10)

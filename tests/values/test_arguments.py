@@ -121,6 +121,7 @@ def test_a_copy_has_the_class_of_its_original(make, change, read):
 
 
 @of_each_kind
+@pytest.mark.slow
 async def test_what_a_step_changes_stays_in_that_try(make, change, read):
     seen = []
 
@@ -165,6 +166,7 @@ def test_a_value_with_two_cycles_has_a_digest():
 
 
 @pytest.mark.parametrize("make", [threading.Lock, object, MagicMock, itertools.count, io.StringIO])
+@pytest.mark.slow
 async def test_a_live_object_in_data_reaches_the_step_itself(make):
     live = make()
 
@@ -233,6 +235,7 @@ def flaky(read):
 
 
 @of_each_iterator
+@pytest.mark.slow
 async def test_a_second_try_does_not_get_a_used_iterator(make):
     async def body(ctx):
         return await ctx.step(flaky(next), make())
@@ -242,6 +245,7 @@ async def test_a_second_try_does_not_get_a_used_iterator(make):
 
 
 @pytest.mark.parametrize("kind", ["generator", "zip", "list"])
+@pytest.mark.slow
 async def test_a_second_try_gets_an_iterator_that_the_first_left_alone(kind):
     async def body(ctx):
         return await ctx.step(flaky(id), ITERATORS[kind]())
@@ -250,6 +254,7 @@ async def test_a_second_try_gets_an_iterator_that_the_first_left_alone(kind):
 
 
 @pytest.mark.parametrize("kind", ["text", "bytes", "file"])
+@pytest.mark.slow
 async def test_a_second_try_reads_a_stream_from_where_the_first_began(kind, tmp_path):
     (tmp_path / "rows").write_text("100\n1\n2\n3\n")
     with (tmp_path / "rows").open() as file:
@@ -269,6 +274,7 @@ async def in_batches(ctx):
     return [first, await ctx.step(sum, itertools.islice(rows, 2))]
 
 
+@pytest.mark.slow
 async def test_two_steps_share_an_iterator_in_memory_with_a_warning():
     async with testing.connect():
         run = await workflow(name="values.arguments")(as_flow(in_batches)).start()
@@ -278,11 +284,13 @@ async def test_two_steps_share_an_iterator_in_memory_with_a_warning():
     assert (result, ["is an iterator that step sum has read" in text for text in warnings]) == ([3, 70], [True])
 
 
+@pytest.mark.slow
 async def test_a_strict_workflow_may_not_share_an_iterator():
     with pytest.raises(RunFailedError, match="is an iterator that step sum has read"):
         await result_of(in_batches, strict=True)
 
 
+@pytest.mark.slow
 async def test_a_replay_does_not_give_a_step_the_items_that_another_has_read():
     async with testing.connect(always_park=True) as client:
         run = await workflow(name="values.arguments")(as_flow(in_batches)).start()
@@ -310,6 +318,7 @@ HOLDERS = {
 
 
 @pytest.mark.parametrize("hold", HOLDERS.values(), ids=HOLDERS)
+@pytest.mark.slow
 async def test_a_second_try_does_not_get_a_used_iterator_from_its_function(hold):
     async def body(ctx):
         await ctx.step(step(retry=Retry(1, delay_ms=1))(hold(iter([1, 2]))))
@@ -327,6 +336,7 @@ async def test_a_second_try_continues_an_iterator_from_outside_the_run():
     assert await result_of(body) == 3
 
 
+@pytest.mark.slow
 async def test_a_second_try_reads_a_temporary_file_again():
     with tempfile.TemporaryFile() as file:
         file.write(b"1\n2\n3\n")
@@ -338,6 +348,7 @@ async def test_a_second_try_reads_a_temporary_file_again():
         assert await result_of(body) == 6
 
 
+@pytest.mark.slow
 async def test_a_replay_does_not_give_a_method_the_items_that_another_has_read():
     async def flow(ctx):
         rows = Rows(iter([1, 2]))
@@ -359,6 +370,7 @@ CHANGES = {
 
 
 @pytest.mark.parametrize("kind", CHANGES)
+@pytest.mark.slow
 async def test_a_change_that_a_replay_would_not_make_is_a_warning(kind):
     async def flow(ctx):
         await ctx.step(*CHANGES[kind]())

@@ -189,6 +189,7 @@ async def question(client, body):
 
 
 @of_each_call
+@pytest.mark.slow
 async def test_each_object_is_paid_once(call):
     assert (await outcome(payroll(call)), WORLD.paid) == (["a", "b", "c"], ["b", "c", "a"])
 
@@ -206,16 +207,19 @@ async def test_a_context_variable_that_names_the_run_is_no_difference():
 
 
 @of_each_call
+@pytest.mark.slow
 async def test_a_result_moves_with_its_object(call):
     assert (await outcome(payroll(call, after_failure=nothing)), WORLD.paid) == (["a", "b", "c"], ["b", "c", "a"])
 
 
+@pytest.mark.slow
 async def test_a_new_call_of_another_object_is_executed():
     await outcome(payroll(CALLS["method"], after_success=lambda name: Account(f"fee {name}")))
     assert WORLD.paid == ["b", "fee b", "c", "fee c", "a", "fee a"]
 
 
 @of_each_call
+@pytest.mark.slow
 async def test_a_failed_call_keeps_its_idempotency_key(call):
     await outcome(payroll(call, after_failure=nothing))
     assert len(set(WORLD.keys)) == len({key for _, key in WORLD.keys}) == 3
@@ -264,6 +268,7 @@ DIFFERENT = {
 
 
 @pytest.mark.parametrize("call", DIFFERENT.values(), ids=DIFFERENT)
+@pytest.mark.slow
 async def test_a_different_call_in_the_same_place_is_executed(call):
     function, *args = call(2)
     assert await outcome(behind_a_failure(call)) == function(*args)
@@ -292,12 +297,14 @@ def paying_into(ledger):
 
 
 @pytest.mark.parametrize("call", DOUBTFUL.values(), ids=DOUBTFUL)
+@pytest.mark.slow
 async def test_a_person_is_asked_about_a_call_that_may_have_been_made(call):
     async with testing.connect() as client:
         _, request = await question(client, behind_a_failure(call))
     assert (request.kind, request.payload["reason"], request.payload["key"]) == ("attention", "uncertain", "2")
 
 
+@pytest.mark.slow
 async def test_a_person_is_asked_about_a_result_that_would_move_to_an_object_with_a_lock():
     async with testing.connect() as client:
         _, request = await question(client, payroll(Guarded, after_failure=nothing))
@@ -325,6 +332,7 @@ async def test_a_person_is_asked_where_two_objects_look_the_same():
     [("retry", "2", ["1", "a", "2"]), ("accept", "1", ["1", "a"]), ({"action": "skip", "value": "x"}, "x", ["1", "a"])],
     ids=["retry", "accept", "skip"],
 )
+@pytest.mark.slow
 async def test_the_answer_decides(answer, result, paid, parks):
     async def body(ctx):
         found = await behind_a_failure(DOUBTFUL["attributes"])(ctx)

@@ -23,6 +23,7 @@ async def echo(ctx: Context, change: Change) -> Change:
 
 
 @pytest.mark.parametrize("name", STORED)
+@pytest.mark.slow
 async def test_inputs_and_results_come_back_the_same(name: str) -> None:
     (annotation, make), seen = STORED[name], list[Any]()
     async with testing.connect(always_park=True):
@@ -31,6 +32,7 @@ async def test_inputs_and_results_come_back_the_same(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", MODELS)
+@pytest.mark.slow
 async def test_messages_answers_and_payloads_come_back_the_same(name: str) -> None:
     (annotation, make), seen = MODELS[name], list[Any]()
     async with testing.connect(always_park=True):
@@ -39,6 +41,7 @@ async def test_messages_answers_and_payloads_come_back_the_same(name: str) -> No
 
 
 @pytest.mark.parametrize("name", [*SOME, "undeclared frame", "numpy scalars in a dict"])
+@pytest.mark.slow
 async def test_inputs_and_results_come_back_the_same_over_http(name: str) -> None:
     annotation, make = STORED[name]
     flow = through_a_run(annotation, make, [])
@@ -49,6 +52,7 @@ async def test_inputs_and_results_come_back_the_same_over_http(name: str) -> Non
 
 
 @pytest.mark.parametrize("name", SOME)
+@pytest.mark.slow
 async def test_messages_and_answers_come_back_the_same_over_http(name: str) -> None:
     (annotation, make), seen = MODELS[name], list[Any]()
     flow = through_requests(annotation, make, seen)

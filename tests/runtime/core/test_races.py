@@ -79,6 +79,7 @@ async def _outcome(plan: list[Any], messages: list[tuple[int, str]], how: str, p
 
 
 @pytest.mark.parametrize("seed", range(20))
+@pytest.mark.slow
 async def test_a_race_ends_the_same_whenever_a_worker_looks(seed: int, tmp_path: Path) -> None:
     chance = random.Random(seed)
     plan = ["first", *_race(chance, list(_NAMES), 2), ["sleep", 25.5]]

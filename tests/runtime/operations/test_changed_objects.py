@@ -77,6 +77,7 @@ HARMLESS = {
 
 
 @pytest.mark.parametrize("code", CHANGING.values(), ids=CHANGING)
+@pytest.mark.slow
 async def test_a_changed_object_is_named_in_a_warning(code):
     (warning,) = await warnings_of(code)
     assert "has changed a Cart" in warning

@@ -127,6 +127,7 @@ def shown(deps):
 
 
 @pytest.mark.parametrize("changes", CHANGES, ids=lambda changes: changes[0][:50])
+@pytest.mark.slow
 async def test_changes_are_made_again(changes):
     plain = Deps()
     for change in changes:
@@ -172,6 +173,7 @@ def counting(number, turns):
     return change
 
 
+@pytest.mark.slow
 async def test_parallel_steps_and_their_hooks_lose_nothing_and_do_nothing_twice():
     async def with_hooks(deps, number):
         deps["log"].append(f"before {number}")
@@ -310,6 +312,7 @@ async def test_changes_that_cannot_be_taken_back_are_reported():
         ("deps.items.append(iter([]))", "deps.items"),
     ],
 )
+@pytest.mark.slow
 async def test_a_change_that_cannot_be_stored_fails_the_run_at_once(change, place):
     later = []
 
@@ -364,6 +367,7 @@ async def test_a_retry_of_the_run_has_the_changes_of_the_steps_that_it_keeps():
         assert await (await execution.retry()).result == ["first", "second"]
 
 
+@pytest.mark.slow
 async def test_a_retry_that_reuses_a_step_whose_data_has_changed_says_so():
     tries = []
 
@@ -400,6 +404,7 @@ async def test_a_strict_workflow_rejects_that_too():
         await replayed(lambda deps: tool(deps, does(FIRST_USES[0])), strict=True)
 
 
+@pytest.mark.slow
 async def test_data_that_other_runs_have_changed_since_is_left_as_it_is():
     stock = {"left": 10, "sold": []}
 
@@ -551,6 +556,7 @@ async def test_real_clients_in_an_object_of_an_installed_class_are_left_alone(sh
     assert (dict(cart.client[0].cookies), logs) == ({}, [])
 
 
+@pytest.mark.slow
 async def test_the_closure_of_a_callback_from_an_installed_package_is_replayed(shop):
     exec("def adding(prices):\n async def add(): prices.append(40)\n return add", vars(shop))
 

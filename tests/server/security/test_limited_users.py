@@ -160,6 +160,7 @@ async def leaks_in_all_pages(made: Teams, http: httpx2.AsyncClient) -> AsyncIter
             yield address, found
 
 
+@pytest.mark.slow
 async def test_no_route_tells_of_another_workflow() -> None:
     """It walks all routes of the application, so a new one is covered too."""
     async with teams() as made:

@@ -56,6 +56,7 @@ def object_of(**properties: Any) -> dict[str, Any]:
     return {"type": "object", "properties": {"n": {"type": "integer"}, **properties}}
 
 
+@pytest.mark.slow
 def test_generated_payloads_keep_every_field_but_the_edited_one() -> None:
     """As JSON, key by key, and as the Python value that the workflow gets."""
     for seed in SEEDS:
@@ -70,6 +71,7 @@ def test_generated_payloads_keep_every_field_but_the_edited_one() -> None:
         assert got.model_fields_set == value.model_fields_set, seed
 
 
+@pytest.mark.slow
 def test_generated_defaults_reach_the_code_as_they_are() -> None:
     """In the form of a question, and in the one that starts a run."""
     for seed in SEEDS:
