@@ -143,11 +143,11 @@ def _store_after(starts: Starts, atomic: list[Any]) -> Handles:
     ids = [derived_id(workflow.name, one) for one in keys]
     if starts.route.call(lambda client: _check(client, starts, None if given_key is None else ids)):
         return starts.store()  # this starts nothing, and reports another input at once
-    digest_by_id = {run_id: digest_of_input(run._data) for run_id, run in zip(ids, starts.runs, strict=True)}
+    input_by_id = {run_id: run._data for run_id, run in zip(ids, starts.runs, strict=True)}
     if given_key is not None:
-        _check_waiting(atomic[0], workflow.name, keys, digest_by_id)
+        _check_waiting(atomic[0], workflow, keys, input_by_id)
     handles: Handles = [BlockingExecution(starts.route, run_id, workflow) for run_id in ids]
-    waiting = _Waiting(starts.with_options(idempotency_key=key), handles, {one.alias for one in atomic}, digest_by_id)
+    waiting = _Waiting(starts.with_options(idempotency_key=key), handles, {one.alias for one in atomic}, input_by_id)
     for connection in atomic:
         _register(connection, AfterCommit(waiting, connection.alias))
     return handles
@@ -183,13 +183,14 @@ class _EarlierSavepoints:
         return is_earlier or savepoint in self._of_blocks
 
 
-def _check_waiting(connection: Any, name: str, keys: list[str], digest_by_id: dict[str, str]) -> None:
+def _check_waiting(connection: Any, workflow: Any, keys: list[str], input_by_id: dict[str, bytes]) -> None:
     """Reject a key that an earlier start of this transaction has with another input."""
     for _, callback, _ in connection.run_on_commit:
-        if isinstance(callback, AfterCommit) and not callback.waiting.digest_by_id.keys().isdisjoint(digest_by_id):
-            for (run_id, digest), key in zip(digest_by_id.items(), keys, strict=True):
-                if callback.waiting.digest_by_id.get(run_id, digest) != digest:
-                    raise IdempotencyConflictError(run_id, name, key, "")
+        if isinstance(callback, AfterCommit) and not callback.waiting.input_by_id.keys().isdisjoint(input_by_id):
+            for (run_id, data), key in zip(input_by_id.items(), keys, strict=True):
+                first = callback.waiting.input_by_id.get(run_id, data)
+                if first != data and not workflow.parameters.is_same(first, digest_of_input(first), data):
+                    raise IdempotencyConflictError(run_id, workflow.name, key, "")
 
 
 async def _new_key(engine: Any) -> str:
@@ -212,8 +213,8 @@ async def _check(client: Client, starts: Starts, ids: list[str] | None) -> bool:
 class _Waiting:
     """Starts that wait for the commits of some databases. After a rollback, Django forgets them."""
 
-    def __init__(self, starts: Starts, handles: Handles, aliases: set[str], digest_by_id: dict[str, str]) -> None:
-        self.digest_by_id = digest_by_id
+    def __init__(self, starts: Starts, handles: Handles, aliases: set[str], input_by_id: dict[str, bytes]) -> None:
+        self.input_by_id = input_by_id
         self._starts = starts
         self._handles = handles
         self._aliases = aliases
