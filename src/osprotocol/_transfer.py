@@ -14,6 +14,7 @@ from osprotocol._postgres.connection import translated as server_errors
 from osprotocol._postgres.migrations import SCHEMA_VERSION, version_of
 from osprotocol._postgres.migrations import migrate as prepare_schema
 from osprotocol._postgres.queries import Queries
+from osprotocol._sqlite.backup import partial_file_for
 from osprotocol._sqlite.database import MOVED, give_up, open_alone, open_connection, sync_folder, tables_of
 from osprotocol._sqlite.database import migrate as prepare_file
 from osprotocol._sqlite.database import translated as file_errors
@@ -21,7 +22,7 @@ from osprotocol._sqlite.queries import QUERIES
 from osprotocol._store.queries import DEATHS
 from osprotocol._store.restore import MARK, OFF, marker_for
 from osprotocol._values.json import encode
-from osprotocol.errors import EngineError, ReadOnlyError
+from osprotocol.errors import EngineError
 
 Tables = Sequence[tuple[str, list[str]]]
 """With their columns."""
@@ -102,14 +103,7 @@ def save(address: Address, target: Path, now: int) -> None:
     Raises:
         ReadOnlyError: the file exists already or cannot be written.
     """
-    if target.exists():
-        raise ReadOnlyError(str(target), "it already exists")
-    partial = target.with_name(target.name + ".part")
-    partial.unlink(missing_ok=True)
-    try:
-        partial.touch(mode=0o600)
-    except OSError as error:
-        raise ReadOnlyError(str(target), error.strerror or str(error)) from None
+    partial = partial_file_for(target)
     with file_errors(target), contextlib.closing(open_connection(partial, "off")) as file:
         prepare_file(file, partial)
         with file:

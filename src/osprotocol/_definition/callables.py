@@ -14,6 +14,8 @@ from osprotocol._values.inspection.annotations import code_of
 
 _RUNNERS = frozenset(("run", "run_until_complete", "run_coroutine_threadsafe", "run_sync", "async_to_sync"))
 
+_MOST_DECORATORS = 100
+
 
 def is_async(function: Callable[..., Any]) -> bool:
     """Return whether a function must be called on the event loop rather than in a thread.
@@ -59,12 +61,19 @@ def is_unique(function: Any) -> bool:
 
 def is_member(function: FunctionType) -> bool:
     """Return whether a function is reachable by its qualified name in its module, possibly under decorators."""
-    found: Any = sys.modules.get(function.__module__)
-    for name in function.__qualname__.split("."):
-        found = getattr(found, "__dict__", {}).get(name)
-    while found is not None and found is not function:
+    return any(layer is function for layer in layers_at(function.__module__, function.__qualname__))
+
+
+def layers_at(module: str, name: str) -> list[Any]:
+    """What a loaded module has under a dotted name, then each function that this wraps."""
+    found: Any = sys.modules.get(module)
+    for part in name.split("."):
+        found = getattr(found, "__dict__", {}).get(part)
+    layers: list[Any] = []
+    while found is not None and len(layers) < _MOST_DECORATORS:
+        layers.append(found)
         found = getattr(found, "__wrapped__", None)
-    return found is not None
+    return layers
 
 
 def why_not_importable(function: Any) -> str | None:

@@ -31,15 +31,16 @@ def lambdas_in(file: str) -> dict[CodeType, LambdaSource]:
     except (SyntaxError, ValueError):
         return {}
     nodes = [node for node in ast.walk(tree) if isinstance(node, ast.Lambda)]  # inner ones come later, and win
-    return {code: _source(node, code) for code in _codes_in(module) for node in nodes if _encloses(node, code)}
+    codes = [code for code in codes_in(module) if code.co_name == "<lambda>"]
+    return {code: _source(node, code) for code in codes for node in nodes if _encloses(node, code)}
 
 
-def _codes_in(code: CodeType) -> Iterator[CodeType]:
-    if code.co_name == "<lambda>":
-        yield code
+def codes_in(code: CodeType) -> Iterator[CodeType]:
+    """Yield a code object and all that are nested in it."""
+    yield code
     for constant in code.co_consts:
         if isinstance(constant, CodeType):
-            yield from _codes_in(constant)
+            yield from codes_in(constant)
 
 
 def _encloses(node: ast.Lambda, code: CodeType) -> bool:

@@ -56,7 +56,6 @@ from osprotocol.errors import (
     VoteConflictError,
 )
 
-_US_PER_MS = 1_000
 _DECIDED_BY_PEOPLE = ("approved", "rejected", "answered")
 
 

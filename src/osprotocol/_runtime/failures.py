@@ -7,6 +7,7 @@ import concurrent.futures
 import os
 import re
 import traceback
+from collections.abc import Callable
 from typing import Any
 
 from osprotocol import _limits
@@ -38,6 +39,14 @@ def text_of(error: BaseException) -> str:
     except Exception as failed:  # noqa: BLE001 - the user's code may raise anything
         text = f"(its text cannot be had: {type(failed).__name__})"
     return text[: _limits.TEXT_CHARACTERS].encode("utf-8", "replace").decode()
+
+
+def printed(show: Callable[[object], str], obj: object) -> str:
+    """The `str` or `repr` of an object; the name of its class if that raises."""
+    try:
+        return show(obj)
+    except Exception:  # noqa: BLE001 - the user's code may raise anything
+        return f"<{type(obj).__name__}>"
 
 
 def summary_of(error: BaseException) -> str:

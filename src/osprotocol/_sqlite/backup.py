@@ -18,6 +18,19 @@ from osprotocol.errors import ReadOnlyError
 Using = Callable[[], AbstractContextManager[None]]
 
 
+def partial_file_for(target: Path) -> Path:
+    """Create the private file that becomes a backup once it is complete."""
+    if target.exists():
+        raise ReadOnlyError(str(target), "it already exists")
+    partial = target.with_name(target.name + ".part")
+    partial.unlink(missing_ok=True)
+    try:
+        os.close(os.open(partial, os.O_CREAT | os.O_RDWR, 0o600))
+    except OSError as error:
+        raise ReadOnlyError(str(target), error.strerror or str(error)) from None
+    return partial
+
+
 def backup(source: Path, target: Path, now: int, reader: Using = contextlib.nullcontext) -> None:
     """Copy a database with SQLite's online backup; the copy is complete and consistent, and knows that it is one.
 
@@ -30,14 +43,7 @@ def backup(source: Path, target: Path, now: int, reader: Using = contextlib.null
     Raises:
         ReadOnlyError: the target exists already or cannot be written.
     """
-    if target.exists():
-        raise ReadOnlyError(str(target), "it already exists")
-    partial = target.with_name(target.name + ".part")
-    partial.unlink(missing_ok=True)
-    try:
-        os.close(os.open(partial, os.O_CREAT | os.O_RDWR, 0o600))
-    except OSError as error:
-        raise ReadOnlyError(str(target), error.strerror or str(error)) from None
+    partial = partial_file_for(target)
     with translated(source), contextlib.closing(apsw.Connection(str(partial))) as writing:
         copy_into(writing, source, reader)
         writing.execute(QUERIES["put_setting"], (MARK, marker_for(source, now)))

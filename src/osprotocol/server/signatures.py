@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 
 from osprotocol._encodings import as_utf8
 from osprotocol._services.webhooks.endpoints import SECRET_PREFIX
-from osprotocol._values.json import decode_or
+from osprotocol._values.json import decode_or, digest
 from osprotocol.errors import InvalidOptionError, InvalidSignatureError
 
 _TOLERANCE_S = 300
@@ -22,7 +22,7 @@ def _standard(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str
     """Standard Webhooks: id, time and body are signed."""
     told, at = headers.get("webhook-id", ""), headers.get("webhook-timestamp", "")
     _match((sign(secret, told, at, body),), headers.get("webhook-signature", "").split())
-    return told or _digest(body), _seconds(at)
+    return told or digest(body), _seconds(at)
 
 
 def _stripe(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, int]:
@@ -32,14 +32,14 @@ def _stripe(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, 
     expected = hmac.new(secret.encode(), f"{at}.".encode() + body, hashlib.sha256).hexdigest()
     _match((expected,), [value for name, _, value in parts if name.strip() == "v1"])
     event = decode_or(as_utf8(body).decode("utf-8", "replace"), dict, {})
-    return str(event.get("id") or _digest(body)), _seconds(at)
+    return str(event.get("id") or digest(body)), _seconds(at)
 
 
 def _github(secret: str, headers: Mapping[str, str], body: bytes) -> tuple[str, None]:
     """GitHub: the body alone is signed, so its digest is the only name that nobody can change."""
     expected = hmac.new(secret.encode(), body, hashlib.sha256).hexdigest()
     _match((f"sha256={expected}",), [headers.get("x-hub-signature-256", "")])
-    return _digest(body), None
+    return digest(body), None
 
 
 SCHEMES: dict[str, Callable[[str, Mapping[str, str], bytes], tuple[str, int | None]]] = {
@@ -92,7 +92,3 @@ def _match(expected: tuple[str, ...], given: list[str]) -> None:
 
 def _seconds(text: str) -> int:
     return int(text) if text.isascii() and text.isdigit() and len(text) < 15 else _NEVER
-
-
-def _digest(body: bytes) -> str:
-    return hashlib.sha256(body).hexdigest()

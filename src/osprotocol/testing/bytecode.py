@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import dis
 import itertools
-from collections.abc import Iterator
 from functools import lru_cache
 from types import CodeType
 from typing import Any, NamedTuple
 
+from osprotocol._definition.lambdas import codes_in
 from osprotocol._values.inspection.annotations import code_of
 
 _CHANGING = frozenset(("append", "appendleft", "extend", "insert", "add", "update", "clear", "discard", "remove"))
@@ -24,17 +24,10 @@ class Use(NamedTuple):
     place: str | None
 
 
-def _codes_in(code: CodeType) -> Iterator[CodeType]:
-    yield code
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from _codes_in(constant)
-
-
 @lru_cache(maxsize=4_096)
 def imports_of(code: CodeType) -> tuple[str, ...]:
     """The modules that code imports when it runs."""
-    instructions = (one for inner in _codes_in(code) for one in dis.get_instructions(inner))
+    instructions = (one for inner in codes_in(code) for one in dis.get_instructions(inner))
     return tuple(one.argval for one in instructions if one.opname == "IMPORT_NAME")
 
 
@@ -46,7 +39,7 @@ def uses_of(code: CodeType) -> tuple[tuple[Use, ...], frozenset[str]]:
 @lru_cache(maxsize=4_096)
 def _read_uses(code: CodeType, file: str) -> tuple[tuple[Use, ...], frozenset[str]]:
     uses: list[Use] = []
-    for inner in _codes_in(code):
+    for inner in codes_in(code):
         found = list(dis.get_instructions(inner))
         # `total += 1` and `seen[key] = True` begin where they store.
         targets = {_start_of(one) for one in found if one.opname.startswith("STORE_") and "FAST" not in one.opname}
@@ -55,7 +48,7 @@ def _read_uses(code: CodeType, file: str) -> tuple[tuple[Use, ...], frozenset[st
                 is_changing = following.opname in ("LOAD_ATTR", "LOAD_METHOD") and following.argval in _CHANGING
                 is_read = one.opname in _LOADS and not is_changing and _start_of(one) not in targets
                 uses.append(Use(one.argval, "GLOBAL" in one.opname, f"{file}:{_start_of(one)[0]}" if is_read else None))
-    return tuple(uses), frozenset(name for inner in _codes_in(code) for name in inner.co_names)
+    return tuple(uses), frozenset(name for inner in codes_in(code) for name in inner.co_names)
 
 
 def _start_of(instruction: dis.Instruction) -> tuple[int | None, int | None]:

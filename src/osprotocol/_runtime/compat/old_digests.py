@@ -18,8 +18,8 @@ from pydantic_core import PydanticSerializationError, from_json, to_json
 
 from osprotocol._values.identity.bulk_content import WholeContent
 from osprotocol._values.identity.content import Content, Path
+from osprotocol._values.inspection.kinds import SCALARS
 
-_SCALARS = frozenset((str, int, float, bool, type(None)))
 _DEPTH = 128
 _ADDED_FIELDS = {
     "Approval": "value",
@@ -39,7 +39,7 @@ def arguments_digest(args: tuple[Any, ...], kwargs: dict[str, Any], *, first: bo
     """The digest of a call's arguments as 62416b8 made it, or as the `first` release did."""
     if not kwargs and len(args) == 1:
         data = _canonical(args[0], first)
-    elif not kwargs and _SCALARS.issuperset(map(type, args)):
+    elif not kwargs and SCALARS.issuperset(map(type, args)):
         is_ascii = all(arg.isascii() for arg in args if type(arg) is str)
         data = b"*" + (to_json(args) if is_ascii else _canonical(args, first))
     else:
@@ -60,7 +60,7 @@ def plain(value: Any, first: bool = False, hidden: list[Any] | None = None, dept
     It read iterators to their end. Here they are left alone, so their digests never match.
     """
     kind = type(value)
-    if kind in _SCALARS:
+    if kind in SCALARS:
         return value
     if depth > _DEPTH:
         return "…"

@@ -49,8 +49,12 @@ def look_up(
     is_late = True
 
 
-async def find(attempt: Attempt, branch: Branch, query: Callable[[Reader], T], *, for_outcome: bool = True) -> T:
+async def find(
+    attempt: Attempt, branch: Branch, query: Callable[[Reader], T], *, is_long: bool = False, for_outcome: bool = True
+) -> T:
     """Like `look_up`, but suspend a branch for the result, which reflects every event that the attempt has seen.
+
+    A query that `is_long` is never repeated, so it must read what does not change.
 
     Raises:
         Unwind: the run left memory.
@@ -63,10 +67,10 @@ async def find(attempt: Attempt, branch: Branch, query: Callable[[Reader], T], *
             if branch.wait is wait:
                 attempt.resolve(wait)
 
-        look_up(attempt, query, then, for_outcome=for_outcome)
+        look_up(attempt, query, then, is_long=is_long, for_outcome=for_outcome)
         if not found:
             if attempt.unwinding:
                 raise Unwind
             await attempt.wait_on(branch, wait)
-        if seen == attempt.seen:
+        if is_long or seen == attempt.seen:
             return found[0]

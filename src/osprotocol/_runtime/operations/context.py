@@ -10,7 +10,7 @@ from typing import Any
 from uuid import UUID
 
 from osprotocol import _compat, _limits
-from osprotocol._clock import to_datetime
+from osprotocol._clock import US_PER_MS, to_datetime
 from osprotocol._definition.options import approval_config
 from osprotocol._ids import check_name, derived_fraction, derived_uuid
 from osprotocol._lifecycle import commands as c
@@ -50,8 +50,6 @@ from osprotocol.errors import InvalidOptionError, WrongTaskError
 from osprotocol.protocol._options import duration_ms, given_span
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.workflow import OwnCode, Workflow, running
-
-_US_PER_MS = 1_000
 
 
 class EmbeddedContext(Context):
@@ -118,7 +116,7 @@ class EmbeddedContext(Context):
             begun = decode(recorded.begun.value)
             until, paused, event = begun["until"], begun["paused"], recorded.begun.number
         else:
-            until = (branch.ready_since or attempt.worker.clock.now()) + length * _US_PER_MS
+            until = (branch.ready_since or attempt.worker.clock.now()) + length * US_PER_MS
             paused, event = attempt.state.paused_us, attempt.seen + 1
             value = encode({"until": until, "paused": paused})
             attempt.out.record(c.Entry("sleep.started", position, "sleep", str(length), None, value))

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING
 
 from osprotocol._lifecycle.state import Event
-from osprotocol._runtime.core.driver import Wait
-from osprotocol._runtime.core.lookups import look_up
-from osprotocol._runtime.signals import Unwind
+from osprotocol._runtime.core.lookups import find, look_up
 from osprotocol._values.large import Large, large_value_in, needs_loading, with_loaded_value
 
 if TYPE_CHECKING:
@@ -19,12 +18,12 @@ if TYPE_CHECKING:
 
 def fetch(attempt: Attempt, text: str, then: Callable[[Large], None]) -> None:
     """Call `then` with the text of a record once its large value is loaded."""
+    look_up(attempt, partial(_read, text), then, is_long=True)
 
-    def read(reader: Reader) -> Large:
-        found = large_value_in(text)
-        return with_loaded_value(text, b"null" if found is None else reader.value(found[0]))
 
-    look_up(attempt, read, then, is_long=True)
+def _read(text: str, reader: Reader) -> Large:
+    found = large_value_in(text)
+    return with_loaded_value(text, b"null" if found is None else reader.value(found[0]))
 
 
 async def fetched(attempt: Attempt, branch: Branch, text: str) -> str:
@@ -35,21 +34,7 @@ async def fetched(attempt: Attempt, branch: Branch, text: str) -> str:
     Raises:
         Unwind: the run left memory.
     """
-    if not needs_loading(text):
-        return text
-    found, wait = list[Large](), Wait(loop=attempt.loop)
-
-    def then(loaded: Large) -> None:
-        found.append(loaded)
-        if branch.wait is wait:
-            attempt.resolve(wait)
-
-    fetch(attempt, text, then)
-    if not found:
-        if attempt.unwinding:
-            raise Unwind
-        await attempt.wait_on(branch, wait)
-    return found[0]
+    return await find(attempt, branch, partial(_read, text), is_long=True) if needs_loading(text) else text
 
 
 async def fetched_event(attempt: Attempt, branch: Branch, event: Event) -> Event:

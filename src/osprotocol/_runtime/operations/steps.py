@@ -9,7 +9,7 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, NoReturn
 
-from osprotocol._clock import Timer
+from osprotocol._clock import US_PER_MS, Timer
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.policy import step_backoff_us
@@ -71,7 +71,6 @@ from osprotocol.errors import (
 from osprotocol.protocol.retry import Retry, RetryLater
 from osprotocol.workflow import running, step_definition
 
-_US_PER_MS = 1_000
 _NOT_STARTED = object()
 NOT_BEFORE = "__osp_delay_us__"
 """An attribute of an error: the minimum delay before the next try."""
@@ -313,7 +312,7 @@ class _TryTimer:
     def start(self) -> None:
         """Start the timer, as the function starts."""
         clock = self._step.run.worker.clock
-        self._timer = clock.call_at(clock.now() + self.ms * _US_PER_MS, self._fire)
+        self._timer = clock.call_at(clock.now() + self.ms * US_PER_MS, self._fire)
 
     def cancel(self) -> None:
         """Stop the timer, as the try has ended."""
@@ -471,7 +470,7 @@ async def _tries_again(call: StepCall, error: Exception, failures: int, trace: s
     if retry is None or failures > retry.attempts or isinstance(error, _NEVER_RETRIED):
         return False
     if isinstance(error, RetryLater):
-        delay = error.after_ms * _US_PER_MS
+        delay = error.after_ms * US_PER_MS
     elif await attempt.worker.should_retry(attempt, retry, error):
         backoff_us = first_release.step_backoff_us if attempt.state.is_from_first_release else step_backoff_us
         delay = backoff_us(retry, failures, attempt.worker.ids.fraction())

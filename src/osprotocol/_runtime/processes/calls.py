@@ -9,13 +9,13 @@ import pickle
 from types import FunctionType, MethodType
 from typing import Any, NamedTuple
 
+from osprotocol._definition.callables import layers_at
 from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.processes.imports import (
     GUARD_ADVICE,
     MAIN,
     Location,
     lacks_main_guard,
-    layers_at,
     load_module,
     locate,
     source_of,

@@ -10,13 +10,13 @@ import importlib
 import io
 import pickle
 import sys
-from collections.abc import Callable
 from contextlib import suppress
 from types import FunctionType
 from typing import Any, NamedTuple
 
-from osprotocol._runtime.failures import REMOTE_TRACEBACK, summary_of, text_of, traceback_of
-from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS, layers_at
+from osprotocol._definition.callables import layers_at
+from osprotocol._runtime.failures import REMOTE_TRACEBACK, printed, summary_of, text_of, traceback_of
+from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS
 from osprotocol._values.tagged.data import subclass_named
 from osprotocol._values.tagged.exceptions import allocated, native_fields, refill, with_text
 
@@ -39,15 +39,8 @@ class Placeholder:
         return self._representation
 
 
-def _printed(show: Callable[[object], str], obj: object) -> str:
-    try:
-        return show(obj)
-    except Exception:  # noqa: BLE001 - the user's code may raise anything
-        return f"<{type(obj).__name__}>"
-
-
 def _placeholder(obj: object) -> tuple[Any, ...]:
-    return Placeholder, (_printed(str, obj), _printed(repr, obj))
+    return Placeholder, (printed(str, obj), printed(repr, obj))
 
 
 class _Pickler(pickle.Pickler):
@@ -80,7 +73,7 @@ class _Pickler(pickle.Pickler):
 
     def _reduce_exception(self, error: BaseException) -> Any:
         cls, links = type(error), {name: getattr(error, name) for name in _LINKS}
-        state = error.args, dict(vars(error)), native_fields(error), links, _printed(str, error)
+        state = error.args, dict(vars(error)), native_fields(error), links, printed(str, error)
         if not self._is_plain and _reduces_itself(error):
             return *error.__reduce__()[:2], state, None, None, _fill_exception
         args = (error.message, list(error.exceptions)) if isinstance(error, BaseExceptionGroup) else error.args
@@ -138,7 +131,7 @@ def _fill_exception(error: BaseException, state: tuple[Any, ...]) -> None:
         BaseException.__setattr__(error, name, value)
     if type(error).__str__ is _original_text:
         vars(error)[_TEXT] = text
-    elif _printed(str, error) != text:  # its `__str__` needs a part that is missing here
+    elif printed(str, error) != text:  # its `__str__` needs a part that is missing here
         with suppress(TypeError):  # a built-in class prints its arguments, which are there
             object.__setattr__(error, "__class__", with_text(type(error), text))  # type: ignore[arg-type]
 

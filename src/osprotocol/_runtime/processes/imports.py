@@ -14,13 +14,13 @@ from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
+from osprotocol._definition.callables import layers_at
 from osprotocol._runtime.processes.messages import Module
 
 MAIN = "__main__"
 MAIN_ALIAS = "__mp_main__"
 """The name of the main script while a step process imports it, as in `multiprocessing`."""
 GUARD_ADVICE = "put the code that starts the program below 'if __name__ == \"__main__\":'"
-_MOST_DECORATORS = 100
 
 
 class Location(NamedTuple):
@@ -46,18 +46,6 @@ def _candidates(module: str, qualified_name: str) -> Iterator[str]:
     yield qualified_name
     members = list(getattr(sys.modules.get(module), "__dict__", {}).items())
     yield from (name for name, member in members if type(member) is FunctionType)  # fast = step(...)(cached(slow))
-
-
-def layers_at(module: str, name: str) -> list[Any]:
-    """What a loaded module has under a dotted name, then each function that this wraps."""
-    found: Any = sys.modules.get(module)
-    for part in name.split("."):
-        found = getattr(found, "__dict__", {}).get(part)
-    layers: list[Any] = []
-    while found is not None and len(layers) < _MOST_DECORATORS:
-        layers.append(found)
-        found = getattr(found, "__wrapped__", None)
-    return layers
 
 
 def source_of(name: str) -> Module | None:

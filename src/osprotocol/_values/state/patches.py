@@ -14,7 +14,6 @@ Stored steps have these forms, so their meaning never changes. Each change is `a
 from __future__ import annotations
 
 import sys
-from collections import deque
 from collections.abc import Callable
 from functools import partial
 from io import BytesIO, StringIO
@@ -217,7 +216,7 @@ def put_members(holder: set[Any], added: list[Any], removed: list[Any]) -> None:
 
 def put_list(holder: Any, items: list[Any]) -> None:
     """Likewise for a list or a deque."""
-    base: Any = deque if isinstance(holder, deque) else list
+    base = base_of(type(holder))
     base.clear(holder)
     base.extend(holder, items)
 

@@ -9,7 +9,7 @@ from operator import is_
 from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
 from osprotocol._values.identity.content import canonical
-from osprotocol._values.inspection.kinds import SCALARS, attributes_of, base_of, kind_of_class
+from osprotocol._values.inspection.kinds import SCALARS, attributes_of, base_of, kind_of
 
 ABSENT: Final = object()
 """In place of a key or an attribute that is not there."""
@@ -106,7 +106,7 @@ class Snapshot:
         pending: deque[tuple[Any, Node | None, Any]] = deque([(root, None, name)])
         while pending:
             value, parent, step = pending.popleft()
-            kind = kind_of_class(type(value))  # type: ignore[arg-type]
+            kind = kind_of(value)
             if id(value) in self.nodes or kind in ("atom", "callable") or (skips and skips(value)):
                 continue
             if kind == "iterator" and not isinstance(value, StringIO | BytesIO):
@@ -155,7 +155,7 @@ def items_of(value: Any) -> Any:
         return (set if base in (set, frozenset) else list)(base.__iter__(value))
     if isinstance(value, StringIO | BytesIO):
         return None if value.closed else canonical([value.getvalue(), value.tell()])
-    return canonical(value) if kind_of_class(type(value)) in ("array", "buffer") else None  # type: ignore[arg-type]
+    return canonical(value) if kind_of(value) in ("array", "buffer") else None
 
 
 def _parts(node: Node) -> Iterator[tuple[Any, Any]]:
