@@ -15,7 +15,8 @@ import pytest
 from dateutil import tz
 from pydantic import AfterValidator, BaseModel, Field, create_model
 
-from osprotocol import Context, step, testing
+from osprotocol import Context, File, step, testing
+from osprotocol._lifecycle.request_checks import approval_text
 from osprotocol._values.serialization.codec import Codec
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.errors import InvalidValueError, RunFailedError
@@ -145,3 +146,9 @@ def test_an_image_in_a_dict_arrives_in_the_field_of_a_model() -> None:
         image: bytes
 
     assert Codec[Scan](Scan, "value").load(dump_untyped({"image": IMAGE}, "value", "message")).image == IMAGE
+
+
+def test_the_warning_about_an_edit_names_what_changes_and_not_its_file() -> None:
+    _, value = in_model("Bill", Any, {"scan": File(IMAGE, "scan.png"), "fee": Decimal(1)})
+    with pytest.warns(RuntimeWarning, match=r"Bill\.field\.fee: Decimal would come back as str"):
+        approval_text(value, "value", "edit")

@@ -17,6 +17,7 @@ from pydantic_core import from_json, to_json
 
 from osprotocol import _limits
 from osprotocol._values.annex import Annexed, Notes, annex_for, notes_in
+from osprotocol._values.attachments import attachment_of, link_of
 from osprotocol._values.frames import scalars
 from osprotocol._values.inspection.kinds import SCALARS, fields_of, kind_of, parts_of
 from osprotocol._values.inspection.traversal import PLAIN, classes_in
@@ -32,6 +33,7 @@ from osprotocol._values.serialization.losses import warn_of_losses
 from osprotocol._values.serialization.restoration import details_of, label_of, restore
 from osprotocol._values.serialization.roundtrip import Loss, RoundTrip
 from osprotocol._values.serialization.substitution import replace_parts, with_plain_times
+from osprotocol.documents import File, Link
 from osprotocol.errors import InvalidValueError, LimitExceededError
 
 Role: TypeAlias = Literal["message", "answer", "edit", "editable", "shown"]
@@ -125,11 +127,18 @@ def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool) -> RoundT
     try:
         compiled, data = compiled_type(cls), to_json(_data(writable, role == "message"), fallback=to_data)
         back = restore((compiled.exact if is_exact else compiled.usual).validate_json(data), _notes(writable))
+        if role in ("edit", "editable") and not classes_in(value).isdisjoint((File, Link)):
+            back = replace_parts(back, lambda cls: cls is dict, _as_document, role)
         trip = RoundTrip(compiled.excluded)
         trip.compare_restored(value, back)
     except Exception:  # noqa: BLE001 - a validator of the user's may raise anything
         return None
     return trip
+
+
+def _as_document(part: dict[str, Any], path: str) -> Any:
+    """An approval returns files and links even where the type does not declare them."""
+    return File.validate(part) if attachment_of(part) else link_of(part) or part
 
 
 def _notes(value: Any) -> Notes:
