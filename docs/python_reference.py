@@ -20,7 +20,7 @@ SECTIONS: tuple[tuple[str, ModuleType, tuple[str, ...]], ...] = (
     (
         "Define workflows and steps",
         osprotocol,
-        ("workflow", "step", "task", "lifespan", "Workflow", "Step", "Task", "Run"),
+        ("workflow", "step", "task", "lifespan", "on_start", "around_step", "Workflow", "Step", "Task", "Run"),
     ),
     ("Inside a workflow", osprotocol, ("current_context", "Context")),
     ("Inside a step", osprotocol, ("current_step", "CurrentStep", "StepCodec")),
@@ -100,7 +100,7 @@ def _function(module: ModuleType, name: str, found: Any) -> tuple[str, str]:
         "await "
         if inspect.iscoroutinefunction(found)
         else "@"
-        if name in ("workflow", "step", "task", "lifespan")
+        if name in ("workflow", "step", "task", "lifespan", "on_start", "around_step")
         else ""
     )
     before += "" if module is osprotocol else f"{module.__name__.rpartition('.')[2]}."

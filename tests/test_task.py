@@ -152,8 +152,8 @@ async def test_a_direct_call_in_a_workflow_says_what_to_write():
 
 
 def test_the_methods_of_celery_say_what_to_write():
-    with pytest.raises(AttributeError, match=r"'delay'; write osprotocol\.start\(everything, \.\.\.\)"):
-        task(everything).delay(1)
+    with pytest.raises(AttributeError, match=r"'apply_async'; write everything\.with_options\(.*\)\.delay"):
+        task(everything).apply_async(1)
 
 
 def test_the_options_of_celery_say_what_to_write():

@@ -12,6 +12,7 @@
     - Messages and long-running workflows: messages.md
     - incoming-webhooks.md
     - tasks.md
+    - hooks.md
     - values.md
     - processes.md
     - transactions.md

@@ -4,6 +4,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 from osprotocol._blocking import blocking, start
+from osprotocol._definition.hooks import around_step, on_start
 from osprotocol._definition.lifespans import lifespan
 from osprotocol._run import Run
 from osprotocol._version import __version__
@@ -70,11 +71,13 @@ __all__ = [
     "Waiting",
     "Workflow",
     "__version__",
+    "around_step",
     "blocking",
     "connect",
     "current_context",
     "current_step",
     "lifespan",
+    "on_start",
     "run",
     "start",
     "step",

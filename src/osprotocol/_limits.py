@@ -33,6 +33,8 @@ JSON_DEPTH: Final = 64
 """Nested lists and objects in a JSON value."""
 LABELS_PER_RUN: Final = 64
 """Labels of a run."""
+INHERITED_CHARACTERS: Final = 512
+"""The names of the labels that a run passes on, together."""
 LABEL_VALUE_CHARACTERS: Final = 256
 """The value of a label."""
 TITLE_CHARACTERS: Final = 120

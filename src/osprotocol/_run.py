@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from osprotocol import _compat
 from osprotocol._client.current import current_engine
+from osprotocol._client.start_labels import with_caller_labels
 from osprotocol.errors import InvalidOptionError
-from osprotocol.protocol.run import RunStatus
+from osprotocol.protocol.run import RunOptions, RunStatus
 from osprotocol.workflow import Workflow
 
 if TYPE_CHECKING:
@@ -84,15 +85,16 @@ class Run(Generic[R_co]):
         run._engine = engine
         return run
 
-    async def start_alone(self) -> Execution[R_co]:
+    async def start_alone(self, _options: RunOptions | None = None) -> Execution[R_co]:
         """As `start`, for a caller that nobody shares this `Run` with."""
         from osprotocol.execution import Execution
 
         engine = self._engine or current_engine()
         execution: Execution[R_co] = Execution(engine, self.workflow)
-        update = await engine.start(self.workflow, self._data, self.options, execution._on_update)
+        options = _options or with_caller_labels(self.workflow, self.options)
+        update = await engine.start(self.workflow, self._data, options, execution._on_update)
         execution._begin(update)
-        execution._is_committed = self.options.connection is None
+        execution._is_committed = options.connection is None
         if update.status.is_final:
             await execution.refresh()
         self._execution = execution

@@ -14,6 +14,7 @@ from osprotocol._client import current
 from osprotocol._client.bulk import ids_in_order, steer
 from osprotocol._client.pagination import Listing
 from osprotocol._client.responder import Responder, message_of
+from osprotocol._client.start_labels import with_caller_labels
 from osprotocol._ids import typed_id
 from osprotocol._lifecycle import commands as c
 from osprotocol._run import Run
@@ -234,7 +235,8 @@ class Client:
         runs = create_runs(workflow, inputs)
         if not runs:
             return []
-        return await self._engine.start_many(runs[0].workflow, [run._data for run in runs], runs[0].options)
+        options = with_caller_labels(runs[0].workflow, runs[0].options)
+        return await self._engine.start_many(runs[0].workflow, [run._data for run in runs], options)
 
     async def send(
         self, name: str, value: Any = None, *, key: str, id: str | None = None, by: str | None = None

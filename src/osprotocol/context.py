@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
@@ -9,6 +10,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Literal, NoReturn, ParamSpec, Protocol, TypeVar, overload
 
 from osprotocol._definition import transactions
+from osprotocol._lifecycle.labels import visible
 from osprotocol.errors import InvalidOptionError, NoClientError
 from osprotocol.protocol.approval import ApprovalConfig
 from osprotocol.workflow import OwnCode, Workflow, running
@@ -47,6 +49,11 @@ class Context(ABC):
     def _starters(self) -> tuple[str, ...]:
         """Who started the run."""
         return ()
+
+    @property
+    def _labels(self) -> str:
+        """The run's labels as they are stored."""
+        return "{}"
 
     @property
     @abstractmethod
@@ -504,14 +511,36 @@ class CurrentStep(ABC):
 
     Attributes:
         attempt: the number of the current attempt of the step, from 1.
+        name: the name of the step, or of the task.
     """
 
     attempt: int
+    name: str
+
+    @property
+    def run_id(self) -> str:
+        """The id of the step's run. `retry()` and `fork()` start a run with a new one."""
+        raise NotImplementedError
+
+    @property
+    def labels(self) -> dict[str, str]:
+        """A copy of the labels of the step's run."""
+        return visible(json.loads(self._labels))
+
+    @property
+    def arguments(self) -> dict[str, Any]:
+        """The arguments of the call by the names of their parameters, including defaults."""
+        raise NotImplementedError
 
     @property
     def _starters(self) -> tuple[str, ...]:
         """Who started the run."""
         return ()
+
+    @property
+    def _labels(self) -> str:
+        """The run's labels as they are stored."""
+        return "{}"
 
     @property
     @abstractmethod

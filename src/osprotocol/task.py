@@ -7,7 +7,7 @@ import inspect
 from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import replace
 from datetime import timedelta, tzinfo
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, ParamSpec, Protocol, TypeVar, overload
 
 from osprotocol._definition.callables import is_in_class
 from osprotocol._definition.options import StepOptions, task_settings
@@ -17,6 +17,7 @@ from osprotocol.errors import WorkflowDefinitionError
 from osprotocol.workflow import OwnCode, StepDefinition, Workflow, mark_step, register, running
 
 if TYPE_CHECKING:
+    from osprotocol._blocking.handles import BlockingExecution
     from osprotocol._definition.parameters import Parameters
     from osprotocol._values.serialization.codec import Codec
     from osprotocol.codec import StepCodec
@@ -32,8 +33,7 @@ R = TypeVar("R")
 C = TypeVar("C")
 
 _CELERY_METHODS = {
-    "delay": "write osprotocol.start({name}, ...), or 'await {name}.start(...)' in async code",
-    "apply_async": "write osprotocol.start({name}.with_options(start_at=...), ...)",
+    "apply_async": "write {name}.with_options(start_at=...).delay(...)",
     "apply": "call {name}(...)",
     "s": "combine tasks in a @workflow, with ctx.run({name}, ...) and ctx.gather",
     "si": "combine tasks in a @workflow, with ctx.run({name}, ...) and ctx.gather",
@@ -50,6 +50,7 @@ class Task(Workflow[P, R], Generic[P, R, C]):
 
     _has_old_forms = False
     _first_argument = 0
+    _blocking: ClassVar[Callable[[], Any]]
 
     def __init__(self, function: Callable[..., Any], step_options: dict[str, Any], **settings: Any) -> None:
         marked: StepDefinition | None = getattr(function, "__osp_step__", None)
@@ -100,6 +101,14 @@ class Task(Workflow[P, R], Generic[P, R, C]):
         function: Callable[..., Any] = self.function if is_workflow_call else self._step.function
         result: C = function(*args, **kwargs)
         return result
+
+    def delay(self, /, *args: P.args, **kwargs: P.kwargs) -> BlockingExecution[R]:
+        """Start a run and return its handle, for code without an event loop: ``blocking().start(task, ...)``.
+
+        Survives a crash: the run, once this returns. In a Django ``atomic()`` block: once the block has ended.
+        """
+        handle: BlockingExecution[R] = Task._blocking().start(self, *args, **kwargs)
+        return handle
 
     if not TYPE_CHECKING:  # for a type checker every name would be there
 

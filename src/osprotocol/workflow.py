@@ -22,6 +22,7 @@ from typing import (
     NoReturn,
     ParamSpec,
     Protocol,
+    Self,
     TypeVar,
     cast,
     overload,
@@ -500,7 +501,7 @@ class Workflow(Generic[P, R]):
         on_status_change: Callable[[RunStatus], Any] | None = None,
         on_complete: Callable[[R], Any] | None = None,
         on_failed: Callable[[Any], Any] | None = None,
-    ) -> Workflow[P, R]:
+    ) -> Self:
         """Return a copy of the workflow with different options for its runs. Options that you omit do not change.
 
         Args:

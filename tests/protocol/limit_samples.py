@@ -24,6 +24,7 @@ BEYOND: Final[dict[str, type[e.OSProtocolError] | str]] = {
     "BACKFILLED_RUNS": e.LimitExceededError,
     "JSON_DEPTH": e.InvalidValueError,
     "LABELS_PER_RUN": e.InvalidOptionError,
+    "INHERITED_CHARACTERS": e.InvalidOptionError,
     "LABEL_VALUE_CHARACTERS": e.InvalidOptionError,
     "TITLE_CHARACTERS": _CUT,
     "ARGUMENTS_BYTES": "Long texts, lists and objects are shortened, and end in `…`.",

@@ -37,4 +37,7 @@ async def outside() -> Workflow[[int], str]:
     assert_type(await transcode.start(1), Execution[str])
     assert_type(run(resize, "a.png"), bytes)
     assert_type(start(clean_up), str)
+    assert_type(resize.delay("a.png", width=1).result(), bytes)
+    assert_type(transcode.with_options(key="a").delay(1).result(), str)
+    transcode.with_options(key="a").delay("one")  # type: ignore[arg-type]
     return transcode

@@ -6,6 +6,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any, ParamSpec
 
 from osprotocol._blocking.forks import no_fork
+from osprotocol.task import Task
 from osprotocol.workflow import Workflow
 
 if TYPE_CHECKING:
@@ -38,3 +39,6 @@ def start(workflow: Workflow[P, Any], /, *args: P.args, **kwargs: P.kwargs) -> s
     Survives a crash: the run, once this returns. In a Django ``atomic()`` block: once the block has ended.
     """
     return blocking().start(workflow, *args, **kwargs).id
+
+
+Task._blocking = blocking

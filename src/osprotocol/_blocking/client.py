@@ -11,6 +11,7 @@ from osprotocol._blocking.forks import no_fork
 from osprotocol._blocking.handles import BlockingExecution, BlockingSchedule
 from osprotocol._blocking.mirrors import ClientMirror
 from osprotocol._blocking.routes import Route, current_route
+from osprotocol._client.start_labels import with_caller_labels
 from osprotocol._run import Run, check_workflow
 from osprotocol.client import Client, create_runs
 from osprotocol.context import OneArgument
@@ -56,7 +57,8 @@ class BlockingClient(ClientMirror):
         return [handle.id for handle in self._store(runs, is_many=True)] if runs else []
 
     def _store(self, runs: list[Run[Any]], *, is_many: bool) -> starts.Handles:
-        return starts.store(starts.Starts(self._route.for_start(), runs, runs[0].options, is_many))
+        options = with_caller_labels(runs[0].workflow, runs[0].options)
+        return starts.store(starts.Starts(self._route.for_start(), runs, options, is_many))
 
     def schedule(
         self,

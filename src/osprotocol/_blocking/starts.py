@@ -44,8 +44,7 @@ class Starts:
 
     async def _store_one(self, client: Client) -> Handles:
         run = self.runs[0]._copy_for(engine_of(client))
-        run.options = self.options
-        return [BlockingExecution._of(await run.start_alone(), self.route)]
+        return [BlockingExecution._of(await run.start_alone(self.options), self.route)]
 
     async def _store_many(self, client: Client) -> Handles:
         workflow = self.runs[0].workflow

@@ -84,6 +84,7 @@ else:
 
 
 _UNSTORABLE = re.compile(r"[\x00\ud800-\udfff]")
+_NEWER = ("by", "inheritedLabels")
 _NOT_IN_NAMES = re.compile(r"[\x00-\x1f\ud800-\udfff]")
 FINAL_STATUSES = frozenset((RunStatus.COMPLETED, RunStatus.FAILED, RunStatus.CANCELLED))
 
@@ -114,6 +115,7 @@ class RunOptions(Options):
             created in the connection's current transaction, and exists once you commit.
         by: who starts the run: a name, or several. ``four_eyes`` excludes them. Default: the operating-system user.
             On a server, they count in addition to the signed-in person.
+        inherited_labels: the names of those `labels` that child runs and started runs inherit. `on_start` sets it.
     """
 
     timeout: Timeout | None = None
@@ -133,6 +135,7 @@ class RunOptions(Options):
     budget: Budget | None = None
     connection: Connection | None = field(default=None, metadata=FUNCTION)
     by: str | tuple[str, ...] | None = None
+    inherited_labels: tuple[str, ...] = ()
 
     @_compat.also_accepts(_compat.positional_options)
     def __init__(
@@ -152,6 +155,7 @@ class RunOptions(Options):
         budget: Budget | None = None,
         connection: Connection | None = None,
         by: str | Sequence[str] | None = None,
+        inherited_labels: Sequence[str] = (),
     ) -> None:
         super().__init__(
             timeout=timeout,
@@ -168,12 +172,17 @@ class RunOptions(Options):
             budget=budget,
             connection=connection,
             by=tuple(by) if isinstance(by, list) else by,
+            inherited_labels=tuple(inherited_labels),
         )
 
     def __post_init__(self) -> None:
         problem = _problem_of_labels(self.labels)
         if problem is not None:
             raise InvalidOptionError("RunOptions.labels", problem)
+        names = self.inherited_labels
+        if names and (set(names) - self.labels.keys() or len("".join(names)) > _limits.INHERITED_CHARACTERS):
+            problem = f"must name labels of the run, in at most INHERITED_CHARACTERS = {_limits.INHERITED_CHARACTERS}"
+            raise InvalidOptionError("RunOptions.inherited_labels", problem)
         if isinstance(self.start_at, datetime) and self.start_at.tzinfo is None:
             raise InvalidOptionError("start_at", "a datetime needs a time zone; add tzinfo, for example datetime.UTC")
         if self.by is not None and (problem := _problem_of_starters(self.starters)):
@@ -185,8 +194,10 @@ class RunOptions(Options):
         return (self.by,) if isinstance(self.by, str) else self.by or ()
 
     def to_wire(self) -> dict[str, Any]:
-        """Return the options as JSON data. ``by`` is omitted unless it is set, because earlier releases reject it."""
-        return {name: value for name, value in super().to_wire().items() if name != "by" or value is not None}
+        """Return the options as JSON data. Newer ones are omitted unless set, because earlier releases reject them."""
+        return {
+            name: value for name, value in super().to_wire().items() if name not in _NEWER or value not in (None, [])
+        }
 
     @cached_property
     def has_functions(self) -> bool:

@@ -65,6 +65,7 @@ _FILES = (
     "budgets",
     "resources",
     "callbacks",
+    "hooks",
     "errors",
 )
 for _name in _FILES:

@@ -16,6 +16,8 @@ from osprotocol._ids import Ids, derived_id
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle import spending
 from osprotocol._lifecycle.decide import decide
+from osprotocol._lifecycle.formats import FIRST_FORMAT, STABLE_REPLAY
+from osprotocol._lifecycle.labels import INHERITED, inherited
 from osprotocol._lifecycle.policy import parse_policy, policy_text, with_starters
 from osprotocol._lifecycle.state import OWN_LIMIT, QUEUE, TITLE, Event, RunState
 from osprotocol._store.interface import Store
@@ -96,6 +98,7 @@ class StartCommands:
             else admission.source_of(workflow, limit),
             head_start=(options.head_start_ms or default.head_start_ms) * US_PER_MS,
             trace_context=context and under(context),
+            format=STABLE_REPLAY if options.inherited_labels or default.inherited_labels else FIRST_FORMAT,
         )
 
     def _instant(self, moment: datetime | timedelta) -> int:
@@ -107,7 +110,7 @@ def start_child(
 ) -> RunState:
     """Start a child of `parent` at a position in its code. The child continues the run `previous_id`, if given."""
     starters = (*parse_policy(start.policy).starters, *parse_policy(parent.policy).starters)
-    start = start._replace(
+    start = inheriting(start, parent.labels)._replace(
         key=transaction.next_run_key(),
         parent=parent.key,
         parent_id=parent.id,
@@ -119,9 +122,21 @@ def start_child(
     return transaction.apply(None, start).state if previous_id is None else retry_child(transaction, start, previous_id)
 
 
+def inheriting(start: c.Start, stored: str) -> c.Start:
+    """Return a start with the labels that another run passes on. Its own values take precedence."""
+    passed_on = inherited(stored)
+    if not passed_on:
+        return start
+    names = INHERITED.join(passed_on | inherited(start.labels))
+    labels = passed_on | decode(start.labels) | {INHERITED: names}
+    return start._replace(labels=encode(labels), format=max(start.format, STABLE_REPLAY))
+
+
 def labels_of(workflow: Workflow[..., Any], data: bytes, options: RunOptions) -> str:
     """Return the stored labels of a new run, including its title and queue."""
     labels = {**workflow.options.labels, **options.labels}
+    if names := (*workflow.options.inherited_labels, *options.inherited_labels):
+        labels[INHERITED] = INHERITED.join(dict.fromkeys(names))
     if workflow._title is not None:
         labels[TITLE] = workflow._title.of(decode(data) if workflow._title.names else {})
     if workflow.queue != DEFAULT_QUEUE:

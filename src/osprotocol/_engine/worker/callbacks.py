@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any
 
 from osprotocol._client.run_errors import failed_error
+from osprotocol._client.start_labels import callback_labels
 from osprotocol._engine.worker.log_context import run_of_callback
 from osprotocol._engine.worker.tasks import BackgroundTasks
 from osprotocol._lifecycle import commands as c
@@ -129,6 +130,7 @@ class Callbacks:
         state = self._attempts[key].state if key in self._attempts else run
         if state is not None:
             variables.run(callback_starters.set, parse_policy(state.policy).starters)
+            variables.run(callback_labels.set, state.labels)
             variables.run(run_of_callback.set, state)
             if state.trace_context is not None:
                 variables.run(enter_run, state)

@@ -12,7 +12,7 @@ from typing import Any
 
 from osprotocol import _limits
 from osprotocol._clock import Clock
-from osprotocol._engine.runs.start import StartCommands, accept, start_child
+from osprotocol._engine.runs.start import StartCommands, accept, inheriting, start_child
 from osprotocol._engine.worker.callbacks import Callbacks, reject_functions
 from osprotocol._engine.worker.catch_up import catch_up
 from osprotocol._engine.worker.claimer import Claimer
@@ -327,7 +327,7 @@ class Worker:
     ) -> str:
         """Start a run without a parent for the code of `starter`, and return its id."""
         starters = (*parse_policy(start.policy).starters, *parse_policy(starter.policy).starters)
-        start = start._replace(policy=with_starters(start.policy, starters))
+        start = inheriting(start, starter.labels)._replace(policy=with_starters(start.policy, starters))
         state, is_new = accept(transaction, workflow, start, workflow.run_options)
         if is_new:
             self.callbacks.remember_options(state.id, workflow.run_options)

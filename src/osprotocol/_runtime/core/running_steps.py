@@ -17,6 +17,7 @@ from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.policy import parse_policy
 from osprotocol._lifecycle.spending import SPENT, amounts
 from osprotocol._runtime.core.parts import LiveParts, StepParts
+from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._store import callback_urls
 from osprotocol._store.transaction import FunctionOperation
 from osprotocol._values.json import encode
@@ -66,6 +67,7 @@ class RunningStep(CurrentStep):
     Attributes:
         run: the attempt of its run.
         attempt: number of the try, from 1.
+        call: its function and arguments.
         progress: what its code reported last; None if it did not.
         recorded_progress: the progress that the journal has.
         parts: the parts that its code sends; None if it has sent none.
@@ -79,6 +81,7 @@ class RunningStep(CurrentStep):
         "_key",
         "_spent",
         "attempt",
+        "call",
         "find_key",
         "name",
         "parts",
@@ -89,6 +92,7 @@ class RunningStep(CurrentStep):
         "started_at",
         "title",
     )  # fmt: skip
+    call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
 
     def __init__(
         self,
@@ -114,6 +118,18 @@ class RunningStep(CurrentStep):
         self._cancelled: threading.Event | None = None
         self._spent = (0, 0)
         self._is_over = self._is_reporting = False
+
+    @property
+    def run_id(self) -> str:
+        return self.run.id
+
+    @property
+    def arguments(self) -> dict[str, Any]:
+        return named_arguments(*self.call)
+
+    @property
+    def _labels(self) -> str:
+        return self.run.state.labels
 
     @property
     def _starters(self) -> tuple[str, ...]:

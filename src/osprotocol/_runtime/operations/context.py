@@ -63,6 +63,10 @@ class EmbeddedContext(Context):
         self._patches: dict[str, Patch] = {}
 
     @property
+    def _labels(self) -> str:
+        return self._attempt.state.labels
+
+    @property
     def _starters(self) -> tuple[str, ...]:
         return parse_policy(self._attempt.state.policy).starters
 

@@ -10,6 +10,7 @@ from functools import partial
 from typing import Any, NoReturn
 
 from osprotocol._clock import US_PER_MS, Timer
+from osprotocol._definition.hooks import step_hooks
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._lifecycle.policy import step_backoff_us
@@ -56,6 +57,7 @@ from osprotocol._runtime.records import Recorded
 from osprotocol._runtime.redacted_errors import redacted_copy
 from osprotocol._runtime.replay import KEY
 from osprotocol._runtime.signals import BranchStopped, Unwind
+from osprotocol._runtime.step_hooks import with_hooks
 from osprotocol._tasks import within
 from osprotocol._values.inspection.kinds import SCALARS
 from osprotocol._values.json import decode, encode
@@ -213,6 +215,8 @@ async def _execute(call: StepCall, failures: int) -> Any:
         call.definition = with_receipt(call)
         await call.attempt.pass_boundary(call.branch, durable=False)
         await _record_start(call, None)
+    if step_hooks and not call.definition.options.process:
+        call.definition = with_hooks(call.definition, tuple(step_hooks.values()))
     attempt, branch, definition = call.attempt, call.branch, call.definition
     slots = None if definition.is_async else attempt.worker.threads.slots
     if definition.options.process:
@@ -338,6 +342,7 @@ async def _try(
     if definition.options.retry is not None and call.copies is not None:
         args, kwargs = copied(args, kwargs)
     current = RunningStep(attempt, call.name, call.position, call.key, number, started_at, call.title)
+    current.call = definition.function, args, kwargs
     timeout, task = definition.options.timeout, branch.task
     timer = None if timeout is None else _TryTimer(current, branch, timeout.ms)
     attempt.begin_step(branch, current)

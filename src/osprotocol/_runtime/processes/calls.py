@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import io
 import os
 import pickle
@@ -10,6 +9,7 @@ from types import FunctionType, MethodType
 from typing import Any, NamedTuple
 
 from osprotocol._definition.callables import layers_at
+from osprotocol._definition.hooks import name_of, step_hooks
 from osprotocol._runtime.failures import summary_of
 from osprotocol._runtime.processes.imports import (
     GUARD_ADVICE,
@@ -21,7 +21,8 @@ from osprotocol._runtime.processes.imports import (
     source_of,
 )
 from osprotocol._runtime.processes.messages import Module
-from osprotocol._values.inspection.annotations import code_of, parameters_of
+from osprotocol._runtime.step_hooks import Hook, named_arguments
+from osprotocol._values.inspection.annotations import code_of
 from osprotocol.codec import StepCodec
 from osprotocol.errors import InvalidValueError, WorkflowDefinitionError
 from osprotocol.workflow import StepDefinition
@@ -34,6 +35,7 @@ class Call(NamedTuple):
     codec: StepCodec[Any] | None
     args: tuple[Any, ...]
     kwargs: dict[str, Any]
+    hooks: tuple[Hook, ...]
 
 
 class _Pickler(pickle.Pickler):
@@ -92,7 +94,7 @@ def dump_call(
     """
     pickler = _Pickler(definition)
     try:
-        pickler.dump((definition.function, definition.options.codec, args, kwargs))
+        pickler.dump((definition.function, definition.options.codec, args, kwargs, tuple(step_hooks.values())))
     except Exception as error:  # noqa: BLE001 - pickling calls the user's code
         raise _rejection(definition, args, kwargs, error) from None
     script = pickler.modules.get(MAIN)
@@ -117,15 +119,12 @@ def _rejection(
 
     if isinstance(function, MethodType) and (why := obstacle(function.__self__)):
         return WorkflowDefinitionError(step, f"its object {why}; use a function with plain arguments")
-    for what, part in (("function", function), ("codec", definition.options.codec)):
+    hooks = ((f"around_step hook {name_of(one)}", one) for one in step_hooks.values())
+    for what, part in (("function", function), ("codec", definition.options.codec), *hooks):
         if why := obstacle(part):
             return WorkflowDefinitionError(step, f"its {what} {why}; define it at the top level of a module")
-    try:
-        named = dict(inspect.Signature(parameters_of(function)).bind_partial(*args, **kwargs).arguments)
-    except (TypeError, ValueError):  # they do not fit, or the function has no signature
-        named = {str(number): value for number, value in enumerate(args, 1)} | kwargs
     advice = "pass plain data, and open files and connections in the step"
-    for name, value in named.items():
+    for name, value in named_arguments(function, args, kwargs).items():
         if why := obstacle(value):
             return InvalidValueError(f"argument {name!r} of {step}", (("$", f"{why}; {advice}"),))
     return InvalidValueError(f"the call of {step}", (("$", f"cannot be pickled ({summary_of(error)}); {advice}"),))

@@ -25,6 +25,7 @@ from osprotocol._runtime.processes.exceptions import pack_error
 from osprotocol._runtime.processes.imports import GUARD_ADVICE
 from osprotocol._runtime.processes.messages import Environment, Reader, Request
 from osprotocol._runtime.processes.reporting import Events, Forwarder, ProcessStep
+from osprotocol._runtime.step_hooks import Hooks
 from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.serialization.roundtrip import Loss
 from osprotocol.errors import WorkflowDefinitionError
@@ -67,6 +68,7 @@ class _Executor:
         outcome: tuple[Any, ...]
         try:
             call = self._load(request)
+            step.call = call.function, call.args, call.kwargs
             definition = _define(call, request.name)
             definition.result.check()
             variables = contextvars.copy_context()
@@ -136,13 +138,17 @@ class _Executor:
         async def on_loop() -> Any:
             return await call.function(*call.args, **call.kwargs)
 
-        value = on_loop() if definition.is_async else call.function(*call.args, **call.kwargs)
-        if isinstance(value, Coroutine):
-            # One loop for all calls, as in the worker: a global client may be bound to it.
-            self._loop = self._loop or asyncio.new_event_loop()
-            value = self._loop.run_until_complete(django_connections.released_async(contextvars.copy_context(), value))
+        with Hooks(call.hooks) as hooks:
+            value = on_loop() if definition.is_async else call.function(*call.args, **call.kwargs)
+            if isinstance(value, Coroutine):
+                # One loop for all calls, as in the worker: a global client may be bound to it.
+                self._loop = self._loop or asyncio.new_event_loop()
+                value = self._loop.run_until_complete(
+                    django_connections.released_async(contextvars.copy_context(), value)
+                )
+            hooks.result, value = value, definition.result.drain(value)
         losses: list[Loss] = []
-        data, _ = definition.result.dump(definition.result.drain(value), lambda _, found: losses.extend(found))
+        data, _ = definition.result.dump(value, lambda _, found: losses.extend(found))
         return data, losses
 
 

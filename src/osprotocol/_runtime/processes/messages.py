@@ -56,7 +56,7 @@ class Request(NamedTuple):
     """One try of a step. It holds nothing of the user's but `payload`, so reading it cannot fail.
 
     Attributes:
-        payload: the function, its codec and its arguments, from `dump_call`.
+        payload: the function, its codec, its arguments and the hooks, from `dump_call`.
         modules: those that the payload names.
         starters: those of the step's run.
         span: the context of the step's span and the attributes for its children, if the worker traces.
@@ -71,6 +71,8 @@ class Request(NamedTuple):
     environment: Environment
     starters: tuple[str, ...]
     span: tuple[str | None, dict[str, Any]] | None
+    run_id: str
+    labels: str
 
 
 def frame(message: object) -> bytes:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +14,7 @@ from osprotocol._clock import monotonic_s
 from osprotocol._runtime.processes.exceptions import pack_fields, unpack_error
 from osprotocol._runtime.processes.imports import MAIN, MAIN_ALIAS
 from osprotocol._runtime.processes.messages import Environment, Reader, Request, frame, write
+from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.context import CurrentStep
 from osprotocol.errors import ForkedProcessError
@@ -67,17 +68,31 @@ class Events:
 class ProcessStep(CurrentStep):
     """What `current_step()` returns in a step process. It checks its arguments here, so that errors reach the step."""
 
+    call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
+
     def __init__(self, events: Events, request: Request) -> None:
         self.attempt = request.attempt
         self.number = request.number
         self._events = events
-        self._name = request.name
+        self.name = request.name
         self._key = request.idempotency_key
-        self._run_starters = request.starters
+        self._run_id, self._run_labels, self._run_starters = request.run_id, request.labels, request.starters
         self._cancelled = threading.Event()
         self._progress_lock = threading.RLock()
         self._unsent: tuple[int, int, str | None] | None = None
         self._next_progress_at = 0.0
+
+    @property
+    def run_id(self) -> str:
+        return self._run_id
+
+    @property
+    def arguments(self) -> dict[str, Any]:
+        return named_arguments(*self.call)
+
+    @property
+    def _labels(self) -> str:
+        return self._run_labels
 
     @property
     def _starters(self) -> tuple[str, ...]:
@@ -123,7 +138,7 @@ class ProcessStep(CurrentStep):
         self._events.send("log", self.number, pack_fields({"message": str(message)}), pack_fields(fields))
 
     def send(self, data: Any) -> None:
-        text = dump_untyped(data, f"the data that step {self._name!r} sends", "shown")
+        text = dump_untyped(data, f"the data that step {self.name!r} sends", "shown")
         self._events.send("part", self.number, text.encode())
 
 

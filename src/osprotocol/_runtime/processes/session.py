@@ -33,6 +33,12 @@ class CalledStep(Protocol):
     def idempotency_key(self) -> str: ...
 
     @property
+    def run_id(self) -> str: ...
+
+    @property
+    def _labels(self) -> str: ...
+
+    @property
     def _starters(self) -> tuple[str, ...]: ...
 
     def callback_url(self, name: str) -> str: ...
@@ -83,7 +89,19 @@ class Session:
         key, starters = step.idempotency_key, step._starters
         tracer = current_tracer()
         span = None if tracer is None else (tracer.current_context(), dict(tracer.current_attributes))
-        request = Request(number, step.name, step.attempt, key, payload, modules, _environment(), starters, span)
+        request = Request(
+            number,
+            step.name,
+            step.attempt,
+            key,
+            payload,
+            modules,
+            _environment(),
+            starters,
+            span,
+            step.run_id,
+            step._labels,
+        )
         try:
             if self.process.ended.done():
                 return None

@@ -250,7 +250,7 @@ class Codec(Generic[T]):
         Raises:
             Exception: whatever an iterator raises, or `dump` would.
         """
-        if self._is_exact or self.annotation is Any:
+        if self._is_exact or self.annotation is Any or type(value) is _Drained:
             return value
         within = Allowance(self.what, "VALUE_BYTES")
         is_iterator = type(value) not in (dict, list) and is_single_use(value) and isinstance(value, Iterable)

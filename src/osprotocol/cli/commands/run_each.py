@@ -9,6 +9,7 @@ from typing import Any
 
 from osprotocol import _limits
 from osprotocol._client.engine_access import engine_of
+from osprotocol._client.start_labels import with_caller_labels
 from osprotocol._encodings import BYTE_ORDER_MARK
 from osprotocol._values.parsing import parse
 from osprotocol.cli.exits import CommandError, ExitCode
@@ -28,7 +29,7 @@ async def start_each(
         raise CommandError(f"--each reads the inputs from {file}; remove {words[0]!r}", "input")
     inputs = _read_inputs(workflow, file)
     async with session.connect(create=True) as client:
-        ids = await engine_of(client).start_many(workflow, inputs, workflow.run_options)
+        ids = await engine_of(client).start_many(workflow, inputs, with_caller_labels(workflow, workflow.run_options))
     if session.json:
         write(to_json(RunIds(run_ids=tuple(ids))))
         return ExitCode.SUCCESS

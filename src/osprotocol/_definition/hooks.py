@@ -1,0 +1,70 @@
+"""`@on_start` and `@around_step`: code that runs at every start, and around every try of a step."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
+
+from osprotocol.errors import WorkflowDefinitionError
+
+S = TypeVar("S", bound=Callable[[Any], Mapping[str, object] | None])
+A = TypeVar("A", bound=Callable[[Any], Any])
+
+start_hooks: dict[object, Callable[[Any], Any]] = {}
+step_hooks: dict[object, Callable[[Any], Any]] = {}
+"""Those of this process, in the order of definition. A module that is imported again replaces its own."""
+
+
+def on_start(function: S, /) -> S:
+    """Decorate a function that returns labels for each run that this process starts, such as the caller's tenant.
+
+    It is called in the caller's thread, with the `Workflow`. Child runs, and the runs that a run starts, inherit the
+    labels. If it raises, nothing is started.
+
+    Args:
+        function: returns None or a mapping. Values are strings, integers or UUIDs; a label with None is left out.
+
+    Raises:
+        WorkflowDefinitionError: the function is async, yields, or does not take one argument.
+    """
+    kinds = inspect.iscoroutinefunction, inspect.isgeneratorfunction, inspect.isasyncgenfunction
+    if any(is_kind(function) for is_kind in kinds):
+        raise WorkflowDefinitionError(f"on_start hook {name_of(function)}", "it must be a plain 'def' that returns")
+    _register(start_hooks, "on_start", "the workflow", function)
+    return function
+
+
+def around_step(function: A, /) -> A:
+    """Decorate a generator function that wraps each try of each step and task that this process executes.
+
+    It gets the `CurrentStep`, and runs where the step does: in its thread, its process or its asyncio task. The
+    ``yield`` returns the step's result or raises its exception, which the hook cannot suppress. If the hook raises, the
+    try fails. The first hook that was defined is the outermost. A replay calls none.
+
+    Args:
+        function: a generator function without ``async`` that yields once. It may already have ``@contextmanager``.
+
+    Raises:
+        WorkflowDefinitionError: the function is async, does not yield, or does not take one argument.
+    """
+    if not inspect.isgeneratorfunction(inspect.unwrap(function)):
+        problem = "it must be a 'def' that yields once; without 'async', it wraps async steps too"
+        raise WorkflowDefinitionError(f"around_step hook {name_of(function)}", problem)
+    _register(step_hooks, "around_step", "the step", function)
+    return function
+
+
+def _register(hooks: dict[object, Callable[[Any], Any]], kind: str, argument: str, function: Any) -> None:
+    name = name_of(function)
+    try:
+        inspect.signature(function).bind(None)
+    except (TypeError, ValueError):
+        raise WorkflowDefinitionError(f"{kind} hook {name}", f"it must take one argument, {argument}") from None
+    is_named = inspect.isfunction(function) and "<" not in name and function.__name__ != "_"
+    hooks[name if is_named else id(function)] = function
+
+
+def name_of(hook: Any) -> str:
+    """Return the qualified name of a hook."""
+    return f"{getattr(hook, '__module__', '?')}.{getattr(hook, '__qualname__', repr(hook))}"
