@@ -74,29 +74,41 @@ def all_blocks() -> Iterator[Block]:
 FRAMEWORKS = tuple(f"docs/agents/{name}.md" for name in ("claude", "langchain", "langgraph", "openai", "pydantic-ai"))
 """Pages whose blocks need what only `make test-agents` installs: tests/agents runs them."""
 PYTHON = [block for block in all_blocks() if block.language == "python" and block.document not in FRAMEWORKS]
+README = [block for block in PYTHON if block.document == "README.md"]
 SHELL = [block for block in all_blocks() if block.language == "sh" and block.mark == "run"]
 
 
+@pytest.mark.parametrize("block", README, ids=str)
+def test_a_program_of_the_readme_runs_as_a_file_on_its_own(block: Block, tmp_path: Path) -> None:
+    assert block.mark != "continues"
+    (tmp_path / "program.py").write_text(block.code, encoding="utf-8")
+    check_output(output_of_python("program.py", folder=tmp_path), block)
+
+
+def test_the_readme_shows_a_whole_workflow_in_its_first_25_lines() -> None:
+    assert "@workflow" in README[0].code
+    assert README[0].line + README[0].code.count("\n") <= 25
+
+
 @pytest.mark.parametrize(
-    "block",
-    [
-        pytest.param(block, marks=() if str(block).startswith("README.md") else pytest.mark.slow)
-        for block in PYTHON
-        if not block.mark.startswith("not run")
-    ],
-    ids=str,
+    "block", [block for block in PYTHON if block not in README and not block.mark.startswith("not run")], ids=str
 )
+@pytest.mark.slow
 def test_a_python_block_runs_and_prints_what_is_shown(block: Block, tmp_path: Path) -> None:
     """A block runs in an empty folder without an error, and its output is what the document shows."""
     script = tmp_path / "block.py"
     for name, code in {**block.files, script.name: block.code}.items():
         (tmp_path / name).write_text(code, encoding="utf-8")
+    check_output(output_of_python(str(RUNNER), str(script), folder=tmp_path), block)
+
+
+def output_of_python(*arguments: str, folder: Path) -> str:
     done = subprocess.run(
-        [sys.executable, "-W", "error", str(RUNNER), str(script)],
-        cwd=tmp_path, capture_output=True, text=True, check=False, timeout=PATIENCE_S, stdin=subprocess.DEVNULL,
+        [sys.executable, "-W", "error", *arguments],
+        cwd=folder, capture_output=True, text=True, check=False, timeout=PATIENCE_S, stdin=subprocess.DEVNULL,
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
-    check_output(done.stdout, block)
+    return done.stdout
 
 
 @pytest.mark.parametrize("block", [block for block in PYTHON if block.mark.startswith("not run")] or [None], ids=str)
