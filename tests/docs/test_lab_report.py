@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from tests.lab import guarantees
 from tests.lab.guarantees import HARNESSES, published_runs
 from tests.lab.harness import Failure, Harness, Tally
 from tests.lab.publish import publish
@@ -25,12 +26,12 @@ def run(tmp_path: Path) -> Any:
     return written
 
 
-def after_publishing(run: Any, folder: Path) -> Any:
+def after_publishing(run: Any, folder: Path, *fixed: str) -> Any:
     report, published = folder / "report.json", folder / "published.json"
     report.write_text(json.dumps(run), encoding="utf-8")
     if not published.exists():
         published.write_text(json.dumps({"runs": published_runs()}), encoding="utf-8")
-    publish(report, published)
+    publish(report, published, fixed=fixed)
     return json.loads(published.read_text(encoding="utf-8"))["runs"]
 
 
@@ -48,13 +49,31 @@ def test_every_published_failure_is_among_the_problems() -> None:
         assert all(failure["replay"] in "\n".join(result["problems"]) for failure in result["failures"])
 
 
-def test_a_rerun_is_published_beside_the_earlier_runs(run: Any, tmp_path: Path) -> None:
-    assert after_publishing(run, tmp_path) == [*published_runs(), run]
+def passing(run: Any, commit: str) -> Any:
+    result = run["harnesses"]["parked"] | {"commit": commit, "problems": [], "failures": []}
+    return {"facts": run["facts"] | {"commit": commit}, "harnesses": {"parked": result}}
+
+
+def test_a_rerun_replaces_only_the_result_of_its_harness(run: Any, tmp_path: Path) -> None:
+    others = [item for one in published_runs() for item in one["harnesses"].items() if item[0] != "parked"]
+    results = [item for one in after_publishing(run, tmp_path, "parked") for item in one["harnesses"].items()]
+    assert results == [*others, *run["harnesses"].items()]
+
+
+@pytest.mark.parametrize(
+    ("commit", "fixed", "is_shown"),
+    [("def5678", [], True), ("abc1234", ["parked"], True), ("def5678", ["parked"], False)],
+)
+def test_a_failure_is_shown_until_another_commit_fixes_it(run, tmp_path, monkeypatch, commit, fixed, is_shown):
+    after_publishing(run, tmp_path)
+    after_publishing(passing(run, commit), tmp_path, *fixed)
+    monkeypatch.setattr(guarantees, "REPORT", tmp_path / "published.json")
+    assert ("parked case 1: lost" in guarantees.figures()) == is_shown
 
 
 def test_a_run_of_every_harness_replaces_the_earlier_runs(run: Any, tmp_path: Path) -> None:
     run["harnesses"] = dict.fromkeys(HARNESSES, run["harnesses"]["parked"])
-    assert after_publishing(run, tmp_path) == [run]
+    assert after_publishing(run, tmp_path, *HARNESSES) == [run]
 
 
 def test_a_run_is_published_once(run: Any, tmp_path: Path) -> None:

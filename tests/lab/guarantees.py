@@ -12,7 +12,7 @@ from tests.lab.report import cases_of
 
 _ROOT = Path(__file__).resolve().parent.parent.parent
 REPORT = _ROOT / "docs" / "lab-report.json"
-"""The last run of all harnesses and the partial runs since; written by `make publish-lab`."""
+"""The latest result of each harness, and earlier ones with open failures; written by `make publish-lab`."""
 
 HARNESSES = {
     "simulation": ("whole systems on virtual time: processes, people, faults and clocks", "schedules"),
@@ -196,24 +196,26 @@ def held_by(name: str) -> str:
 
 
 def figures() -> str:
-    """A table with a row for each published run of each harness, and the checks on totals that failed."""
+    """A table with the latest result of each harness, then every published failure."""
     runs = published_runs()
-    machines = dict.fromkeys(
-        "{cores} cores, with Python {python} and SQLite {sqlite}".format(**r["facts"]) for r in runs
+    latest = {name: result for run in runs for name, result in run["harnesses"].items()}
+    cores, python, sqlite = (
+        " or ".join(dict.fromkeys(str(run["facts"][fact]) for run in runs)) for fact in ("cores", "python", "sqlite")
     )
     lines = [
-        f"On {'; and on '.join(machines)}.",
+        f"On {cores} cores, with Python {python} and SQLite {sqlite}.",
         "",
-        "| Harness | What happens | Commit | Cases | Failed |",
-        "| --- | --- | --- | --: | --: |",
+        "| Harness | What happens | Cases | Failed |",
+        "| --- | --- | --: | --: |",
     ]
-    missed = []
-    for name, (what, unit) in HARNESSES.items():
-        for number, result in enumerate(run["harnesses"][name] for run in runs if name in run["harnesses"]):
-            commit, failed = result["commit"], len(result["failures"])
-            cells = [f"`{name}`", "another run" if number else what, commit, cases_of(name, result, unit), str(failed)]
-            lines.append(f"| {' | '.join(cells)} |")
-            missed += [f"- {commit}, {problem}" for problem in result["problems"][failed:]]
-    if missed:
-        lines += ["", "These checks on the totals of a run also failed:", "", *missed]
+    for commit in dict.fromkeys(run["facts"]["commit"] for run in reversed(runs)):
+        rows = [
+            f"| `{name}` | {what} | {cases_of(name, latest[name], unit)} | {len(latest[name]['failures'])} |"
+            for name, (what, unit) in HARNESSES.items()
+            if latest[name]["commit"] == commit
+        ]
+        lines += [f"| **At {commit}** | | | |", *rows] if rows else []
+    results = [result for run in runs for result in run["harnesses"].values()]
+    if problems := [f"- {result['commit']}, {problem}" for result in results for problem in result["problems"]]:
+        lines += ["", "Open failures:", "", *problems]
     return "\n".join(lines) + "\n"

@@ -1,6 +1,7 @@
 """Publishes a run of the lab in docs/lab-report.json: ``python -m tests.lab.publish`` (or ``make publish-lab``).
 
-A run of every harness replaces all published runs. A run of some is added to them, so a rerun hides no failure.
+A result replaces the earlier ones of its harness. One that failed stays until ``--fixed`` names the harness, so a lucky
+rerun hides no failure.
 """
 
 from __future__ import annotations
@@ -8,12 +9,13 @@ from __future__ import annotations
 import argparse
 import json
 import sys
+from collections.abc import Collection
 from pathlib import Path
 
 from tests.lab.guarantees import HARNESSES, REPORT
 
 
-def publish(report: Path, published: Path = REPORT) -> None:
+def publish(report: Path, published: Path = REPORT, *, fixed: Collection[str] = ()) -> None:
     """Copy the report of a run into the published file, with paths relative to the checkout or to Python's folder.
 
     Raises:
@@ -26,21 +28,25 @@ def publish(report: Path, published: Path = REPORT) -> None:
         raise ValueError("the run measured uncommitted code; commit it and run the lab again")
     if scale < 1:
         raise ValueError(f"the run had --scale {scale:g}; run the lab at full size")
-    is_whole = set(run["harnesses"]) == set(HARNESSES)
-    runs = [] if is_whole else json.loads(published.read_text(encoding="utf-8"))["runs"]
-    if run not in runs:
-        runs.append(run)
+    runs = [one for one in json.loads(published.read_text(encoding="utf-8"))["runs"] if one != run]
+    for earlier in runs:
+        for name in earlier["harnesses"].keys() & run["harnesses"].keys():
+            is_fixed = name in fixed and earlier["facts"]["commit"] != commit
+            if is_fixed or not earlier["harnesses"][name]["problems"]:
+                del earlier["harnesses"][name]
+    runs = [one for one in [*runs, run] if one["harnesses"]]
     published.write_text(json.dumps({"runs": runs}, indent=1) + "\n", encoding="utf-8")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.lab.publish", description=__doc__)
     parser.add_argument("report", type=Path, help="the report.json of a run")
-    report = parser.parse_args().report
+    parser.add_argument("--fixed", nargs="+", choices=HARNESSES, default=[], help="harnesses whose failures are fixed")
+    options = parser.parse_args()
     try:
-        publish(report)
+        publish(options.report, fixed=options.fixed)
     except (OSError, ValueError) as error:
-        sys.exit(f"cannot publish {report}: {error}")
+        sys.exit(f"cannot publish {options.report}: {error}")
 
 
 if __name__ == "__main__":
