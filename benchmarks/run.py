@@ -1,4 +1,4 @@
-"""Measure osprotocol beside its peers, and at two sizes; print the tables of docs/performance.md."""
+"""Compare osprotocol with alternatives, measure how it scales, and print the tables of docs/performance.md."""
 
 from __future__ import annotations
 
@@ -36,14 +36,14 @@ def main() -> int:
             section = PARTS[name].measure(plan)
         rounds = "One round" if plan.rounds == 1 else f"Medians of {plan.rounds} rounds"
         facts = (
-            f"{rounds}{' at the small sizes of `--quick`' if options.quick else ''}, of {commit} on {began:%Y-%m-%d}, "
+            f"{rounds}{' at the small sizes of `--quick`' if options.quick else ''}, at {commit} on {began:%Y-%m-%d}, "
             f"in {(datetime.now(UTC) - began).total_seconds():.0f} s. {hardware}."
         )
         print(f"## {name}\n\n{facts}\n\n{section.text}\n", flush=True)
         print("".join(f"Missed target: {one}\n" for one in section.missed), flush=True)
         (WORK / f"{name}.json").write_text(json.dumps({"facts": facts, "rounds": section.values}, indent=2) + "\n")
         if options.write:
-            page.replace(PAGE, name, f"{facts}\n\n{section.text}")
+            page.replace(PAGE, name, f"{page.heading(PARTS[name].TITLE)} {facts}\n\n{section.text}")
             if section.headline is not None:
                 page.replace(README, name, section.headline)
         has_failures |= section.has_failures

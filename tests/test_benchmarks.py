@@ -90,18 +90,27 @@ def test_each_round_begins_with_another_contender():
 def test_a_peer_wins_whichever_way_the_figure_goes():
     figures = [Figure("ms", "time", "", False), Figure("rate", "rate", "", True)]
     results = results_of({"we": {"ms": 4, "rate": 10}, "quick": {"ms": 2, "rate": 5}, "busy": {"ms": 8, "rate": 30}})
-    assert report.wins(results, figures, [("we", "quick"), ("we", "busy")]).splitlines()[2:] == [
-        "| time | quick | we | 2.00 × |",
-        "| rate | busy | we | 3.00 × |",
-    ]
+    cells = [[report.cell(results, figure, who, "we") for who in ("we", "quick", "busy")] for figure in figures]
+    assert cells == [["4.00", "**2.00**", "8.00"], ["10.0", "5.00", "**30.0**"]]
+
+
+def test_a_figure_has_three_significant_digits():
+    assert [report.number(one) for one in (18_586, 99.97, 0.50432, 0)] == ["18,600", "100", "0.504", "0"]
+
+
+def test_a_peer_in_one_process_is_compared_with_ours_in_one_process():
+    contenders = [queues_part.OURS, queues_part.OURS_ALONE, queues_part.CELERY, queues_part.CONTENDERS[-1]]
+    rates = zip(contenders, (100, 400, 200, 300), strict=True)
+    results = results_of({one.title: {"rate_1@0": rate} for one, rate in rates})
+    assert queues_part.tables(results, contenders)[0].split("**")[1::2] == ["200"]
 
 
 def test_throughput_is_compared_with_the_best_peer():
     contenders = [queues_part.OURS, queues_part.PROCRASTINATE, queues_part.CELERY]
     results = results_of({one.title: {"rate_1@0": rate} for one, rate in zip(contenders, (900, 100, 300), strict=True)})
-    text = "\n".join(queues_part.tables(results, contenders))
-    assert "(Celery on Redis), no delay | 3.00 × |" in text
-    assert [one.is_met for one in queues_part.ratios_of(results, contenders)] == [False]
+    [ratio] = queues_part.ratios_of(results, contenders)
+    assert "(Celery on Redis), no delay" in ratio.what
+    assert (ratio.value, ratio.is_met) == (3, False)
 
 
 def test_each_figure_of_a_task_is_held_against_its_own_peer():

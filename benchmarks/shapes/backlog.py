@@ -1,4 +1,4 @@
-"""The time of a run while 100,000 wait, against 1,000, at a concurrency of 10."""
+"""The time of a run while 100,000 wait vs. 1,000, at a concurrency of 10."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ async def measure(setting: Setting) -> list[Row]:
             large = await _backlog(setting, many)
         of_few.append(await _run_ms(await _backlog(setting, FEW)))
         of_many.append(await _run_ms(large))
-    return [Row(f"a run with {many:,} waiting, against {FEW:,}, on {setting.engine}", "ms", 1.3, of_many, of_few)]
+    return [Row(f"a run with {many:,} waiting vs. {FEW:,}, on {setting.engine}", "ms", 1.3, of_many, of_few)]
 
 
 async def _backlog(setting: Setting, runs: int) -> str:

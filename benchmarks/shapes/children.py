@@ -1,4 +1,4 @@
-"""A vote on one of 3,000 children of a parked run, against one of 300."""
+"""A vote on one of 3,000 children of a parked run vs. one of 300."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ async def invoices(ctx: Context, count: int) -> int:
 
 async def measure(setting: Setting) -> list[Row]:
     many, few = setting.size(3_000), setting.size(300)
-    row = Row(f"a vote on one of {many:,} children, against {few:,}", "ms", 1.5, [], [])
+    row = Row(f"a vote on one of {many:,} children vs. {few:,}", "ms", 1.5, [], [])
     for _ in range(setting.rounds):
         row.against.append(await _vote_ms(setting, few))
         row.values.append(await _vote_ms(setting, many))

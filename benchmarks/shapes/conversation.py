@@ -35,7 +35,7 @@ async def chat(ctx: Context, with_history: bool) -> None:
 
 async def measure(setting: Setting) -> list[Row]:
     long, short = setting.size(500), setting.size(50)
-    turn = f"turn {long} of a conversation, against turn {short}"
+    turn = f"turn {long} of a conversation vs. turn {short}"
     passed = Row(f"{turn}, with the history as an argument", "ms", 10, [], [])
     kept = Row(f"{turn}, without", "ms", 2, [], [])
     held = Row(f"the longest that a cold replay of {long} turns holds the event loop, ms", "", 50, [])

@@ -1,4 +1,4 @@
-"""An empty inbox beside 100,000 open requests for others, against 10,000."""
+"""An empty inbox among 100,000 open requests for others vs. 10,000."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ async def measure(setting: Setting) -> list[Row]:
             pairs = [(await _read_ms(large), await _read_ms(small)) for _ in range(READS)]
             of_many.append(statistics.median(first for first, _ in pairs))
             of_few.append(statistics.median(second for _, second in pairs))
-    what = f"an empty inbox beside {many:,} requests, against {few:,}, on {setting.engine}"
+    what = f"an empty inbox among {many:,} requests vs. {few:,}, on {setting.engine}"
     return [Row(what, "ms", 1.5, of_many, of_few)]
 
 

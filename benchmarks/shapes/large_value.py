@@ -1,4 +1,4 @@
-"""A model of 1 MB from one step to the next, against pydantic's own dump and load."""
+"""A model of 1 MB from one step to the next vs. pydantic's own dump and load."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ async def transfer(ctx: Context) -> int:
 
 async def measure(setting: Setting) -> list[Row]:
     size = len(TABLE.model_dump_json()) / 1e6
-    row = Row(f"a model of {size:.1f} MB from step to step, against pydantic's dump and load", "ms", 3, [], [])
+    row = Row(f"a model of {size:.1f} MB from step to step vs. pydantic's dump and load", "ms", 3, [], [])
     async with connect(setting.new_database()):
         for _ in range(setting.rounds):
             began = time.process_time()

@@ -5,6 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 
 
+def heading(title: str) -> str:
+    """The start of a section, with a link to its method, which has the same title."""
+    return f"## {title}\n\n[Method](../benchmarks/README.md#{title.lower().replace(' ', '-')})."
+
+
 def replace(document: Path, name: str, text: str) -> None:
     """Put `text` into the section of that name, and leave the rest as it is.
 

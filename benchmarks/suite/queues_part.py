@@ -12,6 +12,7 @@ from suite.part import Plan, Section, in_turn, progress
 from suite.results import Results
 from suite.servers import POSTGRES, REDIS, TEMPORAL
 
+TITLE = "Compared with job queues"
 DELAY_MS = 2
 DELAYS = {0: "no delay", DELAY_MS: f"{DELAY_MS} ms delay"}
 THROUGHPUT_TARGET = 5
@@ -77,28 +78,19 @@ def measure(plan: Plan) -> Section:
         f"A round trip through the relay took {report.number(relay.measured_round_trip_ms(DELAY_MS))} ms.",
         *results.remarks(),
     ]
-    missed = [f"{one.what}: {one.target}" for one in ratios_of(results, present) if not one.is_met]
+    missed = [f"{one.what}: {one.target}, not {report.number(one.value)}" for one in ratios_of(results, present) if not one.is_met]
     return Section("\n\n".join(paragraphs), results.values, bool(results.failures), missed=missed)
 
 
 def tables(results: Results, contenders: list[Contender]) -> list[str]:
-    """The figures for each delay, the ratios, and the peers' wins."""
-    by_delay = [
+    """The figures for each delay."""
+    return [
         report.table(
             [words.capitalize(), *(figure.label for figure in FIGURES)],
             [[one.title, *(_cell(results, one, figure, delay_ms) for figure in FIGURES)] for one in contenders],
         )
         for delay_ms, words in DELAYS.items()
     ]
-    peers = [one for one in contenders if not one.is_ours]
-    ratios = [[one.what, f"{report.number(one.value)} ×"] for one in ratios_of(results, contenders)]
-    figures = [
-        figure._replace(name=f"{figure.name}@{delay_ms}", label=f"{figure.label}, {words}")
-        for delay_ms, words in DELAYS.items()
-        for figure in FIGURES
-    ]
-    pairs = [((OURS if peer.has_worker else OURS_ALONE).title, peer.title) for peer in peers]
-    return [*by_delay, report.table([OURS.title, "Ratio"], ratios), report.wins(results, figures, pairs)]
 
 
 def _run(plan: Plan, stores: servers.Servers, contender: Contender, delay_ms: int) -> phases.Outcome:
@@ -138,4 +130,5 @@ def ratios_of(results: Results, contenders: list[Contender]) -> Iterator[Ratio]:
 
 
 def _cell(results: Results, contender: Contender, figure: Figure, delay_ms: int) -> str:
-    return report.number(results.median(contender.title, f"{figure.name}@{delay_ms}"))
+    ours = contender if contender.is_ours else OURS if contender.has_worker else OURS_ALONE
+    return report.cell(results, figure._replace(name=f"{figure.name}@{delay_ms}"), contender.title, ours.title)

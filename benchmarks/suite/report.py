@@ -1,4 +1,4 @@
-"""Figures and the peers' wins, as Markdown."""
+"""Figures and tables, as Markdown."""
 
 from __future__ import annotations
 
@@ -16,8 +16,9 @@ def number(value: float | None) -> str:
     """Three significant digits, without an exponent."""
     if value is None:
         return ABSENT
-    digits = 0 if value == 0 else max(0, 2 - math.floor(math.log10(abs(value))))
-    return f"{value:,.{min(digits, MOST_DIGITS)}f}"
+    rounded = float(f"{value:.3g}")
+    digits = 0 if rounded == 0 else max(0, 2 - math.floor(math.log10(abs(rounded))))
+    return f"{rounded:,.{min(digits, MOST_DIGITS)}f}"
 
 
 def measured(value: float | None) -> str:
@@ -31,15 +32,10 @@ def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)
 
 
-def wins(results: Results, figures: Iterable[Figure], pairs: Sequence[tuple[str, str]]) -> str:
-    """The rows in which a peer is ahead. Each pair is one of our set-ups and a peer that is compared with it."""
-    rows = []
-    for figure in figures:
-        for ours, peer in pairs:
-            our, their = results.median(ours, figure.name), results.median(peer, figure.name)
-            if our is None or their is None or figure.more_is_better is None:
-                continue
-            more, less = (their, our) if figure.more_is_better else (our, their)
-            if more > max(less, 0):
-                rows.append([figure.label, peer, ours, f"{number(more / less)} ×" if less > 0 else ABSENT])
-    return table(["Where a peer wins", "Peer", "Against", "By"], rows) if rows else "No peer wins a row."
+def cell(results: Results, figure: Figure, contender: str, ours: str) -> str:
+    """A contender's median, in bold if it beats that of our setup `ours`."""
+    our, their = results.median(ours, figure.name), results.median(contender, figure.name)
+    if our is None or their is None or figure.more_is_better is None:
+        return measured(their)
+    more, less = (their, our) if figure.more_is_better else (our, their)
+    return f"**{measured(their)}**" if more > max(less, 0) else measured(their)

@@ -11,6 +11,7 @@ from shapes.shape import Row
 from suite import phases, report, servers
 from suite.part import Plan, Section, progress
 
+TITLE = "Scaling"
 ON_POSTGRES = ("round_trips", "fleet", "backlog_postgres", "inbox_postgres")
 NAMES = (*ON_POSTGRES, "backlog", "inbox", "conversation", "children", "journal", "large_value", "python_calls")
 LIMIT_S = 600
@@ -31,7 +32,7 @@ def measure(plan: Plan) -> Section:
                     remarks.append(f"FAILED: {name}: {failure}.")
                     has_failures = True
         remarks += [f"Versions: {program} {version}." for program, version in stores.versions.items()]
-    table = report.table(["What", "Measured", "Against", "Ratio"], map(cells, rows))
+    table = report.table(["What", "Measured", "Baseline", "Ratio"], map(cells, rows))
     missed = [f"{row.what}: at most {row.target:,g}" for row in rows if is_missed(row)]
     return Section("\n\n".join([table, *remarks]), [row._asdict() for row in rows], has_failures, missed=missed)
 

@@ -8,6 +8,7 @@ from suite.figures import FIGURES, PHASES
 from suite.part import Plan, Section, in_turn, progress
 from suite.results import Results
 
+TITLE = "On SQLite"
 NAMES = tuple(contender.name for contender in CONTENDERS)
 ONCE = frozenset(phases.FLEET_PHASES)
 """Phases that take so long that only the first round has them."""
@@ -30,12 +31,11 @@ def measure(plan: Plan) -> Section:
     rows = [
         [
             figure.label + (" (one round)" if figure.phase in ONCE else ""),
-            *(report.measured(results.median(name, figure.name)) for name in names),
+            *(report.cell(results, figure, name, OURS) for name in names),
         ]
         for figure in FIGURES
     ]
-    wins = report.wins(results, FIGURES, [(OURS, name) for name in names if name != OURS])
-    text = "\n\n".join([report.table(["", *names], rows), wins, *results.remarks()])
+    text = "\n\n".join([report.table(["", *names], rows), *results.remarks()])
     return Section(text, results.values, bool(results.failures))
 
 

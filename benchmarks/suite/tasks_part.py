@@ -12,6 +12,7 @@ from suite.part import Plan, Section, in_turn, progress
 from suite.results import Results
 from suite.servers import POSTGRES, REDIS
 
+TITLE = "A task from blocking code"
 CORES = os.cpu_count() or 1
 MEMORY_TARGET_MB = 70
 
@@ -59,7 +60,6 @@ def measure(plan: Plan) -> Section:
     headline = _table(results, present)
     paragraphs = [
         headline,
-        report.wins(results, FIGURES, [(OURS.title, one.title) for one in present if one != OURS]),
         *(f"Left out: {one.title}, because `{one.server}` is not installed." for one in chosen if one not in present),
         *results.remarks(),
     ]
@@ -86,7 +86,7 @@ def _run(plan: Plan, stores: servers.Servers, contender: Contender) -> phases.Ou
 
 
 def _table(results: Results, contenders: list[Contender]) -> str:
-    rows = [[one.label, *(report.number(results.median(who.title, one.name)) for who in contenders)] for one in FIGURES]
+    rows = [[one.label, *(report.cell(results, one, who.title, OURS.title) for who in contenders)] for one in FIGURES]
     rows.append(["concurrency, at most", *(one.concurrency for one in contenders)])
     rows.append(["syncs every commit", *("yes" if one.server == POSTGRES else "no" for one in contenders)])
     return report.table(["", *(one.title for one in contenders)], rows)

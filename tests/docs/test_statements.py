@@ -66,6 +66,5 @@ def test_a_stated_limit_is_the_real_one(path, statement):
 
 def test_the_headline_figures_are_those_of_the_benchmarks():
     headline = text_of("README.md").partition("<!-- measured: tasks -->")[2].partition("<!-- end")[0]
-    figures = re.findall(r"(?<=\| )[\d.,]+(?= \|)", headline)
-    assert len(figures) == 19
-    assert set(figures) <= {cell.strip() for cell in text_of("docs/performance.md").split("|")}
+    assert "tasks/s" in headline
+    assert headline in text_of("docs/performance.md")
