@@ -48,6 +48,7 @@
     - Single sign-on: sign-in.md
     - security.md
     - upgrading.md
+    - upgrading-from-0.1.md
     - troubleshooting.md
 - Reference:
     - Python:

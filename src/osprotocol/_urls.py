@@ -66,7 +66,7 @@ def path_of(address: str) -> str:
             "restate: is no longer supported, but each member has a copy of its runs, by default "
             ".osp/restate-HOST-PORT-NAMESPACE.db. Stop all members and use only one copy, the one with the highest "
             "'SELECT version FROM replica' (or a file from 'osp backup' of the old release): open it as a database "
-            "file, or run 'osp move FILE postgresql://HOST/DATABASE'; see docs/upgrading.md",
+            "file, or run 'osp move FILE postgresql://HOST/DATABASE'; see docs/upgrading-from-0.1.md",
         )
     if driver := _SQLITE_WITH_DRIVER.match(address):
         return _sqlalchemy_path(address[driver.end() :])

@@ -9,8 +9,8 @@ import pytest
 from tests.releases import describe, surface
 from tests.releases.catalog import RELEASES, ROOT
 
-UPGRADING = (ROOT / "docs" / "upgrading.md").read_text(encoding="utf-8")
-LISTED = UPGRADING.partition("\n## What 62416b8 changed\n")[2].partition("\n## ")[0]
+UPGRADING = (ROOT / "docs" / "upgrading-from-0.1.md").read_text(encoding="utf-8")
+LISTED = UPGRADING.partition("\n## Breaking changes within 0.1\n")[2].partition("\n## ")[0]
 
 BROKEN_BY_62416B8 = {
     "extra restate": "`[restate]`",
@@ -36,7 +36,7 @@ BROKEN_BY_62416B8 = {
     "osprotocol.testing.served": "`testing.served`",
     "osprotocol.workflow:Workflow.make_run()": "`Workflow.make_run(...)`",
 }
-"""What 376b92e had and 62416b8 lacks, with the words under which docs/upgrading.md lists it. This never grows."""
+"""What 376b92e had and 62416b8 lacks, with the words under which the upgrade guide lists it. This never grows."""
 SAME_MEANING = {"osprotocol.connect:connect(worker=)"}
 """The default was None, which meant True."""
 
