@@ -125,7 +125,7 @@ PARTS: dict[str, Callable[[], str]] = {
     "diagram": diagram,
     "engines": engines,
     "errors": errors,
-    "http": http_reference.reference,
+    **{name: partial(str, text) for name, text in http_reference.parts().items()},
     "cli": cli_reference.reference,
     "variables": cli_reference.variables,
     "python": python_reference.reference,
@@ -143,7 +143,7 @@ def generated(text: str) -> str:
 
 def documents() -> list[Path]:
     """The documents that have generated parts."""
-    return [path for path in sorted((ROOT / "docs").glob("*.md")) if _PART.search(path.read_text(encoding="utf-8"))]
+    return [path for path in sorted((ROOT / "docs").rglob("*.md")) if _PART.search(path.read_text(encoding="utf-8"))]
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The reference of `docs/http-api.md`, made from the description of the API itself."""
+"""The pages in `docs/http/`, made from the description of the API itself."""
 
 from __future__ import annotations
 
@@ -50,28 +50,34 @@ _BODIES: dict[str, Any] = {
 }
 
 
-def reference() -> str:
-    """Every path and every shape as Markdown."""
+def parts() -> dict[str, str]:
+    """The Markdown of each resource's routes, of the shapes, and of the list of these pages, by the part's name."""
     document = api().state.description()
-    lines: list[str] = ["## Paths", ""]
-    group = ""
+    schemas = document["components"]["schemas"]
+    shape = re.compile(rf"\b({'|'.join(schemas)})\b")
+    pages: dict[str, list[str]] = {}
     for path, item in document["paths"].items():
         for method, operation in item.items():
-            if operation["tags"][0] != group:
-                group = operation["tags"][0]
-                lines += [f"### {group.capitalize()}", ""]
-            lines += _operation(method, path, operation)
-    lines += ["## Shapes", "", "Every field that is not marked as required may be left out of a body.", ""]
-    for name, schema in sorted(document["components"]["schemas"].items()):
-        lines += _shape(name, schema)
-    return "\n".join(lines)
+            pages.setdefault(operation["tags"][0], []).extend(
+                shape.sub(_link, line) if line.startswith(("Body: ", "Responses: ")) else line
+                for line in _operation(method, path, operation)
+            )
+    pages["shapes"] = ["Every field that is not marked as required may be left out of a body.", ""]
+    for name, schema in sorted(schemas.items()):
+        pages["shapes"] += _shape(name, schema)
+    contents = "".join(f"- [{name.capitalize()}](http/{name}.md)\n" for name in pages)
+    return {"http": contents} | {f"http_{name}": "\n".join(lines) for name, lines in pages.items()}
+
+
+def _link(shape: re.Match[str]) -> str:
+    return f"[{shape[0]}](shapes.md#{shape[0].lower()})"
 
 
 def _operation(method: str, path: str, operation: dict[str, Any]) -> list[str]:
     permission = Permission[operation["x-permission"].upper()]
     roles = [role.value for role in GRANTS if permission in GRANTS[role]]
-    who = "everybody, also without a token" if permission is Permission.PUBLIC else ", ".join(roles)
-    lines = [f"#### `{method.upper()} {path}`", "", _text(operation["description"]), "", f"Roles: {who}.", ""]
+    who = "anyone, even without a token" if permission is Permission.PUBLIC else ", ".join(roles)
+    lines = [f"## `{method.upper()} {path}`", "", _text(operation["description"]), "", f"Roles: {who}.", ""]
     parameters = [one for one in operation.get("parameters", []) if one["in"] != "path"]
     if parameters:
         lines += ["| Parameter | | |", "|---|---|---|"]
@@ -94,7 +100,7 @@ def _operation(method: str, path: str, operation: dict[str, Any]) -> list[str]:
         else:
             shapes = [f"`{kind}`" if kind.startswith("text/") else _type(one["schema"]) for kind, one in kinds.items()]
             good.append(f"{status} {' or '.join(shapes) or 'without a body'}")
-    lines += [f"Answers: {'; '.join(good)}.", ""]
+    lines += [f"Responses: {'; '.join(good)}.", ""]
     if bad:
         lines += [f"Problems: {', '.join(bad)}.", ""]
     return [*lines, "```sh", *_curl(method, path, operation, permission), "```", ""]
@@ -122,7 +128,7 @@ def _curl(method: str, path: str, operation: dict[str, Any], permission: Permiss
 def _shape(name: str, schema: dict[str, Any]) -> list[str]:
     text = schema.get("description", "")
     head = text.partition("Attributes:")[0].strip()
-    lines = [f"### {_plain(name)}", "", _text(head), ""]
+    lines = [f"## {_plain(name)}", "", _text(head), ""]
     if "enum" in schema:
         return [*lines, "One of " + ", ".join(f"`{value}`" for value in schema["enum"]) + ".", ""]
     told = {

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import yaml
 
-from docs.site import http_pages, python_pages
+from docs.site import python_pages
 from docs.site.checks import problems_in
 from docs.site.pages import DOCS, ROOT, Page, read_pages, with_linked_files
 
@@ -39,7 +39,7 @@ def _expand(entries: list[object], pages: dict[str, Page], listed: set[str]) -> 
 
 def _stage() -> list[str]:
     """Write the pages and the configuration for Zensical, and return what is wrong with the navigation."""
-    pages = http_pages.split(read_pages()) | python_pages.pages()
+    pages = read_pages() | python_pages.pages()
     listed = set[str]()
     navigation = _expand(yaml.safe_load(_NAVIGATION.read_text(encoding="utf-8")), pages, listed)
     for folder in (SOURCE, HTML):

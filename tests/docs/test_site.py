@@ -1,13 +1,12 @@
 """The parts of `make site` that are ours. CI builds the whole site too."""
 
 import ast
-import re
 
 import pytest
 
-from docs.site import http_pages, python_pages
+from docs.site import python_pages
 from docs.site.checks import problems_in
-from docs.site.pages import ROOT, Page, read_pages, with_linked_files
+from docs.site.pages import ROOT, Page, with_linked_files
 
 
 def problems_of(folder, html):
@@ -35,14 +34,6 @@ def test_a_linked_file_of_the_repository_becomes_a_page_with_its_exact_text():
     texts = with_linked_files({"agents/a.md": Page("[it](../../deploy/nginx.conf)", "docs/agents/a.md")})
     assert texts["agents/a.md"] == "[it](../repository/deploy/nginx-conf.md)"
     assert (ROOT / "deploy" / "nginx.conf").read_text() in texts["repository/deploy/nginx-conf.md"]
-
-
-def test_every_route_is_on_a_page_of_its_resource():
-    pages = read_pages()
-    routes = re.findall(r"^#### (.*)", pages["http-api.md"].text, re.MULTILINE)
-    parts = "".join(page.text for name, page in http_pages.split(pages).items() if name.startswith("http/"))
-    assert routes
-    assert [route for route in routes if f"\n## {route}\n" not in parts] == []
 
 
 @pytest.mark.parametrize("module", ["claude", "langchain", "langgraph", "openai", "pydantic_ai"])

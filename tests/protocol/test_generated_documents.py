@@ -9,6 +9,7 @@ from types import ModuleType
 import pytest
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
+HTTP_PAGES = sorted(f"http/{path.name}" for path in DOCS.glob("http/*.md"))
 
 
 @pytest.fixture(scope="module")
@@ -21,7 +22,7 @@ def generate() -> ModuleType:
     return module
 
 
-@pytest.mark.parametrize("name", ["lifecycle.md", "errors.md", "http-api.md", "cli.md"])
+@pytest.mark.parametrize("name", ["lifecycle.md", "errors.md", "http-api.md", "cli.md", "guarantees.md", *HTTP_PAGES])
 def test_a_document_is_current(generate: ModuleType, name: str) -> None:
     """Run `python docs/generate.py` when this fails."""
     assert DOCS / name in generate.documents()

@@ -1,4 +1,4 @@
-"""The HTTP API, version 1: one module for each kind of thing. docs/http-api.md is made from it."""
+"""The HTTP API, version 1: one module for each kind of thing. docs/http/ is made from it."""
 
 from __future__ import annotations
 
