@@ -31,15 +31,21 @@ PROTOCOLS = {
 }
 
 
-def python_names(checkout):
-    """Every public module, name and member as `module:Name.member`, with what callers can rely on."""
-    found = {}
+def public_modules(checkout):
+    """Yield the name and the file of each public module."""
     for path in sorted((checkout / "src" / "osprotocol").rglob("*.py")):
         name = ".".join(path.relative_to(checkout / "src").with_suffix("").parts).removesuffix(".__init__")
         if "._" in name or (re.match(r"osprotocol\.(cli|server)\b", name) and name not in PUBLIC_ENTRY_POINTS):
             continue
         if name.startswith("osprotocol.testing.conformance."):  # 376b92e's scenarios, some of which import Restate
             continue
+        yield name, path
+
+
+def python_names(checkout):
+    """Every public module, name and member as `module:Name.member`, with what callers can rely on."""
+    found = {}
+    for name, path in public_modules(checkout):
         found[name] = {}
         module = importlib.import_module(name)
         names = PUBLIC_ENTRY_POINTS.get(name)

@@ -76,6 +76,29 @@ def test_the_list_of_breaks_never_grows():
     assert len(rows) <= 40
 
 
+def unlisted_names(checkout):
+    """Public module-level names that no release had and that the references do not list."""
+    known = {name for release in RELEASES for name in surface.recorded(release, "python")}
+    references = "".join((ROOT / "docs" / page).read_text(encoding="utf-8") for page in ("python.md", "errors.md"))
+    listed = re.findall(r"`(?:await |@)?(?:(?:agents|testing)\.(?:\w+\.)?)?(\w+)[(`]", references)
+    return {
+        f"{module}:{name}"
+        for module, path in describe.public_modules(checkout)
+        for name in describe.defined_in(path)
+        if describe.PUBLIC_ENTRY_POINTS.get(module) is None and name not in listed
+    } - known
+
+
+def test_a_new_name_is_private_or_documented():
+    assert unlisted_names(ROOT) == set()
+
+
+def test_a_new_public_name_is_noticed(tmp_path):
+    (package := tmp_path / "src" / "osprotocol").mkdir(parents=True)
+    (package / "workflow.py").write_text("mark_step = 1\nbrand_new = 2\n_hidden = 3\n")
+    assert unlisted_names(tmp_path) == {"osprotocol.workflow:brand_new"}
+
+
 def released(first, second=1, *, third=None): ...
 
 
