@@ -14,6 +14,7 @@
     - tasks.md
     - hooks.md
     - values.md
+    - titles-and-streaming.md
     - processes.md
     - transactions.md
     - testing.md
@@ -25,6 +26,7 @@
     - notebooks.md
 - Agents:
     - Tool approval, state and errors: agents/state.md
+    - budgets.md
     - Pydantic AI: agents/pydantic-ai.md
     - LangChain: agents/langchain.md
     - LangGraph: agents/langgraph.md

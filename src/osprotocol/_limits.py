@@ -106,7 +106,7 @@ LINGER_MS: Final = 1_000
 LINGERING_RUNS: Final = 200
 """Waiting runs that a worker holds."""
 WARM_RUNS: Final = 1_000
-"""Parked runs of which a worker keeps a copy in memory, to spare their replay."""
+"""Parked runs that a worker keeps a copy of in memory, to avoid a replay."""
 WARM_BYTES: Final = 256 * 1_048_576
 """These copies together: their values as JSON, 1 KiB for each event and 8 KiB for each waiting branch."""
 WARM_MS: Final = 3_600_000
@@ -114,10 +114,10 @@ WARM_MS: Final = 3_600_000
 BLOCKED_LOOP_MS: Final = 1_000
 """The time that a step may block the event loop."""
 SILENT_WORKER_MS: Final = 10_000
-"""The time that the event loop of a worker may stand still while it holds runs, or after a heartbeat was due."""
+"""The time that the event loop of a worker may be blocked while it holds runs, or after a heartbeat was due."""
 STALLED_WORKER_MS: Final = 60_000
 """The time for which the event loop of a worker may be blocked before its liveness probe fails."""
 IDLE_HEARTBEAT_MS: Final = 30_000
 """The time between two heartbeats of a worker that holds no runs."""
 REHEARSAL_MS: Final = 10_000
-"""The time that `osp check` waits for code that awaits what its context did not make."""
+"""The time that `osp check` waits for code that awaits something other than ``ctx``."""
