@@ -143,7 +143,8 @@ def generated(text: str) -> str:
 
 def documents() -> list[Path]:
     """The documents that have generated parts."""
-    return [path for path in sorted((ROOT / "docs").rglob("*.md")) if _PART.search(path.read_text(encoding="utf-8"))]
+    pages = sorted([*ROOT.glob("docs/*.md"), *ROOT.glob("docs/http/*.md")])
+    return [path for path in pages if _PART.search(path.read_text(encoding="utf-8"))]
 
 
 if __name__ == "__main__":

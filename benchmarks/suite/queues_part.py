@@ -78,7 +78,11 @@ def measure(plan: Plan) -> Section:
         f"A round trip through the relay took {report.number(relay.measured_round_trip_ms(DELAY_MS))} ms.",
         *results.remarks(),
     ]
-    missed = [f"{one.what}: {one.target}, not {report.number(one.value)}" for one in ratios_of(results, present) if not one.is_met]
+    missed = [
+        f"{one.what}: {one.target}, not {report.number(one.value)}"
+        for one in ratios_of(results, present)
+        if not one.is_met
+    ]
     return Section("\n\n".join(paragraphs), results.values, bool(results.failures), missed=missed)
 
 

@@ -7,6 +7,7 @@
     - celery.md
 - Guides:
     - Approvals and inputs: human-in-the-loop.md
+    - answering.md
     - retries-and-timeouts.md
     - Schedules, concurrency and rate limits: schedules.md
     - Messages and long-running workflows: messages.md
@@ -51,6 +52,7 @@
     - security.md
     - upgrading.md
     - upgrading-from-0.1.md
+    - attention.md
     - troubleshooting.md
 - Reference:
     - Python:

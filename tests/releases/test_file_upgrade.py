@@ -132,7 +132,7 @@ async def test_the_old_release_finishes_its_runs_in_the_copy(release, tmp_path):
 
 @pytest.mark.parametrize("address", ["restate:http://127.0.0.1:8080/shop", "RESTATE:https://localhost", "restate:shop"])
 def test_a_restate_url_explains_the_way_over(address):
-    with pytest.raises(InvalidOptionError, match=r"only one copy.*osp move.*upgrading\.md"):
+    with pytest.raises(InvalidOptionError, match=r"only one copy.*osp move.*upgrading-from-0\.1\.md"):
         connect(address)
 
 
