@@ -9,7 +9,7 @@ from types import CodeType
 from typing import Any, NamedTuple
 
 from osprotocol._definition.lambdas import codes_in
-from osprotocol._values.inspection.annotations import code_of
+from osprotocol._values.inspection.annotations import code_of as _function_of
 
 _CHANGING = frozenset(("append", "appendleft", "extend", "insert", "add", "update", "clear", "discard", "remove"))
 _LOADS = frozenset(("LOAD_GLOBAL", "LOAD_DEREF"))
@@ -56,12 +56,12 @@ def _start_of(instruction: dis.Instruction) -> tuple[int | None, int | None]:
     return (None, None) if at is None else (at.lineno, at.col_offset)
 
 
-def bytecode_of(function: Any) -> CodeType | None:
+def code_of(function: Any) -> CodeType | None:
     """The code of a function, method or callable object, below its decorators."""
-    return getattr(code_of(function), "__code__", None)
+    return getattr(_function_of(function), "__code__", None)
 
 
 def names_in(method: Any) -> frozenset[str]:
     """The names that a method or property mentions."""
-    code = bytecode_of(getattr(method, "fget", method))
+    code = code_of(getattr(method, "fget", method))
     return frozenset() if code is None else uses_of(code)[1]

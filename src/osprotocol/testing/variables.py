@@ -18,7 +18,7 @@ from types import BuiltinMethodType, CellType, CodeType, FunctionType, MethodTyp
 from typing import Any
 
 from osprotocol._values.inspection.kinds import kind_of
-from osprotocol.testing.bytecode import bytecode_of, imports_of, names_in, uses_of
+from osprotocol.testing.bytecode import code_of, imports_of, names_in, uses_of
 from osprotocol.testing.leaves import leaves_of
 from osprotocol.testing.places import owner_of
 
@@ -77,7 +77,7 @@ class Variables:
 
     def add_workflow(self, function: Callable[..., Any]) -> None:
         """Workflow code is about to run."""
-        self._workflows.add(bytecode_of(function))
+        self._workflows.add(code_of(function))
         self._add(function)
 
     def watch_step(self, function: Callable[..., Any], name: str) -> Callable[[bool], None]:
@@ -87,7 +87,7 @@ class Variables:
         def ended(has_failed: bool) -> None:
             for variable, content in before.items():
                 if variable.differs_from(content):
-                    variable.writers[bytecode_of(function)] = name
+                    variable.writers[code_of(function)] = name
                     variable.counts_tries |= has_failed
 
         return ended
@@ -116,7 +116,7 @@ class Variables:
         return f"State is passed through a global variable: {'; '.join(told)}. {advice}"
 
     def _add(self, function: Callable[..., Any]) -> dict[Variable, None]:
-        user = bytecode_of(function)
+        user = code_of(function)
         found, seen = self._by_user.setdefault(user, {}), self._seen.setdefault(user, {})
         walk = _Walk(self._known, user, found, seen, user not in self._workflows)
         walk.begin(function)
@@ -142,7 +142,7 @@ class _Walk:
         self._pending: deque[tuple[Any, str, str | None, frozenset[str]]] = deque()
 
     def begin(self, function: Any) -> None:
-        code = bytecode_of(function)
+        code = code_of(function)
         place = None if code is None else f"{code.co_filename}:{code.co_firstlineno}"
         names = frozenset(("__call__", *(() if code is None else uses_of(code)[1])))
         self._pending.append((function, "self", place, names))
