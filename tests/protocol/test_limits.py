@@ -9,7 +9,19 @@ from typing import Any
 
 import pytest
 
-from osprotocol import ApprovalConfig, Budget, Client, Context, Timeout, _ids, _limits, step, testing, workflow
+from osprotocol import (
+    ApprovalConfig,
+    Budget,
+    Client,
+    Context,
+    RunOptions,
+    Timeout,
+    _ids,
+    _limits,
+    step,
+    testing,
+    workflow,
+)
 from osprotocol._services.services import Services
 from osprotocol._services.webhooks.endpoints import check_url
 from osprotocol._values.serialization.untyped import dump_untyped
@@ -100,6 +112,7 @@ WAYS: dict[str, Callable[[Client], object]] = {
     "BACKFILLED_RUNS": backfill,
     "JSON_DEPTH": lambda client: echo.create_run(nested(65)),
     "LABELS_PER_RUN": lambda client: echo.with_options(labels=dict.fromkeys(map(str, range(65)), "x")),
+    "INHERITED_CHARACTERS": lambda client: RunOptions(labels={"x" * 128: ""}, inherited_labels=["x" * 128] * 5),
     "LABEL_VALUE_CHARACTERS": lambda client: echo.with_options(labels={"city": "x" * 257}),
     "CHILD_DEPTH": lambda client: execute(client, nest),
     "BRANCHES_PER_GATHER": lambda client: execute(client, branch, 10_001),

@@ -123,7 +123,7 @@ def test_keys_that_are_not_text_are_refused(key: Any) -> None:
 
 @pytest.mark.parametrize(
     "value",
-    [{1, 2}, frozenset("a"), b"x", Point(1.0), Order(id=1), datetime.now(UTC), Decimal(1), object(), 1j, Colour],
+    [{1, 2}, frozenset("a"), b"x", Point(1.0), Order(id=1), timedelta(1), object(), 1j, Colour],
 )
 def test_without_a_declared_type_only_plain_json_is_taken(value: Any) -> None:
     """What needs a type to come back needs a declared one; the error says so."""
@@ -177,7 +177,7 @@ class Paid(Order):
     [
         (Order, Paid(id=1, amount=5), "Paid would come back as Order"),
         (list[Order], [Order(id=1), Paid(id=1, amount=5)], "Paid would come back as Order"),
-        (dict[str, Any], {"due": date(2026, 1, 1)}, "date would come back as str"),
+        (dict[str, Any], {"due": timedelta(1)}, "timedelta would come back as str"),
         (Colour | str, Colour.RED, "Colour would come back as str"),
     ],
 )

@@ -34,7 +34,7 @@ def schema_of(spelling: str, **keywords: Any) -> dict[str, Any]:
 def request_of(spelling: str) -> Any:
     unset = dict.fromkeys(("original", "message", "expires_at"))
     return SimpleNamespace(
-        kind="input", workflow="ship", prompt="To?", payload={}, schema_=schema_of(spelling), **unset
+        started_by=(), kind="input", workflow="ship", prompt="To?", payload={}, schema_=schema_of(spelling), **unset
     )
 
 

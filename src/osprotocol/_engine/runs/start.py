@@ -27,8 +27,10 @@ from osprotocol._store.transaction import RUN_KEY, Transaction, run_of_row
 from osprotocol._store.writer import Writer
 from osprotocol._tracing.contexts import given_context, under
 from osprotocol._tracing.provider import API, caller_context
+from osprotocol._values.annex import LAST
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES, expanded, placeholder_for
+from osprotocol._values.serialization.restoration import is_too_new_for_0_2
 from osprotocol.engine import Acting, callback_starters, inherited_starters
 from osprotocol.errors import IdempotencyConflictError, InvalidValueError
 from osprotocol.protocol.run import RunOptions, no_options
@@ -78,6 +80,7 @@ class StartCommands:
             starters = (starters + inherited_starters() if is_in_run else starters) or (caller,)
         has_labels = options.labels or default.labels or workflow._title or workflow.queue != DEFAULT_QUEUE
         context = caller_context() if caller is not None and (API in sys.modules or given_context.get()) else None
+        has_new_input = data[-1:] in LAST and is_too_new_for_0_2(data)
         return c.Start(
             key=0,
             id=self._ids.run_id(self._clock.now()),
@@ -98,7 +101,9 @@ class StartCommands:
             else admission.source_of(workflow, limit),
             head_start=(options.head_start_ms or default.head_start_ms) * US_PER_MS,
             trace_context=context and under(context),
-            format=STABLE_REPLAY if options.inherited_labels or default.inherited_labels else FIRST_FORMAT,
+            format=STABLE_REPLAY
+            if has_new_input or options.inherited_labels or default.inherited_labels
+            else FIRST_FORMAT,
         )
 
     def _instant(self, moment: datetime | timedelta) -> int:

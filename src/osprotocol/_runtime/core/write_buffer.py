@@ -9,11 +9,14 @@ from typing import TYPE_CHECKING, Any
 
 from osprotocol._lifecycle import commands as c
 from osprotocol._lifecycle.decide import told_late
+from osprotocol._lifecycle.formats import STABLE_REPLAY
 from osprotocol._runtime.core.attention import check_length
 from osprotocol._runtime.core.driver import Wait
 from osprotocol._runtime.replay import LATE
 from osprotocol._runtime.signals import Unwind
 from osprotocol._store.transaction import Operation
+from osprotocol._values.annex import LAST
+from osprotocol._values.serialization.restoration import is_too_new_for_0_2
 from osprotocol.errors import FencedError, StoreError
 
 if TYPE_CHECKING:
@@ -112,6 +115,11 @@ class WriteBuffer:
         if format > self._format and not self.attempt().unwinding:
             self._format = format
             self.send(c.RequireFormat(self.epoch, format))
+
+    def require_format_of(self, data: bytes) -> None:
+        """As `require_format`, before writing a value."""
+        if self._format < STABLE_REPLAY and data[-1:] in LAST and is_too_new_for_0_2(data):
+            self.require_format(STABLE_REPLAY)
 
     def record_delivery(self, entry: c.Entry) -> None:
         """Record the delivery of an external outcome. Effects wait for it only if its order could vary."""

@@ -27,6 +27,7 @@ async def end_chapter(attempt: Attempt, branch: Branch, args: tuple[Any, ...], k
         ChapterEnded: in every other case.
     """
     data, losses = attempt.workflow.parameters.dump_with_losses(args, kwargs)
+    attempt.out.require_format_of(data)
     position = branch.next_position()
     if check_recorded(attempt, position, OperationCall("value", _NAME)) is None:
         if losses:  # only for a new call: an earlier release may have accepted a recorded one

@@ -210,6 +210,7 @@ async def run_child(
     if attempt.state.depth + 1 > _limits.CHILD_DEPTH:
         raise LimitExceededError("nested child runs", attempt.state.depth + 1, "CHILD_DEPTH", _limits.CHILD_DEPTH)
     data, losses = workflow.parameters.dump_with_losses(args, kwargs)
+    attempt.out.require_format_of(data)
     refuse_connection(workflow.run_options)
     if workflow.run_options.idempotency_key is not None:
         raise InvalidOptionError("idempotency_key", "is not allowed for a child run, which its parent starts only once")

@@ -89,6 +89,7 @@ async def start_run(
     if not isinstance(workflow, Workflow):
         raise InvalidOptionError("ctx.start", f"needs a @workflow or a @task, not {workflow!r:.60}")
     data, losses = workflow.parameters.dump_with_losses(args, kwargs)
+    attempt.out.require_format_of(data)
     refuse_connection(workflow.run_options)
     call = _StartCall(attempt, branch.next_position(), workflow, data)
     recorded = check_recorded(attempt, call.position, call)

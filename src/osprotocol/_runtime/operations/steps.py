@@ -59,6 +59,7 @@ from osprotocol._runtime.replay import KEY
 from osprotocol._runtime.signals import BranchStopped, Unwind
 from osprotocol._runtime.step_hooks import with_hooks
 from osprotocol._tasks import within
+from osprotocol._values.annex import LAST
 from osprotocol._values.inspection.kinds import SCALARS
 from osprotocol._values.json import decode, encode
 from osprotocol._values.large import LARGE_BYTES, placeholder_for
@@ -154,6 +155,8 @@ async def execute_step(
 
 def _text_of(attempt: Attempt, data: bytes) -> str:
     """Return a result as its record stores it. A large one is committed off the event loop."""
+    if data[-1:] in LAST:  # saves a call for most steps
+        attempt.out.require_format_of(data)
     if len(data) <= LARGE_BYTES:
         return data.decode()
     attempt.worker.writer.has_large = True

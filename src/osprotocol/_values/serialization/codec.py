@@ -30,7 +30,7 @@ from osprotocol._values.iterators import Allowance, Drained, Restored, is_lazy
 from osprotocol._values.problems import NOT_A_NUMBER, TOO_DEEP, find_problem, path_to, problems_of
 from osprotocol._values.serialization.compiled_type import CompiledType, compiled_type, to_data
 from osprotocol._values.serialization.core_schemas import UnsupportedTypeError, allowance
-from osprotocol._values.serialization.restoration import restore
+from osprotocol._values.serialization.restoration import FROM_TEXT, restore
 from osprotocol._values.serialization.roundtrip import Loss, RoundTrip, is_equal
 from osprotocol._values.serialization.substitution import DICTS, replace_parts, with_dict_classes, with_plain_times
 from osprotocol.errors import InvalidValueError, LimitExceededError, WorkflowDefinitionError
@@ -93,7 +93,7 @@ class Codec(Generic[T]):
     """Validates, stores and restores the values of one type.
 
     Args:
-        annotation: the type; ``Any`` means JSON's own values, arrays and frames only.
+        annotation: the type; ``Any`` means JSON's own values, those of `FROM_TEXT`, arrays and frames only.
         what: how errors name the value, for example "result of step 'load'".
         is_exact: whatever fits the type comes back the same from JSON, as a text does. It need not be tried.
         undeclared: the fields of the type that have no declared type themselves.
@@ -353,7 +353,7 @@ class Codec(Generic[T]):
     def _check_undeclared(self, value: Any, path: str, depth: int) -> None:
         """Reject what could not come back without a declared type, before anything reads it."""
         cls, problem = type(value), None
-        if cls in EXACT or scalars.name_of(cls) is not None or kind_of(value) == "array":
+        if cls in EXACT or cls in FROM_TEXT or scalars.name_of(cls) is not None or kind_of(value) == "array":
             return
         if depth > _limits.JSON_DEPTH:
             problem = TOO_DEEP

@@ -32,21 +32,30 @@ import hashlib
 import re
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, MutableMapping
-from datetime import datetime, time, timedelta, timezone
+from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from types import SimpleNamespace
 from typing import Any, Final
+from uuid import UUID
 from zoneinfo import ZoneInfo
 
 from pydantic import BaseModel
 from pydantic_core import to_json
 
-from osprotocol._values.annex import Notes
+from osprotocol._values.annex import Notes, notes_in
 from osprotocol._values.frames import arrays, scalars
 from osprotocol._values.inspection.kinds import fields_of, kind_of, parts_of, set_field
 from osprotocol._values.iterators import Drained, Restored
 from osprotocol._values.serialization import binary
 
+FROM_TEXT: Final[dict[type, Callable[[str], Any]]] = {
+    UUID: UUID,
+    Decimal: Decimal,
+    date: date.fromisoformat,
+    time: time.fromisoformat,
+    datetime: datetime.fromisoformat,
+}
+"""The classes that JSON has as text, and that need no declared type."""
 _CLASSES: Final[dict[str, tuple[type, type, Callable[[Any], Any]]]] = {
     "tuple": (tuple, list, tuple),
     "deque": (deque, list, deque),
@@ -58,6 +67,7 @@ _CLASSES: Final[dict[str, tuple[type, type, Callable[[Any], Any]]]] = {
     "set": (set, frozenset, set),
     "frozenset": (frozenset, set, frozenset),
     "int": (int, str, int),
+    **{cls.__name__: (cls, str, parse) for cls, parse in FROM_TEXT.items()},
 }
 """The class, what it is read as, and what makes it of that."""
 _NAMES: Final = {(cls, read): name for name, (cls, read, _) in _CLASSES.items()}
@@ -72,6 +82,12 @@ def class_note(cls: type, read: type) -> Notes:
     """The note that makes an instance of a class from what it was read as; empty if there is none."""
     name = _NAMES.get((cls, read))
     return {} if name is None else {"as": name}
+
+
+def is_too_new_for_0_2(data: bytes) -> bool:
+    """Whether a stored value has a note that names one of `FROM_TEXT`."""
+    notes = to_json(notes_in(data))
+    return any(b'"as":"%b"' % cls.__name__.encode() in notes for cls in FROM_TEXT)
 
 
 def details_of(value: Any) -> Notes:
