@@ -130,10 +130,25 @@ async def test_somebody_is_told_exactly_if_a_value_changes(name: str, route: str
 
 
 @pytest.mark.parametrize("route", FROM_OUTSIDE)
-@pytest.mark.parametrize("name", ["images", "Decimal"])
+@pytest.mark.parametrize("name", ["images", "dateutil zone"])
 async def test_the_same_holds_over_http(name: str, route: str) -> None:
     async with site() as here:
         assert await carried(here.client, route, *(KEPT | AT_RISK)[name]) == (name in KEPT, name in AT_RISK)
+
+
+@pytest.mark.parametrize("route", ["message", "answer"])
+@pytest.mark.parametrize("name", ["Decimal", "tuple"])
+async def test_an_undeclared_field_of_a_model_keeps_its_type(name: str, route: str) -> None:
+    async with site() as here:
+        assert await carried(here.client, route, *AT_RISK[name]) == (True, False)
+
+
+def test_only_the_class_of_the_sender_restores_such_a_field() -> None:
+    text, (other, plain) = (
+        dump_untyped(AT_RISK["Decimal"][1], "value", "message"),
+        in_model("Other", dict[str, str], {"fee": "1.50"}),
+    )
+    assert (Codec[Any](dict, "value").load(text), Codec[Any](other, "value").load(text)) == (json.loads(text), plain)
 
 
 def test_a_receiver_that_declares_dict_gets_plain_json() -> None:

@@ -10,6 +10,7 @@ The notes on a value are an object. Stored values have these keys, so their mean
     factory  of a defaultdict, as a key of `_FACTORIES`
     maxlen   of a deque
     set      the fields of a model that were set
+    own      further notes on a record, by the name of the one class that they are for
     zone     the key of a ZoneInfo
     tzname   the name of a fixed offset
     fold     of a datetime or time
@@ -129,6 +130,8 @@ def restore(value: Any, notes: Notes) -> Any:
         value = _restore_items(value, notes.get("items", ()), notes.get("keys", ()))
     if "members" in notes and isinstance(value, set | frozenset):
         value = type(value)([restore(one, notes["members"].get(label_of(one), {})) for one in value])
+    if "own" in notes:
+        value = restore(value, notes["own"].get(type(value).__name__, {}))
     if "set" in notes and isinstance(value, BaseModel):
         known = value.__dict__.keys() | (value.__pydantic_extra__ or ())
         object.__setattr__(value, "__pydantic_fields_set__", known.intersection(notes["set"]))

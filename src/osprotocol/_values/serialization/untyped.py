@@ -41,6 +41,8 @@ Role: TypeAlias = Literal["message", "answer", "edit", "editable", "shown"]
 
 A record in a message has all its fields by name; elsewhere it is written as its class says, with aliases.
 """
+_Own: TypeAlias = dict[int, Notes]
+"""By the id of a record, the notes that only its own class needs, such as for a `Decimal` in an `Any` field."""
 _INDEX = re.compile(r"\[\d+\]")
 
 
@@ -66,8 +68,9 @@ def dump_untyped(value: Any, what: str, role: Role) -> str:
     if is_restored:
         reasons = {reason for compiled in filter(None, map(_record_type, classes)) for reason in compiled.needs_exact}
         exact = {"exact": True} if "init" in reasons or (by_name and reasons) else {}
-        warn_of_losses(what, list(_losses(value, writable, role, bool(exact))))
-        annex = annex_for(_notes(writable) | exact)
+        own: _Own = {}
+        warn_of_losses(what, list(_losses(value, writable, role, bool(exact), own)))
+        annex = annex_for(_notes(writable, own) | exact)
     if (size := len(data) + len(annex)) > (limit := getattr(_limits, limit_name)):
         raise LimitExceededError(what, size, limit_name, limit)
     if role in ("editable", "shown") and not classes <= PLAIN and any(map(schema_with_secrets, classes)):
@@ -102,9 +105,9 @@ def _data(value: Any, by_name: bool, is_in_record: bool = False) -> Any:
     return binary.to_text(value) if isinstance(value, bytes) and not is_in_record else value
 
 
-def _losses(value: Any, writable: Any, role: Role, is_exact: bool) -> Iterator[Loss]:
+def _losses(value: Any, writable: Any, role: Role, is_exact: bool, own: _Own) -> Iterator[Loss]:
     """What differs when each outermost record, array, time and numpy scalar in a value is read as its own class."""
-    cls, trip = type(value), _round_trip(value, writable, role, is_exact)
+    cls, trip = type(value), _round_trip(value, writable, role, is_exact, own)
     is_open = hasattr(cls, "__parameters__") and cls.__parameters__ != ()  # its receiver declares the type variables
     if trip is not None:
         yield from trip.losses
@@ -113,11 +116,11 @@ def _losses(value: Any, writable: Any, role: Role, is_exact: bool) -> Iterator[L
             yield Loss(path, f"{cls.__name__}{_INDEX.sub('[]', path[1:])}: {problem}")
     if trip is None or is_open:
         for (key, part), (_, written) in zip(parts_of(value), parts_of(writable), strict=True):
-            yield from () if type(key) in SCALARS else _losses(key, key, role, is_exact)
-            yield from () if type(part) in SCALARS else _losses(part, written, role, is_exact)
+            yield from () if type(key) in SCALARS else _losses(key, key, role, is_exact, own)
+            yield from () if type(part) in SCALARS else _losses(part, written, role, is_exact, own)
 
 
-def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool) -> RoundTrip | None:
+def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool, own: _Own) -> RoundTrip | None:
     """None if its class does not read it. A receiver that declares that class rejects it, so nothing is silent."""
     cls: Any = type(value)
     if isinstance(value, datetime) and scalars.name_of(cls) is None:
@@ -126,11 +129,14 @@ def _round_trip(value: Any, writable: Any, role: Role, is_exact: bool) -> RoundT
         return None
     try:
         compiled, data = compiled_type(cls), to_json(_data(writable, role == "message"), fallback=to_data)
-        back = restore((compiled.exact if is_exact else compiled.usual).validate_json(data), _notes(writable))
+        back = restore((compiled.exact if is_exact else compiled.usual).validate_json(data), _notes(writable, own))
         if role in ("edit", "editable") and not classes_in(value).isdisjoint((File, Link)):
             back = replace_parts(back, lambda cls: cls is dict, _as_document, role)
         trip = RoundTrip(compiled.excluded)
         trip.compare_restored(value, back)
+        if (trip.problems or trip.losses) and role in ("message", "answer") and kind_of(value) == "record":
+            trip = RoundTrip(compiled.excluded)
+            own[id(writable)] = trip.compare(value, back) or own.get(id(writable), {})
     except Exception:  # noqa: BLE001 - a validator of the user's may raise anything
         return None
     return trip
@@ -141,7 +147,7 @@ def _as_document(part: dict[str, Any], path: str) -> Any:
     return File.validate(part) if attachment_of(part) else link_of(part) or part
 
 
-def _notes(value: Any) -> Notes:
+def _notes(value: Any, own: _Own) -> Notes:
     """The notes that hold whatever type reads the value: none of them overrides a declared class."""
     kind = kind_of(value)
     if kind == "array":
@@ -151,13 +157,15 @@ def _notes(value: Any) -> Notes:
         return notes | scalars.notes_on(value)
     if isinstance(value, BaseModel) and value.model_fields_set != fields_of(value).keys():
         notes["set"] = sorted(value.model_fields_set)
+    if own.get(id(value)):
+        notes["own"] = {type(value).__name__: own[id(value)]}
     parts = dict(parts_of(value))
-    found = {key: inner for key, part in parts.items() if type(part) not in SCALARS and (inner := _notes(part))}
+    found = {key: inner for key, part in parts.items() if type(part) not in SCALARS and (inner := _notes(part, own))}
     if kind == "set":
         inside: Notes = {"members": {label_of(parts[key]): inner for key, inner in found.items()}}
     elif all(type(key) is str for key in parts):
         inside = {"fields": found}
     else:
-        keys = [_notes(key) or 0 for key in parts] if kind == "mapping" else []
+        keys = [_notes(key, own) or 0 for key in parts] if kind == "mapping" else []
         inside = {"items": found and [found.get(key, 0) for key in parts], "keys": any(keys) and keys}
     return notes | {name: inner for name, inner in inside.items() if inner}
