@@ -47,6 +47,7 @@ class Follower(ABC):
         self._newest_written = 0, 0, 0
         self._scanned = self.watermark.horizon
         self._has_rested = False
+        self._counted: set[int] = set()
 
     @abstractmethod
     def follow(self) -> None:
@@ -80,13 +81,14 @@ class Follower(ABC):
             connection, {key: self._seen_event_by_run.get(key, touched[key] - 1) for key in wanted}
         )
         ready, due = connection.rows("work_left")[0] if payload is None else (payload.ready * is_served, payload.due_at)
-        if ready and payload is None and is_polling:
-            ready = max(1, sum(first == 1 for first in touched.values()))  # no count was sent: count new runs
         if wanted and self.owner is None and self.interest.is_waiting():
             self.follow()
         with self.lock:
             if self.failovers != failovers:
                 return  # the new server may lack these changes; the next scan finds those that it has
+            if payload is None and is_polling:  # no count was sent
+                new = self._count_new(touched)
+                ready = ready and max(1, new)
             for key, state in states.items():
                 self._queue_change(state, events.get(key, []))
             self.ready += ready
@@ -95,6 +97,11 @@ class Follower(ABC):
             self.has_external_commits = self.has_external_commits or payload is None or payload.has_workers
         self._scanned = scanned
         self.wake_readers()
+
+    def _count_new(self, first_by_run: dict[int, int]) -> int:
+        """Count the new runs of a scan, each once: scans overlap, and a worker has counted its own at their commit."""
+        counted, self._counted = self._counted, {run for run, first in first_by_run.items() if first == 1}
+        return sum(run not in self._seen_event_by_run for run in self._counted - counted)
 
     def _watched_among(self, runs: set[int], *, is_served: bool) -> set[int]:
         return self.interest.watched_among(runs, is_served) | (runs & self.owned.keys())
