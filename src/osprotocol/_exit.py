@@ -23,6 +23,7 @@ class ProcessExit:
         code: the exit code.
         format_line: puts a message into the format of the log.
         has_leftovers: the code of steps that were given up may still execute.
+        program_killers: functions that end what those steps have started.
         releases: functions that let other workers take over runs, which is safe only when nothing else follows.
     """
 
@@ -35,6 +36,7 @@ class ProcessExit:
         self.is_ours = self.has_leftovers = False
         self.code = 0
         self.releases: list[Callable[[], None]] = []
+        self.program_killers: list[Callable[[], None]] = []
 
     def set_deadline(self, seconds: float, code: int) -> None:
         """End the process after that time if it is still there. Any thread and any signal handler may call this."""
@@ -54,11 +56,23 @@ class ProcessExit:
                 os.write(
                     _STDERR, self.last_line("osprotocol: code is still running after the time to stop; exiting anyway")
                 )
-        os._exit(self.code)
+        self.exit_now(self.code)
+
+    def exit_now(self, code: int) -> None:
+        """End the process, and the programs of its running steps."""
+        try:
+            self._kill_programs()
+        finally:
+            os._exit(code)
+
+    def _kill_programs(self) -> None:
+        for kill in self.program_killers:
+            kill()
 
     def release_runs(self) -> None:
         """Hand over the runs whose steps still execute. The caller must end the process at once."""
         flush_output()
+        self._kill_programs()
         while self.releases:
             self.releases.pop()()
 

@@ -7,7 +7,7 @@ from copy import copy
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from osprotocol import _compat
-from osprotocol._client.current import current_engine
+from osprotocol._client import current
 from osprotocol._client.start_labels import with_caller_labels
 from osprotocol.errors import InvalidOptionError
 from osprotocol.protocol.run import RunOptions, RunStatus
@@ -89,7 +89,7 @@ class Run(Generic[R_co]):
         """As `start`, for a caller that nobody shares this `Run` with."""
         from osprotocol.execution import Execution
 
-        engine = self._engine or current_engine()
+        engine = self._engine or (await current.open_for_step() if current.open_for_step else current.current_engine())
         execution: Execution[R_co] = Execution(engine, self.workflow)
         options = _options or with_caller_labels(self.workflow, self.options)
         update = await engine.start(self.workflow, self._data, options, execution._on_update)

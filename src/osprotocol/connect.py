@@ -13,7 +13,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, TypeVar
 
 from osprotocol import _compat, _limits
-from osprotocol._client.current import Target
+from osprotocol._client import current
+from osprotocol._client.current import Target, default_address
 from osprotocol._clock import Clock, SystemClock
 from osprotocol._definition.queues import chosen_queues
 from osprotocol._extras import require_extra
@@ -94,6 +95,7 @@ def connect_hooked(
     ids: Ids | None = None,
     linger_ms: int = _limits.LINGER_MS,
     selected: frozenset[str] | None = None,
+    recycle: int | None = None,
     purpose: Literal["service", "one-off", "test"] = "service",
     worker: bool = True,
     queues: str | Iterable[str] | None = None,
@@ -108,11 +110,12 @@ def connect_hooked(
     That is the source of time, that of randomness, how long a waiting run stays in memory (0 unwinds it at every
     wait), and the `selected` workflows, if the worker is to execute only those and the child runs that they start.
     Only a worker with the `purpose` of a service stores declared schedules. One for a test serves all queues.
+    A step process is replaced after `recycle` calls.
     """
     from osprotocol.client import Client
 
     worker = _compat.default_for_none(worker, True, "connect", "worker")
-    address = text_of(url) if url is not None else os.environ.get("OSP_URL") or None
+    address = text_of(url) if url is not None else default_address()
     if queues is not None and (not worker or is_server(address or "")):
         raise InvalidOptionError("queues", "is only for a worker, but this client executes no runs")
     if address is not None:
@@ -150,6 +153,7 @@ def connect_hooked(
             queues=served,
         )
         engine.worker.claimer.selected = selected
+        engine.worker.processes.target, engine.worker.processes.recycle = client._target, recycle
         engine.worker.stores_schedules = purpose == "service"
         engine.reporter.watches_queues = purpose == "one-off"
         if url is not None:
@@ -169,7 +173,7 @@ def connect_hooked(
 
 def target_of(url: str | None, token: str | None) -> Target:
     """Return where `connect` leads with these arguments, in the current environment and working directory."""
-    address = os.environ.get("OSP_URL") if url is None else url
+    address = default_address() if url is None else url
     if address and is_server(address):
         from osprotocol._http.address import find_token
 
@@ -317,4 +321,5 @@ def _run_without_loop(main: Callable[[], Coroutine[Any, Any, R]]) -> R:
     return asyncio.run(main())
 
 
+current.connect = connect
 _compat.forward_old_names(__name__)

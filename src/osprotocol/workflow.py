@@ -219,6 +219,10 @@ def _results_of_steps(name: str | None) -> list[Codec[Any]]:
     return [one.result for ref in _steps.valuerefs() if (one := ref()) is not None and one.options.name == name]
 
 
+def _has_process_steps() -> bool:
+    return any(one.options.process for one in list(_steps.values()))
+
+
 def mark_step(function: Callable[..., Any], options: StepOptions) -> Any:
     """Return the function as a step with these options."""
     check_name(options.name, "step name")

@@ -1,10 +1,13 @@
 """How a process with a worker ends, and what its forked children inherit."""
 
+import os
 import signal
+import sys
 
 import pytest
 
 from tests.processes.site import exit_code, named
+from tests.runtime.processes.steps import is_alive
 
 pytestmark = pytest.mark.slow
 
@@ -160,3 +163,54 @@ async def test_a_process_that_a_pool_in_a_step_replaced_ends_on_sigterm_too(site
 async def test_a_pool_in_a_step_ends_under_osp(site) -> None:
     assert await exit_code(site.osp("run", site.write(_POOLS.format(before="")), "--quiet")) == 0
     assert site.output == "7\n"
+
+
+_PROGRAMS = """
+import subprocess
+
+def note(name, **options):
+    Path(name).write_text(str(subprocess.Popen(["sleep", "60"], **options).pid))
+
+@osprotocol.lifespan
+def sidecar():
+    note("sidecar")
+    yield
+
+@step
+def convert() -> None:
+    note("detached", start_new_session=True)
+    subprocess.run("sleep 60 & echo $! >> doomed", shell=True)
+    while True:
+        subprocess.run("sleep 60 & echo $$ $! >> doomed; touch sync; wait", shell=True)
+
+@step
+async def fetch() -> None:
+    shell = await asyncio.create_subprocess_shell("sleep 60 & echo $! >> doomed; touch async; wait", env={})
+    try:
+        await shell.wait()
+    finally:
+        shell.kill()
+
+@workflow
+async def job(ctx: Context) -> None:
+    await ctx.gather(ctx.step(convert), ctx.step(fetch))
+"""
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")
+async def test_only_the_programs_of_steps_that_are_given_up_end_with_the_worker(site) -> None:
+    async with site.client() as client:
+        worker = await site.worker(client, site.write(_PROGRAMS), "--grace", "0", "--recycle", "1")
+        await client.start(named("job"))
+        await site.has("sync")
+        await site.has("async")
+        neighbor = site._spawn("sleep", "60")  # in the worker's process group, as in a pipeline
+        worker.terminate()
+        assert await exit_code(worker) == 0
+    for name in ("sidecar", "detached"):
+        pid = int((site.folder / name).read_text())
+        assert is_alive(pid)
+        os.kill(pid, signal.SIGKILL)
+    assert neighbor.poll() is None
+    assert [is_alive(int(one)) for one in (site.folder / "doomed").read_text().split()] == [False] * 4
+    assert "--recycle affects only" in site.output

@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import os
 import threading
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextvars import Context, ContextVar, copy_context
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from osprotocol.errors import NoClientError
 
@@ -43,6 +43,17 @@ _opened_here: ContextVar[tuple[object, ...]] = ContextVar("osprotocol_clients", 
 """The clients that this task or thread has opened, or inherited from the code that started it. Some may be closed."""
 before_connect: Callable[[], None] | None = None
 """Set while a step process imports a module, which must not start the program's runs again."""
+worker_target: Target | None = None
+"""In a step process: its worker's database. Not in ``OSP_URL``, where subprocesses would get its password."""
+connect: Callable[..., Any] | None = None
+"""`osprotocol.connect`, for a step process, which is in a layer below it."""
+open_for_step: Callable[[], Awaitable[Engine]] | None = None
+"""In a step process: returns the engine for an async start without a client."""
+
+
+def default_address() -> str | None:
+    """Return where a client without a URL connects; None for the nearest database file."""
+    return (os.environ.get("OSP_URL") or None) if worker_target is None else worker_target.url
 
 
 def prepare(client: object) -> None:

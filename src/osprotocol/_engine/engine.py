@@ -197,6 +197,7 @@ class EmbeddedEngine:
         self.store.after = partial(self._before_commit, admit)
         if worker:
             await self.lifespans.enter()
+            self.shutdown.own_programs()
             if process_exit.is_ours:  # elsewhere, the program may still configure its databases
                 from osprotocol._runtime.operations.transactional import check_declared_transactions
 

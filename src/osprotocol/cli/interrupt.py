@@ -77,12 +77,12 @@ class Interrupts:
 
     def _stop_at_once(self) -> None:
         # What is committed is committed, and the operating system gives the worker's lock back: another worker, or
-        # the next start, goes on from there. So there is nothing to tidy but the cursor.
+        # the next start, goes on from there. So there is nothing to tidy but the cursor and steps' programs.
         with suppress(OSError, ValueError):
             if sys.stderr.isatty():
                 os.write(sys.stderr.fileno(), _SHOW_CURSOR)
             os.write(sys.stderr.fileno(), process_exit.last_line(f"\nosp: stopped immediately{self.last_words}"))
-        os._exit(ExitCode.INTERRUPTED)
+        process_exit.exit_now(ExitCode.INTERRUPTED)
 
     @property
     def exit_code(self) -> int:

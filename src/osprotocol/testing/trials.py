@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from osprotocol._client.current import Target
 from osprotocol._clock import US_PER_S
 from osprotocol._engine.engine import EmbeddedEngine
 from osprotocol._ids import Ids
@@ -171,6 +172,7 @@ class Trial:
                 ids=self._ids,
                 linger_ms=linger_ms,
             )
+            engine.worker.processes.target = Target(f"sqlite:{self.path}")
             engine.worker.make_attempt = partial(Watched, self.notes)
             engine.writer._on_commit = self._on_group
             engine.store.commit = partial(self._commit, engine.store.commit)  # type: ignore[method-assign]

@@ -217,6 +217,7 @@ class Completer:
                 await stragglers.outlast_threads(attempt)
                 if attempt.state.cancel == "cancelling" or attempt.unwinding:
                     return
+            await self._host.processes.stop_steps_of([attempt])
             error = RunTimedOutError(attempt.id, policy.timeout_ms or 0, state.attempt)
             command = await self._failure(attempt, error)
             if not attempt.unwinding:

@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import sys
 
 from osprotocol._clock import loop_s
+from osprotocol._engine.worker.programs import StepPrograms
 from osprotocol._engine.worker.worker import Worker
 from osprotocol._exit import process_exit
 from osprotocol.errors import OSProtocolError
@@ -29,6 +31,13 @@ class Shutdown:
         self.grace_s = grace_s
         self.keeps_runs = False
         self._deadline_s: float | None = None
+        self._programs: StepPrograms | None = None
+
+    def own_programs(self) -> None:
+        """In a process of `osp`, let the programs of steps that are given up end with it."""
+        if process_exit.is_ours and sys.platform == "linux":
+            self._programs = StepPrograms(self._worker)
+            process_exit.program_killers.append(self._programs.kill)
 
     @property
     def has_begun(self) -> bool:
@@ -60,6 +69,9 @@ class Shutdown:
         if worker.running.steps:
             self._record_stop()
         await worker.wait_until_idle(self.left_s)
+        await worker.processes.stop_steps_of(worker.attempts.values(), _LAST_S)
+        if self._programs is not None:
+            self._programs.note()
         self._give_up_steps()
         self._deadline_s = loop_s(worker.loop) + max(self.left_s, _LAST_S)
         while worker.tasks.pending and self.left_s:

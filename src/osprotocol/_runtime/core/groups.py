@@ -89,7 +89,7 @@ def stop(attempt: Attempt, group: BranchGroup, only: Branch | None = None) -> No
         elif wait is not None and not (wait.is_queued or attempt.has_outcome(position)):
             attempt.throw(wait, BranchStopped())
     if group.is_race:
-        attempt.worker.processes.kill_losers()
+        attempt.worker.processes.stop_losers()
 
 
 def _cleans_up(attempt: Attempt, group: BranchGroup) -> bool:

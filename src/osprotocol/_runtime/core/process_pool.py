@@ -13,6 +13,9 @@ from typing import TYPE_CHECKING, Any
 from osprotocol._runtime.core.slots import Slots
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from osprotocol._client.current import Target
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.branches import Branch
     from osprotocol._runtime.processes.session import Session
@@ -43,12 +46,17 @@ class StepProcesses:
     Attributes:
         slots: a step holds one from before it takes a process until that is idle or dead.
         busy: the processes that execute a call, by the branch that waits for it.
+        target: the worker's database.
+        recycle: the number of calls after which a process is replaced; None for never.
     """
 
     def __init__(self) -> None:
         self.slots = Slots(count_cores())
         self.busy: dict[Branch, Session] = {}
+        self.target: Target | None = None
+        self.recycle: int | None = None
         self._idle: list[Session] = []
+        self._retired: list[Session] = []
 
     @property
     def is_starting(self) -> bool:
@@ -59,31 +67,48 @@ class StepProcesses:
         """Return the most recently used idle process, or a new one."""
         from osprotocol._runtime.processes.session import Session  # most workers never need it
 
-        session = self.busy[branch] = self._idle.pop() if self._idle else Session()
+        session = self.busy[branch] = self._idle.pop() if self._idle else Session(self.target)
         return session
 
     def release(self, branch: Branch) -> None:
-        """Return a branch's process to the pool after its call, or close it if it is dead."""
+        """Return a branch's process to the pool after its call, or close it if it is dead or used up."""
         session = self.busy.pop(branch)
-        if session.is_killed or session.process.ended.done():
+        if session.is_stopped or session.process.ended.done():
             session.process.close()
+        elif session.calls == self.recycle:
+            session.process.close()
+            session.process.kill_after(_EXIT_S)
+            self._retired = [session, *(one for one in self._retired if not one.process.ended.done())]
         else:
             self._idle.append(session)
 
+    async def stop_steps_of(self, attempts: Iterable[Attempt], timeout_s: float | None = None) -> None:
+        """Let the process steps of runs clean up. The runs begin nothing more, and the caller must make them leave."""
+        ends = []
+        for attempt in attempts:
+            for session in self._sessions_of(attempt):
+                attempt.stopping = session.is_withheld = True
+                session.stop()
+                ends.append(asyncio.wrap_future(session.process.ended))
+        if ends:
+            await asyncio.wait(ends, timeout=timeout_s)
+
+    def _sessions_of(self, attempt: Attempt) -> list[Session]:
+        return [session for branch, session in self.busy.items() if branch.task in attempt.branches]
+
     def kill_steps_of(self, attempt: Attempt) -> None:
         """Kill the processes of a run that is about to be released, and block until they are dead."""
-        sessions = [session for branch, session in self.busy.items() if branch.task in attempt.branches]
-        _kill(sessions)
+        _kill(self._sessions_of(attempt))
 
-    def kill_losers(self) -> None:
-        """Kill the processes of the steps that have lost a race."""
+    def stop_losers(self) -> None:
+        """Stop the processes of the steps that have lost a race."""
         for branch, session in self.busy.items():
             if branch.has_lost:
-                session.kill()
+                session.stop()
 
     async def close(self, *, is_orderly: bool = True) -> None:
         """End all processes. If it `is_orderly`, idle ones get a moment to exit by themselves."""
-        idle, self._idle = self._idle, []
+        idle, self._idle, self._retired = self._idle + self._retired, [], []
         try:
             _kill(list(self.busy.values()))
             for session in idle:

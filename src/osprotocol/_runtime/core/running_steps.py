@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 
     from osprotocol._runtime.core.attempt import Attempt
     from osprotocol._runtime.core.host import StepRef
+    from osprotocol._runtime.core.slots import Slots
     from osprotocol._store.transaction import Transaction
     from osprotocol._store.writer import Writer
 
@@ -72,6 +73,8 @@ class RunningStep(CurrentStep):
         recorded_progress: the progress that the journal has.
         parts: the parts that its code sends; None if it has sent none.
         find_key: set by an adapter whose idempotency keys do not follow its steps.
+        slots: the pool of which it holds a slot; None on the event loop.
+        timeout_error: set when its timeout has expired.
     """
 
     __slots__ = (
@@ -89,7 +92,9 @@ class RunningStep(CurrentStep):
         "progress",
         "recorded_progress",
         "run",
+        "slots",
         "started_at",
+        "timeout_error",
         "title",
     )  # fmt: skip
     call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
@@ -116,6 +121,8 @@ class RunningStep(CurrentStep):
         self.recorded_progress: Progress | None = _UNRECORDED
         self.parts: StepParts | None = None
         self._cancelled: threading.Event | None = None
+        self.slots: Slots | None = None
+        self.timeout_error: Exception | None = None
         self._spent = (0, 0)
         self._is_over = self._is_reporting = False
 

@@ -244,9 +244,9 @@ async def _execute(call: StepCall, failures: int) -> Any:
         try:
             try:
                 if attempt.state.trace_context is None:
-                    data, result = await _try(call, failures + 1, started_at)
+                    data, result = await _try(call, slots, failures + 1, started_at)
                 else:
-                    try_once = partial(_try, call, failures + 1, started_at)
+                    try_once = partial(_try, call, slots, failures + 1, started_at)
                     data, result = await traced_try(attempt, call.name, call.position, failures + 1, try_once)
             finally:
                 if slots is not None:
@@ -312,7 +312,6 @@ class _TryTimer:
 
     def __init__(self, step: RunningStep, branch: Branch, ms: int) -> None:
         self.ms = ms
-        self.has_fired = False
         self._step, self._branch = step, branch
         self._timer: Timer | None = None
 
@@ -328,14 +327,14 @@ class _TryTimer:
             self._timer = None
 
     def _fire(self) -> None:
-        self.has_fired = True
+        self._step.timeout_error = StepTimedOutError(self._step.run_id, self._step.name, self.ms)
         self._step.cancelled.set()
         assert self._branch.task is not None
         self._branch.task.cancel()
 
 
 async def _try(
-    call: StepCall, number: int, started_at: int, enter_span: Callable[[], None] | None = None
+    call: StepCall, slots: Slots | None, number: int, started_at: int, enter_span: Callable[[], None] | None = None
 ) -> tuple[bytes, Any]:
     """Call the function once."""
     attempt, branch, definition = call.attempt, call.branch, call.definition
@@ -345,7 +344,7 @@ async def _try(
     if definition.options.retry is not None and call.copies is not None:
         args, kwargs = copied(args, kwargs)
     current = RunningStep(attempt, call.name, call.position, call.key, number, started_at, call.title)
-    current.call = definition.function, args, kwargs
+    current.call, current.slots = (definition.function, args, kwargs), slots
     timeout, task = definition.options.timeout, branch.task
     timer = None if timeout is None else _TryTimer(current, branch, timeout.ms)
     attempt.begin_step(branch, current)
@@ -376,8 +375,8 @@ async def _try(
             raise Unwind from None
         if task is not None and task.cancelling():
             task.uncancel()
-        if timer is not None and timer.has_fired:
-            raise StepTimedOutError(attempt.id, call.name, timer.ms) from None
+        if current.timeout_error is not None:
+            raise current.timeout_error from None
         if attempt.cancel_delivered:
             raise
         if branch.is_withdrawn:

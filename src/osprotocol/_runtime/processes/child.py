@@ -6,15 +6,17 @@ import asyncio
 import contextvars
 import io
 import os
+import select
 import sys
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
 from contextlib import nullcontext
 from functools import lru_cache
 from types import FunctionType
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from osprotocol._client import current
+from osprotocol._client.engine_access import engine_of
 from osprotocol._definition.options import StepOptions
 from osprotocol._exit import flush_output
 from osprotocol._runtime import django_connections
@@ -25,11 +27,16 @@ from osprotocol._runtime.processes.exceptions import pack_error
 from osprotocol._runtime.processes.imports import GUARD_ADVICE
 from osprotocol._runtime.processes.messages import Environment, Reader, Request
 from osprotocol._runtime.processes.reporting import Events, Forwarder, ProcessStep
+from osprotocol._runtime.processes.soft_limit import SoftLimit
 from osprotocol._runtime.step_hooks import Hooks
 from osprotocol._tracing.provider import current_tracer
 from osprotocol._values.serialization.roundtrip import Loss
-from osprotocol.errors import WorkflowDefinitionError
+from osprotocol.errors import NoClientError, WorkflowDefinitionError
 from osprotocol.workflow import StepDefinition, define_step, running
+
+if TYPE_CHECKING:
+    from osprotocol.client import Client
+    from osprotocol.engine import Engine
 
 
 class _ProgramStarted(BaseException):
@@ -41,18 +48,25 @@ def serve(requests: int, events: int) -> None:
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)  # or a kill would lose what the step has printed
     django_connections.pools.are_ours = True
-    reader, executor = Reader(requests), _Executor(Events(events))
+    readable = select.poll()
+    readable.register(requests, select.POLLIN)
+    reader, executor = Reader(requests), _Executor(Events(events), Reader(requests, lambda: bool(readable.poll(0))))
+    current.open_for_step = executor.open_engine
     while True:
         try:
             request = reader.read()
         except EOFError:
             return
+        if not isinstance(request, Request):
+            return  # the worker has stopped a call that had just ended
         executor.execute(request)
         del request
 
 
 class _Executor:
-    def __init__(self, events: Events) -> None:
+    def __init__(self, events: Events, errors: Reader) -> None:
+        self._limit = SoftLimit(errors, events)
+        self._client: asyncio.Task[Client] | None = None
         self._events = events
         self._logs = Forwarder(events)
         self._variables = dict(os.environ)
@@ -65,6 +79,7 @@ class _Executor:
     def execute(self, request: Request) -> None:
         """Execute a call, and report how it ended."""
         step = ProcessStep(self._events, request)
+        current.worker_target = request.target
         outcome: tuple[Any, ...]
         try:
             call = self._load(request)
@@ -75,18 +90,30 @@ class _Executor:
             variables.run(running.set, step)
             if request.span is not None and (tracer := current_tracer()) is not None:
                 variables.run(tracer.enter, *request.span)
-            self._events.send("began", request.number)
-            with django_connections.released():
+            with django_connections.released(), self._limit.armed(step):
+                self._events.send("began", request.number)
                 outcome = "returned", *variables.run(self._call, definition, call)
         except BaseException as error:  # noqa: BLE001 - the user's code may raise anything
             outcome = "raised", pack_error(_as_failure(error))
         flush_output()
         if self._events.is_forked:
             os._exit(0)  # the step has forked, and this copy must not take calls
+        opened, self._client = self._client, None
+        if opened is not None and opened.done() and opened.exception() is None:
+            opened.get_loop().run_until_complete(opened.result().close())
         step.flush_progress()
         self._events.send(outcome[0], request.number, *outcome[1:])
         if (tracer := current_tracer()) is not None and (self._flush is None or self._flush.done()):
             self._flush = tracer.flush()  # now, because this process may be killed at any time
+
+    async def open_engine(self) -> Engine:
+        """Return the engine of the step's own client, or else of one that stays open until the call ends."""
+        if current.connected() is not None:
+            return current.current_engine()
+        if asyncio.get_running_loop() is not self._loop:
+            raise NoClientError("a step process has no client on this event loop, where task.delay(...) needs none")
+        self._client = self._client or asyncio.create_task(_connect(), context=contextvars.Context())
+        return engine_of(await asyncio.shield(self._client))
 
     def _load(self, request: Request) -> Call:
         self._adopt(request.environment)
@@ -143,13 +170,20 @@ class _Executor:
             if isinstance(value, Coroutine):
                 # One loop for all calls, as in the worker: a global client may be bound to it.
                 self._loop = self._loop or asyncio.new_event_loop()
-                value = self._loop.run_until_complete(
-                    django_connections.released_async(contextvars.copy_context(), value)
-                )
+                awaited = django_connections.released_async(contextvars.copy_context(), value)
+                self._limit.task = self._loop.create_task(awaited)
+                value = self._loop.run_until_complete(self._limit.task)
             hooks.result, value = value, definition.result.drain(value)
         losses: list[Loss] = []
         data, _ = definition.result.dump(value, lambda _, found: losses.extend(found))
         return data, losses
+
+
+async def _connect() -> Client:
+    assert current.connect is not None
+    client: Client = current.connect(worker=False)
+    await client._open_unlisted()
+    return client
 
 
 def _define(call: Call, name: str) -> StepDefinition:

@@ -8,6 +8,7 @@ import struct
 from collections.abc import Callable
 from typing import Any, NamedTuple, TypeAlias
 
+from osprotocol._client.current import Target
 from osprotocol._runtime.processes.django_setup import DjangoSetup
 
 _LENGTH = struct.Struct("!Q")
@@ -60,6 +61,7 @@ class Request(NamedTuple):
         modules: those that the payload names.
         starters: those of the step's run.
         span: the context of the step's span and the attributes for its children, if the worker traces.
+        target: the worker's database.
     """
 
     number: int
@@ -73,6 +75,7 @@ class Request(NamedTuple):
     span: tuple[str | None, dict[str, Any]] | None
     run_id: str
     labels: str
+    target: Target | None
 
 
 def frame(message: object) -> bytes:

@@ -102,6 +102,19 @@ class StepProcess:
         """Send no more calls, so that an idle process exits in the usual way."""
         self._requests.close()
 
+    def interrupt(self, error: BaseException) -> None:
+        """Have `SoftLimit` raise an exception in the function that the process executes."""
+        with suppress(OSError):  # it has just ended
+            self._requests.send(frame(error))
+            self._popen.send_signal(signal.SIGUSR1)
+
+    def kill_after(self, seconds: float) -> None:
+        """Kill the process and its group if they still live then, even while the event loop is blocked."""
+        timer = threading.Timer(seconds, self.kill)
+        timer.daemon = True
+        timer.start()
+        self.ended.add_done_callback(lambda _: timer.cancel())
+
     def kill(self) -> None:
         """Kill the process and its group, without waiting. From any thread."""
         if not self.ended.done():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import os
+import signal
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -17,7 +18,7 @@ from osprotocol._runtime.processes.messages import Environment, Reader, Request,
 from osprotocol._runtime.step_hooks import named_arguments
 from osprotocol._values.serialization.untyped import dump_untyped
 from osprotocol.context import CurrentStep
-from osprotocol.errors import ForkedProcessError
+from osprotocol.errors import ForkedProcessError, StepTimedOutError
 from osprotocol.protocol.budget import count_of, parts_of
 from osprotocol.workflow import running
 
@@ -32,6 +33,8 @@ class Events:
 
     Attributes:
         is_forked: this is a child of the step process. As the child of a step in a thread, it cannot reach the worker.
+        user: the thread that is sending.
+        deferred_signal: is raised again when that thread is done.
     """
 
     def __init__(self, descriptor: int) -> None:
@@ -39,6 +42,8 @@ class Events:
         self._answers = Reader(descriptor)
         self._lock = threading.RLock()
         self.is_forked = False
+        self.user: int | None = None
+        self.deferred_signal = 0
         os.register_at_fork(after_in_child=self._disconnect)
 
     def _disconnect(self) -> None:
@@ -46,18 +51,30 @@ class Events:
             self.is_forked = True
             os.close(self._descriptor)
 
+    @contextmanager
+    def _in_use(self) -> Iterator[None]:
+        with self._lock:
+            before, self.user = self.user, threading.get_ident()
+            try:
+                yield
+            finally:
+                self.user = before
+                if number := self.deferred_signal:
+                    self.deferred_signal = 0
+                    signal.raise_signal(number)
+
     def send(self, kind: str, number: int | None, *details: Any) -> None:
         """Send an `Event`."""
         if not self.is_forked:
             data = frame((kind, number, *details))
-            with self._lock:
+            with self._in_use():
                 write(self._descriptor, data)
 
     def ask(self, kind: str, number: int, *details: Any) -> Any:
         """Send an `Event`, and return or raise what the worker answers."""
         if self.is_forked:
             raise ForkedProcessError()
-        with self._lock:
+        with self._in_use():
             self.send(kind, number, *details)
             answer, error = self._answers.read()
         if error is not None:
@@ -104,7 +121,7 @@ class ProcessStep(CurrentStep):
 
     @property
     def cancelled(self) -> threading.Event:
-        return self._cancelled  # never set: the process is killed instead
+        return self._cancelled
 
     def callback_url(self, name: str) -> str:
         return str(self._events.ask("callback_url", self.number, pack_fields({"name": name})))
@@ -168,6 +185,8 @@ class Forwarder(logging.Handler):
             event: Any = record.msg
             is_structured = type(event) is dict and not record.args and all(type(name) is str for name in event)
             self._events.send("record", number, pack_fields(fields), pack_fields(event) if is_structured else None)
+        except StepTimedOutError:
+            raise  # from `SoftLimit`
         except Exception:  # noqa: BLE001 - logging never raises into the code that logs
             self.handleError(record)
 

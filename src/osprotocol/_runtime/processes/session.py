@@ -12,6 +12,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, NamedTuple, Protocol
 
+from osprotocol._client.current import Target
 from osprotocol._runtime.processes.django_setup import describe_django
 from osprotocol._runtime.processes.exceptions import pack_error, unpack_fields
 from osprotocol._runtime.processes.messages import Environment, Event, Module, Request, frame
@@ -19,6 +20,8 @@ from osprotocol._runtime.processes.process import StepProcess
 from osprotocol._tracing.provider import current_tracer
 from osprotocol.errors import NoClientError, OSProtocolError
 
+_CLEANUP_S = 2.0
+"""A step that is stopped has this long between its exception and the kill."""
 _RECENT_CALLS = 8
 """Threads that a step has left behind can report for it during so many later calls of its process."""
 
@@ -28,6 +31,7 @@ class CalledStep(Protocol):
 
     name: str
     attempt: int
+    timeout_error: Exception | None
 
     @property
     def idempotency_key(self) -> str: ...
@@ -65,12 +69,16 @@ class Session:
     Attributes:
         has_begun: the function of the current call was called.
         is_used: a function was called in this process, so its imports have worked.
+        is_stopped: the process is about to end, and the outcome of its call does not count.
+        is_withheld: the call ends only when it is cancelled, because its run is about to leave the worker.
+        calls: how many it was given.
     """
 
-    def __init__(self) -> None:
-        self.has_begun = self.is_used = self.is_killed = False
+    def __init__(self, target: Target | None) -> None:
+        self.has_begun = self.is_used = self.is_stopped = self.is_withheld = self._is_executing = False
+        self._target = target
         self._loop = asyncio.get_running_loop()
-        self._number = 0
+        self.calls = 0
         self._receivers: dict[int, _Receiver] = {}
         self._outcome: asyncio.Future[Event | None] | None = None
         self._on_begin: Callable[[], None] | None = None
@@ -80,8 +88,8 @@ class Session:
     async def call(
         self, step: CalledStep, payload: bytes, modules: dict[str, Module], on_begin: Callable[[], None] | None
     ) -> Event | None:
-        """Execute a call. Returns its last event, or None if the process has died. If cancelled, it kills it."""
-        number = self._number = self._number + 1
+        """Execute a call. Returns its last event, or None if the process has died. If cancelled, it stops it."""
+        number = self.calls = self.calls + 1
         self._receivers[number] = _Receiver(step, contextvars.copy_context())
         self._receivers.pop(number - _RECENT_CALLS, None)
         self._outcome = self._loop.create_future()
@@ -101,6 +109,7 @@ class Session:
             span,
             step.run_id,
             step._labels,
+            self._target,
         )
         try:
             if self.process.ended.done():
@@ -109,22 +118,27 @@ class Session:
             return await self._outcome
         except (asyncio.CancelledError, OSError):
             self._on_begin = None
-            await self.end()
+            self.stop(step.timeout_error)
+            while not self.process.ended.done():
+                with suppress(asyncio.CancelledError):  # the caller looks at the reason itself
+                    await asyncio.wrap_future(self.process.ended)
             raise
         finally:
             self._outcome = self._on_begin = None
 
     def kill(self) -> None:
         """Kill the process and its group, without waiting."""
-        self.is_killed = True
+        self.is_stopped = True
         self.process.kill()
 
-    async def end(self) -> None:
-        """Kill the process, and wait until it is dead. A cancel in the meantime is left to the task's next await."""
-        self.kill()
-        while not self.process.ended.done():
-            with suppress(asyncio.CancelledError):  # the caller is about to raise, and looks at the reason itself
-                await asyncio.wrap_future(self.process.ended)
+    def stop(self, error: BaseException | None = None) -> None:
+        """Raise an error or a cancel in the function. Kill the group when that has ended, or after the cleanup time."""
+        was_stopped, self.is_stopped = self.is_stopped, True
+        if not self._is_executing:
+            self.process.kill()
+        elif not was_stopped:
+            self.process.interrupt(error or asyncio.CancelledError("the step was stopped"))
+            self.process.kill_after(_CLEANUP_S)
 
     def _begin(self) -> None:
         self.has_begun = self.is_used = True
@@ -132,7 +146,8 @@ class Session:
             self._on_begin()
 
     def _finish(self, event: Event | None) -> None:
-        if self._outcome is not None and not self._outcome.done():
+        counts = not self.is_withheld and (event is None or not self.is_stopped)
+        if counts and self._outcome is not None and not self._outcome.done():
             self._outcome.set_result(event)
 
     # ------------------------------------------------------ on the process's thread
@@ -145,8 +160,12 @@ class Session:
         kind, number, *details = event
         receiver = self._receivers.get(number)
         if kind == "began":
+            self._is_executing = True
             self._on_loop(self._begin)
         elif kind in ("returned", "raised"):
+            self._is_executing = False
+            if self.is_stopped:
+                self.process.kill()
             self._on_loop(self._finish, event)
         elif kind == "record":
             record = logging.makeLogRecord(unpack_fields(details[0]))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import logging
 from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -27,7 +28,7 @@ from osprotocol.cli.target import load_selection, load_workflows
 from osprotocol.cli.values import duration
 from osprotocol.errors import NotSupportedError
 from osprotocol.protocol.events import WorkflowInfo
-from osprotocol.workflow import known_queues
+from osprotocol.workflow import _has_process_steps, known_queues
 
 if TYPE_CHECKING:
     from osprotocol.cli.health import HealthServer
@@ -57,6 +58,10 @@ async def worker(
     queue: Queues = None,
     concurrency: Concurrency = 100,
     grace: Grace = DEFAULT_GRACE,
+    recycle: Annotated[
+        int | None,
+        typer.Option("--recycle", metavar="N", min=1, help="Replace a step process (process=True) after N steps."),
+    ] = None,
     keep: Keep = None,
     health: Annotated[
         str | None,
@@ -94,11 +99,15 @@ async def worker(
             raise CommandError(f"this worker would execute nothing: all workflows have a queue; use --queue {queues}")
         settings: dict[str, Any] = {"concurrency": concurrency, "grace": grace_s, "selected": selected}
         show_warnings()
+        if recycle is not None and not _has_process_steps():
+            logging.getLogger("osprotocol").warning(
+                "--recycle affects only tasks and steps with process=True, and the targets declare none"
+            )
         if process_exit.is_ours:
             gc.freeze()  # or every thousand runs, a full collection walks all imported modules
         with Interrupts(grace_s) as interrupts:
             async with (
-                session.connect(worker=True, create=True, queues=served.queues, **settings) as client,
+                session.connect(worker=True, create=True, queues=served.queues, recycle=recycle, **settings) as client,
                 pruning(client, retention),
             ):
                 if probes is not None:

@@ -1,0 +1,96 @@
+"""`StepPrograms`: ends the programs of the steps that `osp` gives up, so that they do not run beside their retries."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+import threading
+from contextlib import suppress
+from math import inf
+from pathlib import Path
+
+from osprotocol._clock import US_PER_S, stand_still
+from osprotocol._engine.worker.worker import Worker
+
+_MARK = "_OSP_WORKER_PID"
+"""An environment variable by which a program is known as ours after its parent has ended."""
+_SPAWNING = frozenset({"subprocess.Popen", "os.system", "os.fork", "os.forkpty", "os.posix_spawn"})
+_POLLS, _POLL_S = 50, 0.005
+_TOLERANCE_S = 0.02
+"""Linux rounds the start of a process down to a hundredth of a second."""
+
+
+class StepPrograms:
+    """Finds what this process has started, in its own session, since the oldest step that it gives up began.
+
+    The process group would not do: the shell's pipeline is in it too. Only for Linux, and for a process of `osp`.
+    """
+
+    def __init__(self, worker: Worker) -> None:
+        self._worker = worker
+        self._since_s = inf
+        self._known: set[tuple[int, float]] = set()
+        self._earlier = _session_members()  # such as those of lifespans
+        os.environ[_MARK] = str(os.getpid())
+
+    def note(self) -> None:
+        """Note the programs of the running steps. A cancelled step may end one, and leave its children as orphans."""
+        steps = [one for one in list(self._worker.running.steps) if one.slots is not self._worker.processes.slots]
+        if steps:
+            with suppress(OSError):  # /proc is not mounted
+                uptime_s = float(Path("/proc/uptime").read_bytes().split()[0])
+                age_s = (self._worker.clock.now() - steps[0].started_at) / US_PER_S
+                self._since_s = min(self._since_s, uptime_s - age_s - _TOLERANCE_S)
+                self._find()
+
+    def kill(self) -> None:
+        """Kill the programs, and wait until they are dead. From any thread; the process must end right after."""
+        self.note()
+        if self._since_s == inf:
+            return
+        # A step that sees its program end may start the next.
+        sys.addaudithook(lambda event, _: event in _SPAWNING and threading.Event().wait())
+        for _ in range(_POLLS):
+            if not (found := self._find()):
+                return
+            for pid in found:
+                with suppress(ProcessLookupError, PermissionError):
+                    os.kill(pid, signal.SIGKILL)
+            stand_still(_POLL_S)
+
+    def _find(self) -> list[int]:
+        """Return the living programs, parents first."""
+        me, members = os.getpid(), _session_members()
+        ancestors = [os.getppid()]
+        while ancestors[-1] in members:
+            ancestors.append(members[ancestors[-1]][0])
+        found = [
+            pid
+            for pid, (parent, began_s) in members.items()
+            if began_s >= self._since_s and self._earlier.get(pid, (0, 0))[1] != began_s
+            if parent == me
+            or ((parent in ancestors or parent not in members) and ((pid, began_s) in self._known or _is_marked(pid)))
+        ]
+        for above in found:
+            found += [pid for pid, (parent, _) in members.items() if parent == above]
+        self._known.update((pid, members[pid][1]) for pid in found)
+        return found
+
+
+def _session_members() -> dict[int, tuple[int, float]]:
+    """Return the living processes of our session, each with its parent and the uptime at which it began."""
+    members, session = {}, os.getsid(0)
+    is_ours = os.path.realpath("/proc/self") == f"/proc/{os.getpid()}"  # not missing, nor another namespace's
+    for pid in filter(str.isdigit, os.listdir("/proc") if is_ours else ()):
+        with suppress(OSError, IndexError):  # it has just ended
+            fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+            if fields[0] not in (b"Z", b"X") and int(fields[3]) == session:
+                members[int(pid)] = int(fields[1]), int(fields[19]) / os.sysconf("SC_CLK_TCK")
+    return members
+
+
+def _is_marked(pid: int) -> bool:
+    with suppress(OSError):
+        return f"{_MARK}={os.getpid()}".encode() in Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
+    return False
